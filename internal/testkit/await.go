@@ -44,11 +44,12 @@ func AwaitWithin(t *testing.T, within time.Duration, what string, cond func() bo
 	}
 	expired := time.NewTimer(within)
 	defer expired.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
+	for began := time.Now(); !cond(); {
+		// Many conditions read a topic or start a process. Asked without a pause, they take
+		// the CPU from the servers that they wait for.
+		pause := min(10*time.Millisecond+time.Since(began)/20, 250*time.Millisecond)
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-expired.C:
 			if !cond() {
 				t.Fatalf("waited %v for: %s", within, what)

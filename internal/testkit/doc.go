@@ -1,6 +1,6 @@
-// Package testkit gives tests real servers: a PostgreSQL for each major version
-// and a Kafka, shared by the tests of a package, and private ones for tests that
-// stop, kill or freeze them.
+// Package testkit gives tests real servers. The tests of a package share one Kafka at
+// the same time, and PostgreSQL servers one after the other. Tests that stop, kill or
+// freeze a server get a private one.
 //
 // A package that uses it calls Main from its TestMain. Main closes the shared
 // servers, says which ones were used, and fails the run if a goroutine is left.

@@ -24,12 +24,12 @@ const stopTimeout = 30 * time.Second
 
 // suite is what the tests of one binary share. There is one per process, since a
 // test function has no other way to reach what TestMain made.
-var suite = &servers{postgres: map[int]*shared[*PG]{}}
+var suite = &servers{postgres: map[int][]*pooled{}}
 
 type servers struct {
 	mu       sync.Mutex
-	main     bool // Main runs, so what is shared will be closed
-	postgres map[int]*shared[*PG]
+	main     bool              // Main runs, so what is shared will be closed
+	postgres map[int][]*pooled // by major version
 	kafka    shared[*kafkaserver.Cluster]
 	closers  []func() error
 	used     []string
@@ -57,7 +57,7 @@ func Main(m *testing.M, leaks ...goleak.Option) {
 }
 
 // atOnce is how many tests of a package run at the same time. Tests with servers wait far more than they compute.
-const atOnce = "20"
+const atOnce = "14"
 
 func run(m *testing.M, leaks []goleak.Option) int {
 	flag.Parse()

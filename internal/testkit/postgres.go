@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
-// PG is a PostgreSQL server that tests share.
+// PG is a PostgreSQL server that one test after the other uses.
 type PG struct {
 	// Server is nil if the server is not of this test run.
 	Server *pgserver.Server
@@ -58,20 +58,17 @@ func parseMajors(text string) ([]int, error) {
 	return majors, nil
 }
 
-// Postgres returns the shared server of a major version, 0 for any. Tests must
-// neither stop it nor change its settings.
+// Postgres returns a server of a major version, 0 for any. The test and its subtests have it for
+// themselves, and get the same one at each call. A later test uses it again, so tests must neither
+// stop it nor change its settings.
+//
+// A database for each test is not enough. A new slot waits for the open transactions of all
+// databases, and each walsender reads the WAL of all of them.
 func Postgres(t testing.TB, major int) *PG {
 	t.Helper()
 	needServers(t)
 	needMain(t)
-	suite.mu.Lock()
-	entry := suite.postgres[major]
-	if entry == nil {
-		entry = &shared[*PG]{}
-		suite.postgres[major] = entry
-	}
-	suite.mu.Unlock()
-	pg, err := entry.get(func() (*PG, error) {
+	pg, err := suite.takePostgres(t, major).get(func() (*PG, error) {
 		// Not the test's context: the server outlives this test.
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
@@ -85,6 +82,37 @@ func Postgres(t testing.TB, major int) *PG {
 		fatal(t, err)
 	}
 	return pg
+}
+
+// pooled is a server, and the name of the test that has it now.
+type pooled struct {
+	shared[*PG]
+	test string // empty: it is free
+}
+
+// takePostgres returns the server that the test or a parent of it has, else a free one, else a new one.
+func (s *servers) takePostgres(t testing.TB, major int) *pooled {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var free *pooled
+	for _, p := range s.postgres[major] {
+		if p.test == "" {
+			free = p
+		} else if strings.HasPrefix(t.Name()+"/", p.test+"/") {
+			return p
+		}
+	}
+	if free == nil {
+		free = &pooled{}
+		s.postgres[major] = append(s.postgres[major], free)
+	}
+	free.test = t.Name()
+	t.Cleanup(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		free.test = ""
+	})
+	return free
 }
 
 func startShared(ctx context.Context, major int) (*PG, error) {

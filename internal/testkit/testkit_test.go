@@ -41,6 +41,24 @@ func TestPostgresGivesEachTestADatabase(t *testing.T) {
 	}
 }
 
+// TestPostgresIsNotUsedByTwoTests: the open transaction of one test must not delay the slot of another.
+func TestPostgresIsNotUsedByTwoTests(t *testing.T) {
+	var first *testkit.PG
+	t.Run("one", func(one *testing.T) {
+		first = testkit.Postgres(one, 0)
+		one.Run("below", func(below *testing.T) {
+			if testkit.Postgres(below, 0) != first {
+				below.Error("a subtest has another server than its parent")
+			}
+		})
+		t.Run("one more", func(other *testing.T) {
+			if testkit.Postgres(other, 0) == first {
+				other.Error("two tests have one server at the same time")
+			}
+		})
+	})
+}
+
 func TestKafkaWriteAndReadBack(t *testing.T) {
 	t.Parallel()
 	cluster := testkit.Kafka(t)

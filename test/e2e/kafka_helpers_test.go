@@ -27,7 +27,7 @@ const kafkaMajor = 18
 
 // brokersAtOnce bounds the private brokers that run at the same time: each is a
 // JVM with some 400 MB.
-var brokersAtOnce = semaphore.NewWeighted(10)
+var brokersAtOnce = semaphore.NewWeighted(8)
 
 // privateKafka starts a cluster for one test when there is room for it.
 func privateKafka(t *testing.T, opts kafkaserver.Options) *kafkaserver.Cluster {
