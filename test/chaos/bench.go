@@ -23,6 +23,7 @@ type bench struct {
 	recorder *recorder
 	first    *instance // runs all the time
 	second   *instance // comes for some faults
+	third    *instance // comes for relay-three
 	writers  *writers
 	sampler  *sampler
 	judge    *judge
@@ -65,6 +66,9 @@ func newBench(ctx context.Context, o options) (*bench, error) {
 		return b, err
 	}
 	if b.second, err = newInstance("second", b.servers.pgLine.Addr(), b); err != nil {
+		return b, err
+	}
+	if b.third, err = newInstance("third", b.servers.pgLine.Addr(), b); err != nil {
 		return b, err
 	}
 	b.sampler = newSampler(b)
@@ -270,7 +274,7 @@ func (b *bench) note(format string, args ...any) {
 func (b *bench) finish(failure error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	for _, i := range []*instance{b.first, b.second} {
+	for _, i := range []*instance{b.first, b.second, b.third} {
 		if i != nil {
 			_ = i.signal(syscall.SIGCONT)
 			i.stop(ctx, syscall.SIGKILL)

@@ -20,6 +20,7 @@ func relayFaults() []fault {
 		{"relay-freeze", "SIGSTOP for less than the server's patience", relayDomain, 0, relayFreeze},
 		{"relay-zombie", "SIGSTOP until a second instance has taken over, then SIGCONT", relayDomain, 0, relayZombie},
 		{"relay-two", "a second instance waits and takes over by SIGKILL of the first", relayDomain, 0, relayTwo},
+		{"relay-three", "SIGSTOP while two instances wait; SIGKILL of the one that takes over, as the first wakes up", relayDomain, 0, relayThree},
 	}
 }
 
@@ -70,14 +71,21 @@ func relayFreeze(ctx context.Context, b *bench, r *rand.Rand) error {
 
 // takeover waits until the second instance streams.
 func takeover(ctx context.Context, b *bench, patience time.Duration) bool {
+	return takeoverBy(ctx, b, patience, b.second) != nil
+}
+
+// takeoverBy waits until one of the instances streams, and returns it; nil if none does in time.
+func takeoverBy(ctx context.Context, b *bench, patience time.Duration, waiting ...*instance) *instance {
 	deadline := time.Now().Add(patience)
 	for time.Now().Before(deadline) && ctx.Err() == nil {
-		if b.streams(ctx, b.second) {
-			return true
+		for _, i := range waiting {
+			if b.streams(ctx, i) {
+				return i
+			}
 		}
 		pause(ctx, 50*time.Millisecond)
 	}
-	return false
+	return nil
 }
 
 // withSecond runs f while a second instance runs; afterwards there is one again.
@@ -171,6 +179,26 @@ func relayTwo(ctx context.Context, b *bench, r *rand.Rand) error {
 		if takeover(ctx, b, 2*time.Second) { // the first one's next process may be faster
 			b.count("takeovers by an instance that waited")
 		}
+		pause(ctx, between(r, time.Second, 3*time.Second))
+		return nil
+	})
+}
+
+// relayThree lets an instance wake up whose successor is dead already, while another one takes over.
+func relayThree(ctx context.Context, b *bench, r *rand.Rand) error {
+	if err := b.third.start(); err != nil {
+		return err
+	}
+	defer b.third.stop(ctx, syscall.SIGKILL)
+	return withSecond(ctx, b, r, func() error {
+		pause(ctx, between(r, 200*time.Millisecond, time.Second))
+		b.first.signal(syscall.SIGSTOP)
+		if successor := takeoverBy(ctx, b, 20*time.Second, b.second, b.third); successor != nil {
+			b.count("takeovers by one of two instances that waited")
+			pause(ctx, between(r, 0, time.Second))
+			<-successor.signal(syscall.SIGKILL)
+		}
+		b.first.signal(syscall.SIGCONT)
 		pause(ctx, between(r, time.Second, 3*time.Second))
 		return nil
 	})

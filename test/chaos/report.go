@@ -54,7 +54,7 @@ func (b *bench) writeReport(failure error) error {
 		{"replication sessions", b.recorder.sessions},
 		{"status updates checked", b.recorder.updates},
 		{"samples of position against partitions", len(b.sampler.all())},
-		{"starts of the relay", b.first.starts + b.second.starts},
+		{"starts of the relay", b.first.starts + b.second.starts + b.third.starts},
 	} {
 		line("| %s | %d |", row.name, row.n)
 	}
@@ -62,7 +62,7 @@ func (b *bench) writeReport(failure error) error {
 		line("| %s | %d |", what, b.counts[what])
 	}
 	line("")
-	line("Exit codes of the relay (-1 is SIGKILL): %s.", exitCodes(b.first, b.second))
+	line("Exit codes of the relay (-1 is SIGKILL): %s.", exitCodes(b.first, b.second, b.third))
 	var healing []time.Duration
 	for _, r := range b.rounds {
 		if !r.ended.IsZero() {

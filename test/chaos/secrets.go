@@ -92,7 +92,7 @@ func pgPassword(ctx context.Context, b *bench, r *rand.Rand) error {
 		b.secrets.mu.Lock()
 		b.secrets.password = next
 		b.secrets.mu.Unlock()
-		return errors.Join(b.first.rewriteDSN(), b.second.rewriteDSN())
+		return errors.Join(b.first.rewriteDSN(), b.second.rewriteDSN(), b.third.rewriteDSN())
 	}, func() error {
 		return b.servers.statements(ctx, `alter role `+relayRole+` password '`+next+`'`)
 	})
