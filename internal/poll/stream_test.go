@@ -272,9 +272,9 @@ func o4(t *testing.T, major int) {
 	}
 }
 
-// TestWindowIsTheSame: who comes after an instance that was killed gets the same events with the same
+// TestO5WindowIsTheSame: who comes after an instance that was killed gets the same events with the same
 // positions, also when rows that were published are gone.
-func TestWindowIsTheSame(t *testing.T) {
+func TestO5WindowIsTheSame(t *testing.T) {
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	for i := range 10 {
@@ -310,9 +310,9 @@ func TestWindowIsTheSame(t *testing.T) {
 	}
 }
 
-// TestLease: one instance polls at a time. Another one gets the cursor when it is given back, or when the lease is
+// TestO5Lease: one instance polls at a time. Another one gets the cursor when it is given back, or when the lease is
 // over. The one that had it can write nothing then.
-func TestLease(t *testing.T) {
+func TestO5Lease(t *testing.T) {
 	dsn := database(t, 0)
 	opt := options(t, dsn, "one")
 	first := open(t, opt)

@@ -1,0 +1,60 @@
+package test
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestPollMutants: the tests of O4, O5 and O9 fail when the code breaks their rule. The compiler gets the
+// broken file as an overlay, so the product needs no switch for this.
+func TestPollMutants(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("needs real servers: run without -short")
+	}
+	testkit.DependOn(t, "..")
+	for _, m := range []struct{ name, file, right, wrong, test, says string }{
+		{
+			name: "O4: transactions that commit late are forgotten",
+			file: "internal/poll/window.go", right: `if running != "" { // transactions`, wrong: `if false { // transactions`,
+			test: "TestO4/13", says: " behind ",
+		},
+		{
+			name: "O5: an instance writes the cursor after its lease",
+			file: "internal/poll/cursor.go", right: `and epoch = %d and`, wrong: `and epoch >= %d and`,
+			test: "TestO5Lease", says: "an instance without the lease",
+		},
+		{
+			name: "O9: cleanup does not wait for the cursors of other relays",
+			file: "internal/retention/rule.go", right: `for _, p := range pollers {`, wrong: `for _, p := range pollers { if p.Source != s.Slot { continue }`,
+			test: "TestO9", says: "the other relay has published nothing",
+		},
+	} {
+		t.Run(m.name, func(t *testing.T) {
+			source, err := os.ReadFile(filepath.Join("..", m.file))
+			must.OK(t, err)
+			if n := strings.Count(string(source), m.right); n != 1 {
+				t.Fatalf("%s has %q %d times: write the mutant anew", m.file, m.right, n)
+			}
+			dir := t.TempDir()
+			mutant, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
+			must.OK(t, os.WriteFile(mutant, []byte(strings.Replace(string(source), m.right, m.wrong, 1)), 0o600))
+			text, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: mutant}})
+			must.OK(t, err)
+			must.OK(t, os.WriteFile(overlay, text, 0o600))
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+m.test+"$", "./"+path.Dir(m.file))
+			cmd.Dir = ".."
+			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), m.says) {
+				t.Errorf("%s does not fail with %q: %v\n%s", m.test, m.says, err, out)
+			}
+		})
+	}
+}
