@@ -24,10 +24,7 @@ import (
 // messageOutbox is one without a table.
 func messageOutbox(t *testing.T, major int) *outbox {
 	t.Helper()
-	o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
-	o.table, o.source = "", "message"
-	o.must("init")
-	return o
+	return bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr()).initAs("message")
 }
 
 // emitSQL writes an event for each n, as insertMany does.

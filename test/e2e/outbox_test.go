@@ -186,6 +186,10 @@ func (o *outbox) insertIn(q querier, events ...event) {
 // transaction, over so many aggregates; their payload is {"n": n, "pad": …}.
 func (o *outbox) insertMany(aggregateType string, n0, count, aggregates int) {
 	o.t.Helper()
+	if o.source == "message" {
+		o.emitMany(o.db, aggregateType, n0, count, aggregates)
+		return
+	}
 	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		select gen_random_uuid(), $1, (n % $2)::text, 'Created', jsonb_build_object('n', n, 'pad', repeat('x', 100)), now()
 		from generate_series($3::int, $4::int) n`, aggregateType, aggregates, n0, n0+count-1)

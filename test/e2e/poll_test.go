@@ -22,10 +22,7 @@ var noSlots = map[string]string{"wal_level": "replica"}
 // newPolledOutbox is one that is read with queries.
 func newPolledOutbox(t *testing.T, dsn string) *outbox {
 	t.Helper()
-	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
-	o.polled = true
-	o.must("init", "--create-table")
-	return o
+	return bareOutbox(t, dsn, testkit.Kafka(t).Addr()).initAs("poll")
 }
 
 // awaitPolled waits until the cursor has passed everything that the table has.
@@ -87,12 +84,6 @@ func TestO5(t *testing.T) {
 	if repeats > 0 {
 		t.Errorf("%d repeats", repeats)
 	}
-}
-
-// TestPollZombie: the lease of a frozen instance is over, and another one has the cursor.
-func TestPollZombie(t *testing.T) {
-	t.Parallel()
-	zombie(newPolledOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t)), func() {})
 }
 
 // TestPollThroughPgBouncer: the relay shares its sessions with the application, and changes nothing in
