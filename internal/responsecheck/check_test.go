@@ -3,10 +3,12 @@ package responsecheck
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 
 	_ "github.com/segmentio/kafka-go" // with all that it can ask
@@ -22,7 +24,7 @@ type sample struct {
 }
 
 // samples has every response in every version, with something in every field.
-func samples(t *testing.T) []sample {
+func samples(t testing.TB) []sample {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, 2))
 	var all []sample
@@ -109,28 +111,10 @@ func TestDamagedAnswers(t *testing.T) {
 			continue // the library does not read it
 		}
 		for range rounds {
-			frame := damage(s, random)
-			asked := request{stepsOf(s.api, s.version), s.api, 7}
-			if asked.check(frame[4:]) != "" {
+			if passes(t, s, damage(s, random)) {
+				passed++
+			} else {
 				refused++
-				continue
-			}
-			passed++
-			w := walk{rest: bytes.Clone(frame[8:])}
-			w.follow(asked.steps)
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			func() {
-				defer func() {
-					if p := recover(); p != nil {
-						t.Fatalf("%s: %v\n%x", s.name, p, frame)
-					}
-				}()
-				_, _, _ = protocol.ReadResponse(bufio.NewReader(bytes.NewReader(frame)), s.api, s.version)
-			}()
-			runtime.ReadMemStats(&after)
-			if took := int(after.TotalAlloc - before.TotalAlloc); took > 2*w.takes+8*len(frame)+1<<20 {
-				t.Fatalf("%s: an answer of %d bytes takes %d, and not %d\n%x", s.name, len(frame), took, w.takes, frame)
 			}
 		}
 	}
@@ -138,6 +122,43 @@ func TestDamagedAnswers(t *testing.T) {
 	if passed < 1000 || refused < 1000 {
 		t.Errorf("%d passed and %d were refused: too few to tell", passed, refused)
 	}
+}
+
+// FuzzAnswer is TestDamagedAnswers for as long as it is told.
+func FuzzAnswer(f *testing.F) {
+	all := slices.DeleteFunc(samples(f), func(s sample) bool { return s.api == protocol.Fetch })
+	for i, s := range all {
+		f.Add(uint(i), s.frame[8:])
+	}
+	f.Fuzz(func(t *testing.T, i uint, body []byte) {
+		s := all[i%uint(len(all))]
+		size := binary.BigEndian.AppendUint32(nil, uint32(4+len(body)))
+		passes(t, s, slices.Concat(size, s.frame[4:8], body))
+	})
+}
+
+// passes says whether the check lets a frame through as the answer to the sample's request. If so, the library
+// has to read it without a panic, in the memory that was counted.
+func passes(t *testing.T, s sample, frame []byte) bool {
+	asked := request{stepsOf(s.api, s.version), s.api, 7}
+	if asked.check(frame[4:]) != "" {
+		return false
+	}
+	w := walk{rest: bytes.Clone(frame[8:])}
+	w.follow(asked.steps)
+	defer func() {
+		if p := recover(); p != nil {
+			t.Fatalf("%s: %v\n%x", s.name, p, frame)
+		}
+	}()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, _, _ = protocol.ReadResponse(bufio.NewReader(bytes.NewReader(frame)), s.api, s.version)
+	runtime.ReadMemStats(&after)
+	if took := int(after.TotalAlloc - before.TotalAlloc); took > 2*w.takes+8*len(frame)+1<<20 {
+		t.Fatalf("%s: an answer of %d bytes takes %d, and not %d\n%x", s.name, len(frame), took, w.takes, frame)
+	}
+	return true
 }
 
 // damage changes some bytes.
