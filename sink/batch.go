@@ -83,7 +83,7 @@ type batch struct {
 func (e *encoder) reset(size int) {
 	if cap(e.buf) < size {
 		const step = 64 << 10
-		e.buf = make([]byte, 0, (size+step-1)/step*step)
+		e.buf = allocate((size + step - 1) / step * step)
 	}
 	overwrite.Freed(e.buf[:cap(e.buf)])
 	e.buf = e.buf[:0]

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -50,6 +51,18 @@ func (b *block) left() int { return len(b.buf) - b.used }
 // hold memory for ever.
 const maxKept = 1 << 20
 
+// collectAbove is the size from which allocate runs the garbage collector.
+const collectAbove = 8 << 20
+
+// allocate makes room for a copy of records. A huge record is copied several times, faster than the collector
+// frees the copies before. So these go first. That takes some milliseconds, as the copy does.
+func allocate(size int) []byte {
+	if size > collectAbove {
+		debug.FreeOSMemory()
+	}
+	return make([]byte, size)
+}
+
 // pool hands out blocks and counts the bytes that are out. The sink's mutex
 // guards it.
 //
@@ -95,7 +108,7 @@ func (p *pool) get(size int) *block {
 	b := p.reuse(size)
 	if b == nil {
 		p.drop(size)
-		b = &block{buf: make([]byte, size)}
+		b = &block{buf: allocate(size)}
 	}
 	p.used += b.cost()
 	if len(b.buf) > maxKept {
@@ -326,7 +339,7 @@ func appendBody(b []byte, r *Record) []byte {
 
 // parse turns a queued record back into a Record that owns its bytes.
 func parse(topic string, m meta, body []byte) *Record {
-	body = append([]byte(nil), body...)
+	body = append(allocate(len(body))[:0], body...)
 	bytes := func() []byte {
 		n, w := binary.Varint(body)
 		body = body[w:]

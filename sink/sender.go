@@ -56,9 +56,7 @@ func (k *Kafka) send(ctx context.Context, b *broker, troubled bool) error {
 		if err := s.produce(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
-		if s.enc.trim(2*k.opt.MaxRequestBytes + maxKept) {
-			s.readers = nil // the readers refer to the buffer that was given back
-		}
+		clear(s.batches) // their cursors refer to blocks that were given back
 		if !troubled {
 			k.mu.Lock()
 			b.underWay--
@@ -229,6 +227,9 @@ func (s *sender) produce(ctx context.Context) error {
 		}
 	}
 	took := time.Since(start)
+	if s.enc.trim(2*k.opt.MaxRequestBytes + maxKept) {
+		s.req, s.readers = nil, nil // they refer to the buffer that was given back
+	}
 	if err == nil {
 		if _, ok := resp.(*produce.Response); !ok {
 			return fmt.Errorf("produce: unexpected answer %T", resp)
