@@ -2,6 +2,7 @@ package poll
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -44,6 +45,11 @@ func appendRelation(b []byte, oid uint32, table slot.Table, columns []pgconn.Fie
 }
 
 func appendInsert(b []byte, oid uint32, values [][]byte, keep []int) []byte {
+	size := 8
+	for _, i := range keep {
+		size += 5 + len(values[i])
+	}
+	b = slices.Grow(b, size) // else a column behind a large payload may make a second copy of it
 	b = bigEndian.AppendUint32(append(b, 'I'), oid)
 	b = bigEndian.AppendUint16(append(b, 'N'), uint16(len(keep)))
 	for _, i := range keep {

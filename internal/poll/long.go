@@ -17,7 +17,8 @@ import (
 const (
 	// Of a row that is too large, values above longValue are read in pieces.
 	longValue = 64 << 10
-	piece     = 8 << 20
+	// pgx rounds the buffer for a message up to a power of two. A piece and its header fit into 1 MiB.
+	piece = 1<<20 - 64
 	// unprintedValue is the size that is said of a value that the server cannot print.
 	unprintedValue = 1 << 30
 )

@@ -139,10 +139,10 @@ func (p *page) describe(columns []pgconn.FieldDescription) {
 
 // read takes rows until there are enough for now.
 func (p *page) read() error {
-	p.list, p.next, p.arena = p.list[:0], 0, p.arena[:0]
-	if cap(p.arena) > 2*mostBytes {
-		p.arena = nil // one row was that large
+	if cap(p.arena) > 2*mostBytes && len(p.arena) <= mostBytes {
+		p.arena = nil // one row was that large, and no such row has followed
 	}
+	p.list, p.next, p.arena = p.list[:0], 0, p.arena[:0]
 	type span struct{ from, to int }
 	var spans []span
 	for len(p.arena) < mostBytes && p.rows.NextRow() {
