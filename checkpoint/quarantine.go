@@ -389,7 +389,7 @@ func encodeHeaders(list []Header) (string, error) {
 		}
 		switch text := string(h.Value); {
 		case h.Value == nil:
-		case isPlain(text):
+		case isPlain(text) && len(text) <= 4096: // in JSON a control character takes six bytes
 			out[i].Text = &text
 		default:
 			out[i].Base64 = h.Value

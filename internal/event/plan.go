@@ -167,11 +167,15 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 	if err := p.readTime(c, ev); err != nil {
 		return err
 	}
+	size := 0
 	for i := range p.headers {
 		h := &p.headers[i]
 		v, err := p.value(c, ev, h.column)
 		if err != nil {
 			return err
+		}
+		if size += len(v); size > mostBesidePayload {
+			return p.reject(c, ev, h.column, fmt.Sprintf("makes the headers larger than %d bytes", mostBesidePayload), intoPayload)
 		}
 		if v == nil {
 			if h.required {
@@ -193,7 +197,7 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 	*ev = Event{Table: p.table.Name, Source: p.source, Headers: ev.Headers[:0]}
 	read := func(column int) []byte {
-		if column < 0 || len(c.New) <= column || c.New[column].Kind != decoder.Text {
+		if column < 0 || len(c.New) <= column || c.New[column].Kind != decoder.Text || len(c.New[column].Data) > mostBesidePayload {
 			return nil
 		}
 		return c.New[column].Data
@@ -206,11 +210,20 @@ func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 	}
 }
 
+// mostBesidePayload bounds each column that gives a key or headers. On its way into quarantine such a value is in
+// memory many times. A broker with Kafka's default settings takes no record of this size.
+const mostBesidePayload = 1 << 20
+
+const intoPayload = "the application must write large data into the payload; discard this event"
+
 // value gives a column's text, nil for NULL.
 func (p *Plan) value(c *decoder.Change, ev *Event, column int) ([]byte, error) {
 	v := &c.New[column]
 	switch v.Kind {
 	case decoder.Text:
+		if len(v.Data) > mostBesidePayload && column != p.payload {
+			return nil, p.reject(c, ev, column, fmt.Sprintf("has %d bytes, and only the payload may have more than %d", len(v.Data), mostBesidePayload), intoPayload)
+		}
 		return v.Data, nil
 	case decoder.Null:
 		return nil, nil

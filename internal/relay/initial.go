@@ -200,10 +200,11 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 			Fill(&change, row, long)
 			var publish bool
 			var err error
+			p.rowKept = long != nil // the table has it
 			if long == nil {
 				publish, err = record(&change, &p.record)
 			} else {
-				p.rowKept, err = true, TooLarge(&change, plan) // the table has it
+				err = TooLarge(&change, plan)
 			}
 			give, aside := p.send, err != nil
 			placed, _ := plan.(route.PlacedPlan)

@@ -33,12 +33,13 @@ const partSize = 1 << 20
 // slot may pass it once its event is in quarantine.
 func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
 	d := p.relay.decoder
+	p.whole, p.rowKept = nil, false
 	if msg.Rest == nil {
+		p.whole = msg.Data
 		return d.Decode(msg.WALStart, msg.Data)
 	}
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	p.rowKept = false
 	from := io.MultiReader(bytes.NewReader(msg.Data), msg.Rest)
 	c, size := d.Ahead(msg.WALStart, msg.Data), msg.Size+msg.Unprinted
 	wanted, err := p.isEvent(ctx, &c)
@@ -56,12 +57,22 @@ func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, 
 		p.relay.log.Warn("no room in quarantine for a row that is too large to be an event", zap.Int64("bytes", msg.Size))
 		return d.DecodeLong(msg.WALStart, from, size)
 	}
+	parts := p.partsOf(ctx, &c)
+	change, err := d.DecodeLong(msg.WALStart, io.TeeReader(from, parts), size)
+	if err == nil {
+		err = parts.end()
+	}
+	return change, err
+}
+
+// partsOf gives a writer that keeps the message of a change beside the quarantine. After its end, rowKept says whether it has.
+func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *parts {
 	at := checkpoint.Position{Commit: c.Message.LSN, Ordinal: 1} // of a message outside a transaction
 	if c.Transaction != nil {
 		at = checkpoint.Position{Commit: c.Transaction.CommitLSN, Ordinal: c.Ordinal}
 	}
 	p.rowKept = true
-	parts := &parts{keep: func(number int, data []byte) error {
+	return &parts{keep: func(number int, data []byte) error {
 		if !p.rowKept {
 			return nil
 		}
@@ -73,11 +84,23 @@ func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, 
 		}
 		return err
 	}}
-	change, err := d.DecodeLong(msg.WALStart, io.TeeReader(from, parts), size)
-	if err == nil {
-		err = parts.end()
+}
+
+// keepLarge keeps a large change that makes no record in pieces, like one that is too large to be read.
+func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
+	if c.Transaction != nil && c.Transaction.XID == 0 { // a retry would look for it in the table
+		return nil
 	}
-	return change, err
+	p.blocked.Store(true)
+	defer p.blocked.Store(false)
+	if room, err := p.relay.quarantine.room(ctx, int64(len(p.whole))); err != nil || !room {
+		return err
+	}
+	parts := p.partsOf(ctx, c)
+	if _, err := parts.Write(p.whole); err != nil {
+		return err
+	}
+	return parts.end()
 }
 
 // isEvent says whether a long message is an event that was not dealt with yet.

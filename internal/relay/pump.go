@@ -41,6 +41,7 @@ type pump struct {
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	receiving      atomic.Bool // in Receive
 	turns          atomic.Uint64
+	whole          []byte          // the message under way, if it was read as a whole
 	rowKept        bool            // all of the long row under way is beside the quarantine
 	tableDescribed bool            // the server has described a table since the last row
 	saidUnasked    bool            // it was said that logical messages are left out
@@ -398,6 +399,11 @@ func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
+	if p.relay.quarantine.on.Load() && !isPassing(cause) && isLarge(c) {
+		if err := p.keepLarge(waiting, c); err != nil {
+			return err
+		}
+	}
 	set, why := p.setAside(c, placed, cause)
 	if why != nil {
 		if c.Long > 0 && p.relay.quarantine.on.Load() && !p.rowKept {
@@ -422,7 +428,11 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if !p.relay.quarantine.on.Load() || isPassing(cause) {
 		return nil, cause
 	}
-	value, ok := rowOf(c)
+	describe := rowOf
+	if p.rowKept && isLarge(c) {
+		describe = shortRowOf
+	}
+	value, ok := describe(c)
 	if !ok || c.Long > 0 && !p.rowKept {
 		return nil, cause
 	}

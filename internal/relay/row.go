@@ -1,8 +1,10 @@
 package relay
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -44,6 +46,8 @@ type keptRow struct {
 	// Of a row that was too large to be read, its size and its place in the transaction.
 	Long    int64  `json:"long,omitempty"`
 	Ordinal uint32 `json:"ordinal,omitempty"`
+	// Sum is the SHA-256 of the values that were read and then left out. It tells such rows apart.
+	Sum []byte `json:"sum,omitempty"`
 }
 
 type keptColumn struct {
@@ -56,9 +60,46 @@ type keptColumn struct {
 	LeftOut bool `json:"left_out,omitempty"`
 }
 
+// sizeOf is how many bytes the values of an insert or a logical message have.
+func sizeOf(c *decoder.Change) (size int64) {
+	if c.Kind == decoder.KindMessage {
+		return int64(len(c.Message.Content))
+	}
+	for _, v := range c.New {
+		size += int64(len(v.Data))
+	}
+	return size
+}
+
+// isLarge says that a change was read as a whole, and would take too much memory as JSON.
+func isLarge(c *decoder.Change) bool { return c.Long == 0 && sizeOf(c) > partSize }
+
+// shortRowOf is rowOf without the long values, as if the change had been too large to be read.
+func shortRowOf(c *decoder.Change) ([]byte, bool) {
+	const longValue = 64 << 10
+	short, sum := *c, sha256.New()
+	short.Long = sizeOf(c)
+	if c.Kind == decoder.KindMessage {
+		sum.Write(c.Message.Content)
+		short.Message.Content = nil
+		return describeRow(&short, sum.Sum(nil))
+	}
+	short.New = slices.Clone(c.New)
+	for i, v := range c.New {
+		if len(v.Data) > longValue {
+			sum.Write(v.Data)
+			sum.Write([]byte{0}) // no text of PostgreSQL has it
+			short.New[i] = decoder.Value{Kind: decoder.Unchanged}
+		}
+	}
+	return describeRow(&short, sum.Sum(nil))
+}
+
 // rowOf describes an insert or a logical message. It is false for anything else.
-func rowOf(c *decoder.Change) ([]byte, bool) {
-	r := keptRow{LSN: c.LSN, Long: c.Long}
+func rowOf(c *decoder.Change) ([]byte, bool) { return describeRow(c, nil) }
+
+func describeRow(c *decoder.Change, sum []byte) ([]byte, bool) {
+	r := keptRow{LSN: c.LSN, Long: c.Long, Sum: sum}
 	if c.Long > 0 {
 		r.Ordinal = c.Ordinal
 	}
@@ -93,8 +134,14 @@ func rowOf(c *decoder.Change) ([]byte, bool) {
 	return text, err == nil
 }
 
-// withoutPosition is what rowOf has made, without what the stream alone knows.
+// withoutPosition is what rowOf has made, without what the stream alone knows. It is the same for
+// what shortRowOf has made of that row: a row may come from the stream, and again from the table.
 func withoutPosition(text []byte) []byte {
+	if len(text) > partSize {
+		if c, err := ChangeOf(text); err == nil && isLarge(c) {
+			text, _ = shortRowOf(c) // rowOf has taken it
+		}
+	}
 	var r keptRow
 	if json.Unmarshal(text, &r) != nil {
 		return text

@@ -75,7 +75,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 		return nil, false, err
 	}
 	switch {
-	case c.Long > 0 && r.Payload != nil:
+	case c.Long > 0 && r.Payload != nil && (c.Long > r.Limit || was.Reason == sink.RowTooLarge):
 		for i := range c.New {
 			if c.New[i].Kind == decoder.Unchanged {
 				c.New[i] = decoder.Value{Kind: decoder.Text, Data: r.Payload}

@@ -85,6 +85,15 @@ func (r *rig) exec(sql string, args ...any) {
 	testkit.ExecOn(r.t, r.db, sql, args...)
 }
 
+// dropChecks makes the outbox a table that takes anything.
+func (r *rig) dropChecks() {
+	r.t.Helper()
+	r.exec(`do $$ declare c name; begin
+		for c in select conname from pg_constraint where conrelid = 'outbox_events'::regclass and contype = 'c' loop
+			execute format('alter table outbox_events drop constraint %I', c);
+		end loop; end $$`)
+}
+
 // event writes one with a payload of about size bytes.
 func (r *rig) event(aggregateType, aggregateID string, size int) {
 	r.t.Helper()

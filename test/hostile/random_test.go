@@ -1,6 +1,7 @@
 package hostile
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"math"
@@ -26,6 +27,13 @@ var strange = []string{
 	"null", "id", "tenant_id", "walpost-replay", strings.Repeat("x", 199), strings.Repeat("é", 1024), "0", "-1", "9223372036854775808",
 }
 
+// seeded gives the random numbers of a test, and logs the flag that repeats them.
+func seeded(t *testing.T) *rand.Rand {
+	n := cmp.Or(*seed, rand.Uint64())
+	t.Logf("-seed %d", n)
+	return rand.New(rand.NewPCG(n, 0))
+}
+
 func text(r *rand.Rand) string {
 	var b strings.Builder
 	for range r.IntN(4) {
@@ -40,11 +48,7 @@ func pick[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values)
 func TestRandomRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
-	t.Logf("-seed %d", *seed)
-	random := rand.New(rand.NewPCG(*seed, 0))
+	random := seeded(t)
 	types := []string{"order", "B-2", "a.b_c"}
 	for _, name := range types {
 		r.topic(name, nil)

@@ -106,6 +106,68 @@ func TestLargestEvent(t *testing.T) {
 	}
 }
 
+// TestLargestRowsInARow: several rows of almost relay.max_event_bytes come at once. The memory is enough,
+// whichever column is the large one.
+func TestLargestRowsInARow(t *testing.T) {
+	t.Parallel()
+	const large = `repeat('x', 12000000)`
+	for name, values := range map[string]string{
+		"payload":    `'doc', n::text, 'Created', to_jsonb(` + large + `), null`,
+		"no event":   `'no topic', n::text, 'Created', to_jsonb(` + large + `), null`,
+		"key":        `'doc', n || ` + large + `, 'Created', '{}', null`,
+		"event type": `'doc', n::text, repeat(e'\x01', 12000000), '{}', null`,
+		"headers":    `'doc', n::text, 'Created', '{}', ('{"a": [' || repeat('1e-16383,', 750) || '1]}')::jsonb`,
+	} {
+		for _, source := range []string{"slot", "poll"} {
+			t.Run(source+": "+name, func(t *testing.T) {
+				r := newRig(t, "--source", source)
+				r.dropChecks()
+				r.topic("doc", nil)
+				r.start()
+				r.exec(`insert into outbox_events (event_id, occurred_at, aggregate_type, aggregate_id, event_type, payload, headers)
+					select gen_random_uuid(), now(), ` + values + ` from generate_series(1, 5) n`)
+				r.event("doc", "healthy", 10)
+				r.arrived("doc", 1)
+				r.refused(5)
+				r.stop()
+			})
+		}
+	}
+}
+
+// TestLargeRowThatMakesNoEvent: it is kept in pieces, and is whole when an operator gives it a topic. When the
+// relay finds it in the table again, it is the same event.
+func TestLargeRowThatMakesNoEvent(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"slot", "poll"} {
+		t.Run(source, func(t *testing.T) {
+			r := newRig(t, "--source", source)
+			r.dropChecks()
+			r.topic("doc", map[string]string{"max.message.bytes": "30000000"})
+			r.start()
+			r.event("no topic", "large", 2_000_000)
+			list := r.refused(1)
+			r.stop()
+			if source == "slot" {
+				r.exec(`select pg_drop_replication_slot($1)`, r.name)
+				r.must("init")
+			}
+			r.start()
+			r.event("doc", "a", 10)
+			r.arrived("doc", 1)
+			if again := r.refused(1); len(again) != 1 {
+				t.Errorf("in quarantine: %+v", again)
+			}
+			r.must("quarantine", "replace", strconv.FormatInt(list[0].ID, 10), "--to-topic", r.name+".doc", "--reason", "test")
+			want := `{"of": "large", "pad": "` + strings.Repeat("x", 2_000_000) + `"}`
+			if !slices.ContainsFunc(r.arrived("doc", 2), func(r topic.Record) bool { return string(r.Value) == want }) {
+				t.Error("the event is not as it was written")
+			}
+			r.stop()
+		})
+	}
+}
+
 // unprintable is small in the table, and has more than a gigabyte when PostgreSQL prints it.
 const unprintable = `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 	values (gen_random_uuid(), 'order', 'unprintable', 'Created', ('[' || repeat('1e131071,', 9000) || '1]')::jsonb, now())`

@@ -1,0 +1,71 @@
+package hostile
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/topic"
+)
+
+// TestOthersPassHostileRows: a table that takes anything gets random hostile rows. After each one, an event
+// of another aggregate has to arrive. The log says how long that took at most; time fails no test.
+func TestOthersPassHostileRows(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.dropChecks()
+	testkit.CreateTopicSpec(t, r.brokers, topic.Spec{Name: r.name + ".order", Partitions: 1})
+	r.start("--quarantine-in-a-row", "0", "--quarantine-max-bytes", "64GiB")
+	r.event("order", "healthy", 10)
+	r.arrived("order", 1)
+
+	random := seeded(t)
+	longest := make([]time.Duration, len(hostileRows))
+	for began, n := time.Now(), 0; n < 2*len(hostileRows) || time.Since(began) < *fuzz; n++ {
+		kind := n % len(hostileRows)
+		row := hostileRow{aggregateType: "order", payload: `{}`, headers: `{}`}
+		hostileRows[kind].spoil(&row, random)
+		r.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, headers)
+			values (gen_random_uuid(), $1, $2, 'Created', $3::text::jsonb, now(), $4::text::jsonb)`, row.aggregateType, fmt.Sprint(n, "-", text(random)), row.payload, row.headers)
+		r.event("order", "healthy", 10)
+		committed := time.Now()
+		r.arrived("order", n+2)
+		longest[kind] = max(longest[kind], time.Since(committed))
+	}
+	for _, record := range r.arrived("order", 1) {
+		if string(record.Key) != "healthy" {
+			t.Errorf("the hostile row of aggregate %.40q was published", record.Key)
+		}
+	}
+	for kind, row := range hostileRows {
+		t.Logf("%6d ms at most behind %s", longest[kind].Milliseconds(), row.what)
+	}
+	r.stop()
+}
+
+type hostileRow struct{ aggregateType, payload, headers string }
+
+// hostileRows are ways to make a row that Kafka does not get.
+var hostileRows = []struct {
+	what  string
+	spoil func(*hostileRow, *rand.Rand)
+}{
+	{"a type that names no topic", func(row *hostileRow, r *rand.Rand) { row.aggregateType = text(r) + " " + text(r) }},
+	{"a topic that does not exist", func(row *hostileRow, r *rand.Rand) { row.aggregateType = fmt.Sprint("t", r.Uint32()) }},
+	{"forged or broken headers", func(row *hostileRow, r *rand.Rand) {
+		row.headers = pick(r, `[1]`, `"x"`, `{"id": 1}`, `{"walpost-replay": "1"}`)
+	}},
+	{"2 to 12 MB, which Kafka refuses", func(row *hostileRow, r *rand.Rand) { row.payload = padding(2e6 + r.IntN(10e6)) }},
+	{"2 to 12 MB for a topic that does not exist", func(row *hostileRow, r *rand.Rand) {
+		row.aggregateType, row.payload = fmt.Sprint("t", r.Uint32()), padding(2e6+r.IntN(10e6))
+	}},
+	{"13 to 20 MB, which the relay does not read", func(row *hostileRow, r *rand.Rand) { row.payload = padding(13e6 + r.IntN(7e6)) }},
+	{"numbers that print as 2 to 20 MB", func(row *hostileRow, r *rand.Rand) {
+		row.payload = "[" + strings.Repeat("1e131071,", 16+r.IntN(136)) + "1]"
+	}},
+}
+
+func padding(size int) string { return `{"pad": "` + strings.Repeat("x", size) + `"}` }
