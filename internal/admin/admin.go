@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -40,6 +41,7 @@ type Server struct {
 	log      *zap.Logger
 	listener net.Listener
 	own      net.Listener // for this machine only; nil: there is none
+	ownTaken bool         // another process has that socket
 	http     *http.Server
 	alive    *singleflight.Query[error]
 	snapshot *singleflight.Query[relay.Snapshot]
@@ -81,7 +83,12 @@ func New(opt Options) (*Server, error) {
 	if err != nil {
 		return nil, &ListenError{opt.Listen, err}
 	}
-	s.listener, s.own = listener, listenOwn(listener.Addr())
+	s.listener = listener
+	s.own, err = listenOwn(listener.Addr())
+	if s.ownTaken = errors.Is(err, syscall.EADDRINUSE); s.ownTaken {
+		s.log.Warn(`another process has the admin listener's Unix socket, and answers "walpost status" in the relay's place`, zap.Error(err),
+			zap.String("hint", `"ss -xlp" names the process: end it and restart walpost, or set admin.listen to another port`))
+	}
 	s.http = &http.Server{
 		Handler:           s.handler(),
 		ReadHeaderTimeout: 5 * time.Second,

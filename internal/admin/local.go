@@ -28,7 +28,7 @@ func (s *Server) isLocal(r *http.Request) bool {
 	if !ok || !from.IsLoopback() {
 		return false
 	}
-	if at, ok := parseAddr(s.listener.Addr().String()); s.own != nil && (!ok || !at.IsLoopback()) {
+	if at, ok := parseAddr(s.listener.Addr().String()); (s.own != nil || s.ownTaken) && (!ok || !at.IsLoopback()) {
 		return false
 	}
 	return s.isOwnName(r.Host)

@@ -19,8 +19,13 @@ import (
 // serving runs a server whose port is open to all machines.
 func serving(t *testing.T) (s *Server, port string) {
 	t.Helper()
+	return servingAt(t, ":0")
+}
+
+func servingAt(t *testing.T, listen string) (s *Server, port string) {
+	t.Helper()
 	s, err := New(Options{
-		Listen: ":0", Snapshot: func() relay.Snapshot { return relay.Snapshot{SlotName: "orders", State: relay.Streaming, Ready: true} },
+		Listen: listen, Snapshot: func() relay.Snapshot { return relay.Snapshot{SlotName: "orders", State: relay.Streaming, Ready: true} },
 		Live: func() error { return nil }, Metrics: metrics.New(metrics.Options{Slot: "orders"}),
 	})
 	must.OK(t, err)
@@ -64,6 +69,24 @@ func TestOpenPort(t *testing.T) {
 	}
 	if code := get(t, url, DialOwn); code != http.StatusOK {
 		t.Errorf("through the machine's own socket: %d, want 200", code)
+	}
+}
+
+// TestOwnSocketTaken: a process that takes the socket first does not make the relay trust addresses.
+func TestOwnSocketTaken(t *testing.T) {
+	t.Parallel()
+	free, err := net.Listen("tcp", ":0")
+	must.OK(t, err)
+	other, err := listenOwn(free.Addr())
+	must.OK(t, err)
+	must.OK(t, free.Close())
+	if other == nil {
+		t.Skip("this system has no sockets that only the machine has")
+	}
+	defer other.Close()
+	_, port := servingAt(t, free.Addr().String())
+	if code := get(t, "http://127.0.0.1:"+port+"/status.json", nil); code != http.StatusForbidden {
+		t.Errorf("by an address of this machine: %d, want 403", code)
 	}
 }
 

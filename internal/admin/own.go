@@ -30,15 +30,11 @@ func DialOwn(ctx context.Context, _, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// listenOwn is nil where there is no such socket: then the address of a client has to do.
-func listenOwn(tcp net.Addr) net.Listener {
+// listenOwn is nil where the system has no such socket: then the address of a client has to do.
+func listenOwn(tcp net.Addr) (net.Listener, error) {
 	_, port, err := net.SplitHostPort(tcp.String())
 	if err != nil || ownSocket(port) == "" {
-		return nil
+		return nil, err
 	}
-	l, err := net.Listen("unix", ownSocket(port))
-	if err != nil {
-		return nil
-	}
-	return l
+	return net.Listen("unix", ownSocket(port))
 }

@@ -17,7 +17,7 @@ import (
 
 // access sets who asks a registry, and how: with a password, a token or a certificate.
 func (r *reader) access(c *client, ssl, header string) {
-	c.http = &http.Client{Timeout: patience} // tokens are asked for without a deadline of their own
+	c.http = &http.Client{Timeout: patience, CheckRedirect: sameServer} // tokens are asked for without a deadline of their own
 	if t := r.tls(ssl); t != nil {
 		c.http.Transport = &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment}
 	}
@@ -28,10 +28,23 @@ func (r *reader) access(c *client, ssl, header string) {
 	}
 }
 
+// sameServer lets a client follow only redirects that keep the host, and TLS: each request has the credentials.
+func sameServer(next *http.Request, before []*http.Request) error {
+	asked := before[0].URL
+	if next.URL.Hostname() != asked.Hostname() || asked.Scheme == "https" && next.URL.Scheme != "https" {
+		return errors.New("the server redirects there, and credentials go only to the configured host: configure that address if you trust it")
+	}
+	if len(before) >= 10 {
+		return errors.New("stopped after 10 redirects")
+	}
+	return nil
+}
+
 // tokens lets a client ask for tokens by OAuth's client credentials.
 func (r *reader) tokens(c *client, endpoint, id, secret, scope string) {
 	config := clientcredentials.Config{ClientID: id, ClientSecret: secret, TokenURL: endpoint, Scopes: strings.Fields(scope)}
 	c.http = config.Client(context.WithValue(context.Background(), oauth2.HTTPClient, c.http))
+	c.http.CheckRedirect = sameServer
 	c.http.Timeout = 0 // questions to the registry have a deadline
 }
 

@@ -81,3 +81,31 @@ func TestAccess(t *testing.T) {
 		}
 	}
 }
+
+// TestTokenFollowsNoRedirect: another host does not get the token, whatever the registry answers.
+func TestTokenFollowsNoRedirect(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		switch req.URL.Path {
+		case "/token":
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = io.WriteString(w, `{"access_token": "t0", "token_type": "Bearer"}`)
+		case "/here":
+			http.Redirect(w, req, "/moved", http.StatusTemporaryRedirect)
+		case "/elsewhere":
+			http.Redirect(w, req, "http://"+strings.Replace(req.Host, "127.0.0.1", "localhost", 1)+"/moved", http.StatusTemporaryRedirect)
+		}
+	}))
+	defer server.Close()
+	c := &client{http: server.Client()}
+	new(reader).tokens(c, server.URL+"/token", "id", "secret", "")
+	for path, followed := range map[string]bool{"/here": true, "/elsewhere": false} {
+		response, err := c.http.Get(server.URL + path)
+		if err == nil {
+			_ = response.Body.Close()
+		}
+		if (err == nil) != followed {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
