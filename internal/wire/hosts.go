@@ -73,7 +73,11 @@ func (w *wiring) watch(ctx context.Context) {
 		case <-w.look:
 		}
 		at := w.hosts.Config()
+		known := w.hosts.Elsewhere() != nil
 		err := w.hosts.Newer(ctx)
+		if two, ok := errors.AsType[*pg.Error](w.hosts.Elsewhere()); ok && !known { // readiness forgets it when that server stops
+			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.Way))
+		}
 		w.lookAtPrimary(ctx)
 		if err == nil || ctx.Err() != nil || at != w.hosts.Config() {
 			continue

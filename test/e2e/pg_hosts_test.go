@@ -198,6 +198,7 @@ func TestOldPrimaryInUse(t *testing.T) {
 	if status.Hint == nil || !strings.Contains(*status.Hint, "stop "+newer.Addr()+" and restart walpost") {
 		t.Errorf("hint %v", status.Hint)
 	}
+	r.awaitSaid("events of another primary are not published")
 	must.OK(t, newer.Stop(t.Context(), pgserver.Fast))
 	r.kill()
 	r = hosts.start()
