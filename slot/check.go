@@ -41,7 +41,8 @@ func CheckSlot(info *Info, database string) error {
 		return unfit(fmt.Sprintf("uses plugin %q, not pgoutput: another program may own it", info.Plugin), another)
 	case info.Database != database:
 		return unfit(fmt.Sprintf("belongs to database %q, and this is %q", info.Database, database),
-			fmt.Sprintf(`if you mean %[1]q, name it in --dsn. If this database has taken its place, as after a restore or ALTER DATABASE RENAME: `+
+			fmt.Sprintf(`if you mean %[1]q, name it in --dsn. If another service uses it, choose another name with --slot: all databases of a server share the names of slots. `+
+				`If this database has taken its place, as after a restore or ALTER DATABASE RENAME: `+
 				`"walpost drain" with %[1]q in --dsn publishes what still waits there; "walpost init --slot NAME" makes a slot for this one, and the relay gets the same --slot; `+
 				`then "walpost slot drop" with %[1]q in --dsn, because the old slot holds WAL`, info.Database))
 	case info.TwoPhase:

@@ -128,6 +128,7 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 		return setupExit(err)
 	}
 	a.warnOfGenerated(ctx, conn, cfg)
+	a.warnOfHeaders(ctx, conn, cfg)
 	return nil
 }
 

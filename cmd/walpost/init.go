@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -161,6 +162,7 @@ func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []sl
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfGenerated(ctx, conn, cfg)
+	a.warnOfHeaders(ctx, conn, cfg)
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source == config.SourceSlot {
 		a.warnOfMinor(info)
 	}
@@ -188,6 +190,24 @@ func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.C
 	if columns, err := wire.Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
 		a.warn("PostgreSQL does not publish generated columns: events come without what "+strings.Join(columns, ", ")+" would give",
 			"make it an ordinary column, which the application or a trigger before the insert fills")
+	}
+}
+
+// warnOfHeaders names the columns of headers that a table lacks. That is no error: a migration may add them later.
+func (a *app) warnOfHeaders(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+	for _, t := range cfg.Postgres.Tables {
+		table := slot.Table{Schema: t.Schema, Name: t.Name}
+		def, err := slot.FindTable(ctx, conn, table)
+		if err != nil || def == nil {
+			continue
+		}
+		for _, h := range t.Headers {
+			names := strings.Split(h.Column, "\n") // a column that was renamed has several
+			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
+				a.warn(fmt.Sprintf("table %s has no column %s: events come without this header", table, names[0]),
+					"correct the headers of the table in the configuration, or add the column")
+			}
+		}
 	}
 }
 
@@ -244,6 +264,9 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 	}
 	if err := table.Flush(); err != nil {
 		return err
+	}
+	if result.Older > 0 { // only the operator knows whether another tool has published them
+		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next
 	}
 	_, err := fmt.Fprintf(a.stdout, "next: %s\n", next)
 	return err

@@ -105,6 +105,8 @@ func TestInitAndStatus(t *testing.T) {
 	must.OK(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	env := []string{"WALPOST_DSN=" + srv.DSN("postgres")}
+	headerTypo := filepath.Join(t.TempDir(), "header.yaml")
+	must.OK(t, os.WriteFile(headerTypo, []byte("postgres: {tables: [{name: outbox_events, headers: [seq, tennant]}]}\n"), 0o600))
 	typo := filepath.Join(t.TempDir(), "typo.yaml")
 	must.OK(t, os.WriteFile(typo, []byte("postgres: {tables: [{name: outbox_events, columns: {event_type: event_type, payload: boddy}}]}\n"), 0o600))
 	for _, step := range []struct {
@@ -197,6 +199,11 @@ func TestInitAndStatus(t *testing.T) {
 			want: result{2, "", "error: table public.outbox_events: column boddy: mapped in the configuration, but the table has no such column\n" +
 				"hint: correct the columns or headers of public.outbox_events in the configuration, or add the column to the table and its publication; " +
 				"if it was renamed, give both names, since old rows have the old one: [new, old]\n"},
+		},
+		{
+			name: "validate with a header that has no column", args: []string{"config", "validate", "--connect", "--brokers=k", "--config=" + headerTypo},
+			want: result{0, "ok: the configuration is valid (" + headerTypo + ")\n", "warning: table public.outbox_events has no column tennant: events come without this header\n" +
+				"hint: correct the headers of the table in the configuration, or add the column\n"},
 		},
 		{
 			name: "a generated column", args: []string{"init", "--table=public.computed", "--publication=computed", "--slot=computed"},

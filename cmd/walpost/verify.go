@@ -131,6 +131,9 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 	if err != nil {
 		return verifyExit(err, conn)
 	}
+	if opt.To.Equal(now.Add(-f.settle)) && !cmd.Flags().Changed("settle") && !a.json() {
+		cli.PrintNote(a.stderr, "the events of the last minute are left out; --settle 0s compares them, too")
+	}
 	return a.printVerified(report, gaps, cfg.Source == config.SourcePoll)
 }
 

@@ -94,8 +94,9 @@ func SQL(opt Options) (string, error) {
 		} else {
 			line("-- What was written before it, is published by: walpost run --snapshot initial")
 		}
+		// Where another database has a slot of that name, the statement fails, and the server says why.
 		statement := "select case when exists (" + publication + ")\n  and not exists (select from pg_replication_slots where slot_name = " + pg.QuoteLiteral(opt.Slot) +
-			")\n  then (" + slot.CreateSQL(opt.Slot, opt.Failover, newest) + ") end as slot_begins_at"
+			" and database = current_database())\n  then (" + slot.CreateSQL(opt.Slot, opt.Failover, newest) + ") end as slot_begins_at"
 		if opt.Failover {
 			line("-- Before PostgreSQL 17 leave out the last argument, failover.")
 		}

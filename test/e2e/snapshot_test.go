@@ -63,9 +63,9 @@ func TestRowsBeforeInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.insertMany("order", 1, 2, 1)
-	_, stderr, code := o.run("init")
-	if code != 0 || !strings.Contains(stderr, "2 rows are older than the slot") || !strings.Contains(stderr, "--snapshot initial") {
-		t.Errorf("init: exit %d\n%s", code, stderr)
+	stdout, stderr, code := o.run("init")
+	if code != 0 || !strings.Contains(stderr, "2 rows are older than the slot") || !strings.Contains(stderr, "--snapshot initial") || !strings.Contains(stdout, "--snapshot initial") {
+		t.Errorf("init: exit %d\n%s%s", code, stdout, stderr)
 	}
 	o.insertMany("order", 3, 2, 1)
 	r := o.start("--snapshot", "initial")

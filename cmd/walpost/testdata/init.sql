@@ -326,7 +326,7 @@ commit;
 -- What was written before it, is published by: walpost run --snapshot initial
 -- Before PostgreSQL 17 leave out the last argument, failover.
 select case when exists (select from pg_publication where pubname = 'Pub-1')
-  and not exists (select from pg_replication_slots where slot_name = 'orders')
+  and not exists (select from pg_replication_slots where slot_name = 'orders' and database = current_database())
   then (select lsn::text from pg_create_logical_replication_slot('orders', 'pgoutput', temporary => false, twophase => false, failover => true)) end as slot_begins_at;
 -- The first relay compares where the slot begins: it may have been made anew.
 update walpost.checkpoint c set next_before = published_before, next_lsn = s.confirmed_flush_lsn, saved_at = now(),

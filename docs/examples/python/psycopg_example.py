@@ -77,7 +77,10 @@ def consume(pool: ConnectionPool) -> None:
     kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
     while not stopping:
         record = kafka.poll(1)
-        if record is None or record.error():  # the client recovers by itself
+        if record is None:
+            continue
+        if record.error():  # such as a missing topic; the client tries again by itself
+            logging.warning("Kafka: %s", record.error())
             continue
         try:
             with pool.connection() as db:  # one transaction
@@ -85,7 +88,7 @@ def consume(pool: ConnectionPool) -> None:
             kafka.store_offsets(record)
         except Exception as error:
             # Something is away. Nothing was committed, so the same record comes again.
-            logging.warning("offset %s is tried again: %s", record.offset(), error)
+            logging.warning("%s/%s, offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
             kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
             time.sleep(1)
     kafka.close()

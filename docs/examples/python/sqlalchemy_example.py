@@ -118,14 +118,17 @@ def consume() -> None:
     kafka.subscribe([os.environ["TOPIC"]], on_revoke=lambda consumer, partitions: None)
     while not stopping:
         record = kafka.poll(1)
-        if record is None or record.error():
+        if record is None:
+            continue
+        if record.error():  # such as a missing topic; the client tries again by itself
+            logging.warning("Kafka: %s", record.error())
             continue
         try:
             with Session(engine) as session, session.begin():
                 process(session, record)
             kafka.store_offsets(record)
         except Exception as error:
-            logging.warning("offset %s is tried again: %s", record.offset(), error)
+            logging.warning("%s/%s, offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
             kafka.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
             time.sleep(1)
     kafka.close()
