@@ -28,6 +28,9 @@
 //
 //	select * from parked_events where resolved_at is null;
 //
+// A panic of the handler ends the process, as in any goroutine. Nothing of its event is committed.
+// An event that has ended the process several times is parked, unless Consumer.SharedName is set.
+//
 // # How it works
 //
 // Each partition that the group assigns has a lane of its own: fetch, process,

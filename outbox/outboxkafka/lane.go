@@ -43,6 +43,9 @@ func (l *lane) run(ctx, handlers context.Context) {
 	batches := make(chan batch) // closed by the fetching goroutine
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
+	// A panic of the handler passes here. It ends the process only when the fetching has ended.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	fetching.Go(func() {
 		defer close(batches)
 		l.fetchAll(ctx, batches)

@@ -40,6 +40,27 @@ func TestOutage(t *testing.T) {
 	}
 }
 
+// TestPanicLeavesTheLane: nothing keeps the panic of a handler from ending the process. Else its partition
+// would stand still without an error.
+func TestPanicLeavesTheLane(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 1)...)
+	empty := testkit.Unique("empty")
+	r.createTopic(empty, 1)
+	m := r.start(Options{Topics: []string{empty}, Handler: func(context.Context, pgx.Tx, outbox.Message) error { panic("bug") }})
+	m.awaitLog("partitions assigned")
+	// The test runs the lane itself, so that it can survive the panic.
+	l := &lane{runner: m.Runner, log: m.Runner.log, topic: r.topic, fetchBytes: 1 << 20, marks: newMarks()}
+	var left atomic.Bool
+	go func() {
+		defer func() { left.Store(recover() == "bug") }()
+		l.run(t.Context(), t.Context())
+	}()
+	testkit.Await(t, "the panic", left.Load)
+	m.stop()
+}
+
 // TestParkedEventsComeBack: once the handler is mended, what it could not apply is,
 // and what waited behind it.
 func TestParkedEventsComeBack(t *testing.T) {
