@@ -186,6 +186,8 @@ func printConsumer(opt Options, line func(string)) error {
 	line("-- What a consumer remembers, so that an event has its effect once. Run it in each")
 	line("-- consumer's database, where the effects are: it need not be that of the outbox.")
 	line("begin;")
+	line("-- All consumers wait while this waits for one of them. If it gives up, run it again.")
+	line("set local lock_timeout = '5s';")
 	line("")
 	again := slices.IndexFunc(tables, func(s string) bool { return strings.Contains(s, " if not exists ") })
 	line(unless("select where to_regclass('processed_events') is not null", tables[:again]...) + ";")
