@@ -35,6 +35,7 @@ var (
 
 type options struct {
 	events, single, big, warmUp, runs int
+	published                         int
 	latency                           time.Duration
 	rates                             []int
 	only                              []string
@@ -120,6 +121,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
+	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
 	flags.IntVar(&opt.single, "single", 100_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction")
 	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all")
@@ -298,7 +300,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		}
 	}
 	if want(phasePoll) {
-		if report.Polled, err = r.polled(ctx, opt.events, opt.latency); err != nil {
+		if report.Polled, err = r.polled(ctx, opt.published, opt.events, opt.latency); err != nil {
 			return nil, fmt.Errorf("poll: %w", err)
 		}
 	}

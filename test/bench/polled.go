@@ -29,7 +29,7 @@ const (
 	idleTime   = 30 * time.Second // some looks come twice a minute
 )
 
-func (r *rig) polled(ctx context.Context, rows int, latency time.Duration) (*Polled, error) {
+func (r *rig) polled(ctx context.Context, published, rows int, latency time.Duration) (*Polled, error) {
 	conf, err := pg.ParseDSN(pg.Pooled(r.pg.DSN(database)))
 	if err != nil {
 		return nil, err
@@ -37,7 +37,14 @@ func (r *rig) polled(ctx context.Context, rows int, latency time.Duration) (*Pol
 	if err := r.exec(ctx, "truncate outbox_events"); err != nil && !strings.Contains(err.Error(), "append-only") {
 		return nil, err
 	}
-	if _, err := setup.Poll(ctx, conf, setup.Options{Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}); err != nil {
+	opt := setup.Options{Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}
+	if _, err := setup.Poll(ctx, conf, opt); err != nil {
+		return nil, err
+	}
+	// Ids in order are written faster than random ones. The cursor is moved past these rows.
+	if err := r.exec(ctx, fmt.Sprintf(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		select lpad(to_hex(n), 32, '0')::uuid, 'old', 'a', 'Old', '{}', now() from generate_series(1, %d) n`, published),
+		"update walpost.poll_cursor set done_snapshot = pg_current_snapshot()"); err != nil {
 		return nil, err
 	}
 	start := func(topicName string) func() (*walpost, error) {

@@ -2,9 +2,11 @@ package contract
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -134,6 +136,8 @@ func (a *arena) killed() error {
 	return nil
 }
 
+var longOutage = flag.Duration("outage", 0, "how long what the effect needs stays away after the first attempts")
+
 // outage lets every effect fail for some attempts. The consumer is not restarted.
 func (a *arena) outage() error {
 	a.exec(`create sequence attempts`)
@@ -145,6 +149,7 @@ func (a *arena) outage() error {
 	}); err != nil {
 		return err
 	}
+	time.Sleep(*longOutage)
 	a.exec(atWork)
 	if err := consumer.await("it goes on by itself", a.more(10)); err != nil {
 		return err
