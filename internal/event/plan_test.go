@@ -145,7 +145,7 @@ func TestEvent(t *testing.T) {
 }
 
 // manyMembers are headers that take little in the table, and much in memory.
-var manyMembers = "{" + strings.Repeat(`"a":0,`, 1_000_000) + `"a":0}`
+var manyMembers = "{" + strings.Repeat(`"a":0,`, 100_000) + `"a":0}`
 
 func TestRejectedRows(t *testing.T) {
 	t.Parallel()
@@ -184,6 +184,7 @@ func TestRejectedRows(t *testing.T) {
 		{"headers has a name with NUL", Table{}, seedRow(column{"headers", 114, `{"a\u0000": 1}`}),
 			here + `headers: has a member "a\x00": PostgreSQL cannot store that name as text, nor can consumers`},
 		{"headers has very many members", Table{}, seedRow(column{"headers", 114, manyMembers}), here + "headers: has more than 8192 members"},
+		{"large headers", Table{}, seedRow(column{"headers", 114, strings.Repeat(" ", 2<<20)}), here + "headers: has 2097152 bytes, and only the payload may have more than 1048576"},
 		{"odd id", Table{}, seedRow(column{"event_id", 25, "a\nb"}, column{"payload", 25, toasted}),
 			`event "a\nb" in table public.outbox at 0/16B3748: column payload: its value was not sent (unchanged TOAST)`},
 		{"long id", Table{}, seedRow(column{"event_id", 25, strings.Repeat("x", 5000)}, column{"payload", 25, toasted}),

@@ -138,7 +138,7 @@ func TestUnfitSlot(t *testing.T) {
 		one, other := bareDebezium(t, testkit.Postgres(t, major).NewDB(t)), bareDebezium(t, testkit.Postgres(t, major).NewDB(t))
 		other.exec(`create publication ` + one.slot + ` for table out with (publish = 'insert')`)
 		other.slot = one.slot
-		other.start().wantExit(4, "belongs to database", "name it in --dsn", "another name with --slot")
+		other.start().wantExit(4, "belongs to database", "name it in --dsn. If another service uses it, choose another name with --slot")
 		create := regexp.MustCompile(`(?m)^select case when exists[^;]*slot_begins_at;`).FindString(other.must("init", "--print"))
 		if _, err := other.db.Exec(t.Context(), create); err == nil {
 			t.Errorf("the printed SQL takes the slot of another database for its own: %s", create)
