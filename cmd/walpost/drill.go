@@ -63,7 +63,8 @@ and prints what had to hold, what was expected and what was seen.
 
 The role needs CREATE on the database and REPLICATION; the Kafka principal must
 be allowed to create, write, read and delete topics walpost.drill.* and to use
-groups of that name.
+groups of that name. With --source poll the drill makes a cursor, and no slot:
+use the role that has run init.
 
 Exit codes: 0 everything held, 3 something did not hold.`,
 		Example: `  walpost drill run kill-relay-after-ack --dsn postgres://walpost@db/shop --brokers kafka:9092
@@ -114,7 +115,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if len(cfg.Kafka.Brokers) == 0 {
 		return opt, cli.UsageError("a drill needs Kafka, and no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
-	opt.Brokers = cfg.Kafka.Brokers
+	opt.Brokers, opt.Polls = cfg.Kafka.Brokers, cfg.Source == config.SourcePoll
 	if opt.Conn, err = pg.ParseDSN(cfg.Postgres.DSN); err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
@@ -291,7 +292,8 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 
 // drillConfig is the configuration with the drill's names.
 func drillConfig(cfg *config.Config, spec drill.Spec) *config.Config {
-	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Snapshot = spec.Name, spec.Name, config.SnapshotNone
+	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Snapshot = spec.Source, spec.Name, config.SnapshotNone
+	cfg.Postgres.MarkColumn = ""
 	cfg.Postgres.Tables = []config.Table{{Schema: spec.Name, Name: "outbox_events"}}
 	cfg.Topic, cfg.Topics = spec.Topic, config.Topics{Partitions: -1, ReplicationFactor: -1}
 	cfg.Sink, cfg.Admin, cfg.Debezium, cfg.Retention = config.SinkKafka, config.Admin{}, config.Debezium{}, config.Retention{}

@@ -38,8 +38,6 @@ func onlySlots(cmd *cobra.Command, cfg *config.Config) error {
 		way = `"walpost run" publishes what waits, and "walpost status" tells when nothing does; SIGTERM ends it`
 	case "peek":
 		way = `"walpost run --sink stdout" shows what comes, and takes nothing`
-	case "drill":
-		way = "leave --source away: the drills use tables and slots of their own"
 	case "recover":
 		if f := cmd.Flags().Lookup("give-up"); f != nil && f.Changed {
 			return nil

@@ -14,9 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/slot"
 )
 
 const application = "walpost/drill"
@@ -76,9 +74,7 @@ func (a *arena) make(ctx context.Context) error {
 	}}); err != nil {
 		return a.denied("make the drill's tables", err)
 	}
-	if _, err := setup.Run(ctx, a.opt.Conn, setup.Options{
-		Slot: a.name, Publication: a.name, Tables: []slot.Table{{Schema: a.name, Name: "outbox_events"}}, Wait: 20 * time.Second,
-	}); err != nil {
+	if err := a.makeSource(ctx); err != nil {
 		return err
 	}
 	return a.broker.create(ctx)
@@ -152,10 +148,11 @@ func dropDatabase(ctx context.Context, cfg *pgx.ConnConfig, name string) error {
 	for _, table := range []string{"walpost.replay", "walpost.quarantine", "walpost.gap", "walpost.checkpoint_offset", "walpost.checkpoint"} {
 		var there bool
 		if err := conn.QueryRow(ctx, "select to_regclass($1) is not null", table).Scan(&there); err == nil && there {
-			_, err := conn.Exec(ctx, "delete from "+table+" where slot = $1", name)
+			_, err := conn.Exec(ctx, "delete from "+table+" where slot in ($1, $2)", name, name+cursorSuffix)
 			errs = append(errs, err)
 		}
 	}
+	errs = append(errs, dropCursor(ctx, conn, name))
 	return errors.Join(errs...)
 }
 
@@ -174,7 +171,7 @@ func (a *arena) start(role string, events int) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec, err := json.Marshal(Spec{Config: a.opt.Config, Name: a.name, Topic: a.topic, Proxy: a.proxy.listener.Addr().String(), Events: events})
+	spec, err := json.Marshal(Spec{Config: a.opt.Config, Name: a.name, Source: a.source(), Topic: a.topic, Proxy: a.proxy.listener.Addr().String(), Events: events})
 	if err != nil {
 		return nil, err
 	}

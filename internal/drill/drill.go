@@ -18,13 +18,15 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// Options of a Drill. All but TLS, SASL and Keep are needed.
+// Options of a Drill. All but TLS, SASL, Polls and Keep are needed.
 type Options struct {
 	Conn    *pgx.ConnConfig
 	Brokers []string
 	TLS     *tls.Config
 	SASL    sasl.Mechanism
 
+	// Polls says that the relay asks the table: the drill makes a cursor, and no slot.
+	Polls bool
 	// Events is how many the drill commits.
 	Events int
 	// Keep leaves everything where it is at the end.
@@ -60,7 +62,8 @@ const (
 // Spec is what a child is told.
 type Spec struct {
 	Config json.RawMessage `json:"config"`
-	Name   string          `json:"name"` // of schema, publication and slot
+	Name   string          `json:"name"`   // of schema and publication
+	Source string          `json:"source"` // name of the slot, or of the cursor
 	Topic  string          `json:"topic"`
 	Proxy  string          `json:"proxy"`
 	Events int             `json:"events"`

@@ -56,10 +56,10 @@ func replayFromQuarantine(ctx context.Context, a *arena, r *Report) error {
 	}
 	// A broker takes the new limit a moment after it has said so.
 	if _, err := a.await(ctx, a.opt.patience, func() (bool, error) {
-		if _, err := checkpoint.Retry(ctx, a.conn, a.name, checkpoint.Selection{}); err != nil {
+		if _, err := checkpoint.Retry(ctx, a.conn, a.source(), checkpoint.Selection{}); err != nil {
 			return false, err
 		}
-		q, err := checkpoint.ReadQuarantine(ctx, a.conn, a.name)
+		q, err := checkpoint.ReadQuarantine(ctx, a.conn, a.source())
 		return err == nil && q.Events == 0, err
 	}); err != nil {
 		return err
@@ -88,19 +88,10 @@ func replayFromQuarantine(ctx context.Context, a *arena, r *Report) error {
 
 // heldBack waits until the relay has dealt with everything, and says what it holds.
 func (a *arena) heldBack(ctx context.Context, r *Report, held int) error {
-	var end string
-	if err := a.conn.QueryRow(ctx, "select pg_current_wal_insert_lsn()::text").Scan(&end); err != nil {
+	if err := a.movesOn(ctx, r); err != nil {
 		return err
 	}
-	passed, err := a.await(ctx, a.opt.patience, func() (passed bool, err error) {
-		err = a.conn.QueryRow(ctx, "select confirmed_flush_lsn >= $2::pg_lsn from pg_replication_slots where slot_name = $1", a.name, end).Scan(&passed)
-		return passed, err
-	})
-	if err != nil {
-		return err
-	}
-	r.equal("the slot moves on", true, passed)
-	q, err := checkpoint.ReadQuarantine(ctx, a.conn, a.name)
+	q, err := checkpoint.ReadQuarantine(ctx, a.conn, a.source())
 	if err != nil {
 		return err
 	}

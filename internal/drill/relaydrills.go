@@ -109,6 +109,9 @@ func killRelay(ctx context.Context, a *arena, r *Report) error {
 		}
 		a.kill()
 		a.proxy.reset()
+		if err := a.endLease(ctx); err != nil {
+			return err
+		}
 	}
 	r.equal("times that the relay was killed between Kafka's ack and its arrival", rounds, killed)
 	if err := a.tampered(ctx); err != nil {

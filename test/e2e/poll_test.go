@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -83,6 +84,25 @@ func TestO5(t *testing.T) {
 	t.Logf("%d events, %d repeats", len(o.committed()), repeats)
 	if repeats > 0 {
 		t.Errorf("%d repeats", repeats)
+	}
+}
+
+// TestPollDrills: each drill holds on a server that gives no slot, and leaves only what was there before.
+func TestPollDrills(t *testing.T) {
+	t.Parallel()
+	o := newPolledOutbox(t, testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: noSlots}).DSN("postgres"))
+	var list struct{ Drills []struct{ Name string } }
+	out, _, _ := o.runPlain("drill", "list", "-o", "json")
+	if err := json.Unmarshal([]byte(out), &list); err != nil || len(list.Drills) == 0 {
+		t.Fatalf("no drills: %v\n%s", err, out)
+	}
+	for _, d := range list.Drills {
+		o.must("drill", "run", d.Name, "--events", "40")
+	}
+	left := query[string](o, `select string_agg(name, ' ') from (select source from walpost.poll_cursor union select slot from walpost.checkpoint
+		union select nspname from pg_namespace where nspname like 'walpost_drill%') l (name)`)
+	if left != o.slot+".poll" {
+		t.Errorf("after the drills there is: %s", left)
 	}
 }
 
