@@ -46,19 +46,22 @@ func TestPanicLeavesTheLane(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
 	r.publish(r.some(1, 1)...)
-	empty := testkit.Unique("empty")
-	r.createTopic(empty, 1)
-	m := r.start(Options{Topics: []string{empty}, Handler: func(context.Context, pgx.Tx, outbox.Message) error { panic("bug") }})
-	m.awaitLog("partitions assigned")
+	runner, err := New(r.db, Options{
+		Brokers: r.brokers, Group: r.group, Topics: []string{r.topic},
+		Handler: func(context.Context, pgx.Tx, outbox.Message) error { panic("bug") },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	runner.client = r.client
 	// The test runs the lane itself, so that it can survive the panic.
-	l := &lane{runner: m.Runner, log: m.Runner.log, topic: r.topic, fetchBytes: 1 << 20, marks: newMarks()}
+	l := &lane{runner: runner, log: runner.log, topic: r.topic, fetchBytes: 1 << 20, marks: newMarks()}
 	var left atomic.Bool
 	go func() {
 		defer func() { left.Store(recover() == "bug") }()
 		l.run(t.Context(), t.Context())
 	}()
 	testkit.Await(t, "the panic", left.Load)
-	m.stop()
 }
 
 // TestParkedEventsComeBack: once the handler is mended, what it could not apply is,
