@@ -50,7 +50,8 @@ select case when state = 'behind' then '' else reason end, case when state = 'be
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0)
   from walpost.quarantine where slot = $1 and ` + openStates + ` group by 1, 2 order by 3 desc, 1, 2`
 
-const partsBytesSQL = `select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part where slot = $1`
+const partsBytesSQL = `select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part p where slot = $1 and not exists (
+  select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal and ` + mayComeBack + `)`
 
 const topicsSQL = `select distinct topic from walpost.quarantine where slot = $1 and state = 'topic'`
 

@@ -131,13 +131,17 @@ func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantin
 // have 400 MB when it is printed, and these are zeros.
 const partsSize = `coalesce((select sum(pg_column_size(data)) from walpost.quarantine_part p where p.slot = q.slot and p.commit_lsn = q.commit_lsn and p.ordinal = q.ordinal), 0)`
 
+// mayComeBack is a discarded event q that an operator can still retry, and so needs its row.
+const mayComeBack = `q.state = 'discarded' and q.is_row and q.reason <> 'row_too_large'`
+
 // forgetPartsSQL deletes the rows of events that are dealt with. One without an event was
 // left by a relay that ended before it could note that; once the slot has passed it, it does
 // not come again. An instance that has a successor deletes nothing: the successor may be storing a row.
 const forgetPartsSQL = `
 delete from walpost.quarantine_part p
  where slot = $1 and exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $2) and not exists (
-   select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal and q.` + openStates + `)
+   select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal
+      and (q.` + openStates + ` or ` + mayComeBack + `))
    and (exists (select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal)
      or commit_lsn < (select confirmed_flush_lsn from pg_replication_slots where slot_name = $1))`
 

@@ -168,6 +168,26 @@ func TestLargeRowThatMakesNoEvent(t *testing.T) {
 	}
 }
 
+// TestLargeRowDiscardedByMistake: its pieces stay, so that a retry brings it back.
+func TestLargeRowDiscardedByMistake(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.topic("doc", map[string]string{"max.message.bytes": "30000000"})
+	r.start("--topics-allow", "other")
+	r.event("doc", "large", 2_000_000)
+	number := strconv.FormatInt(r.refused(1)[0].ID, 10)
+	r.must("quarantine", "discard", number, "--reason", "a mistake")
+	r.stop()
+	r.start()
+	r.event("doc", "a", 10)
+	r.arrived("doc", 1)
+	r.must("quarantine", "retry", number)
+	if !slices.ContainsFunc(r.arrived("doc", 2), func(r topic.Record) bool { return len(r.Value) > 2_000_000 }) {
+		t.Error("the event is not whole")
+	}
+	r.stop()
+}
+
 // unprintable is small in the table, and has more than a gigabyte when PostgreSQL prints it.
 const unprintable = `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 	values (gen_random_uuid(), 'order', 'unprintable', 'Created', ('[' || repeat('1e131071,', 9000) || '1]')::jsonb, now())`
