@@ -99,10 +99,10 @@ func TestEnvelope(t *testing.T) {
 	}
 }
 
-// manyNames are members of as many names. Compared with each other they would take minutes.
+// manyNames are members of as many names. Compared with each other they would take long.
 func manyNames() string {
 	var b strings.Builder
-	for n := range 200_000 {
+	for n := range 50_000 {
 		fmt.Fprintf(&b, `"%d":0,`, n)
 	}
 	return b.String()
@@ -139,6 +139,7 @@ func TestEnvelopeRejects(t *testing.T) {
 		{"headers", inMessage(`headers=["a"]`), "column headers: not a JSON object"},
 		{"a forged header", inMessage(`headers={"event_type": "x"}`), `column headers: has a member "event_type", which is the name of another header`},
 		{"a name with NUL", inMessage(`headers={"a\u0000": "x"}`), `column headers: has a member "a\x00": PostgreSQL cannot store that name as text, nor can consumers`},
+		{"large headers", inMessage(`headers={"` + strings.Repeat("<", 2<<20) + `":0}`), "column headers: has 2097158 bytes, and only the payload may have more than 1048576"},
 		{"very many headers", inMessage("headers={" + manyNames() + `"a":0}`), "column headers: has more than 8192 members"},
 		{"misspelt", inMessage(`tennant_id="x"`), `column "tennant_id": no member of an event`},
 		{"twice", messageOf(`{"event_type": "a", "event_type": "b"}`), "column event_type: there twice"},
