@@ -464,7 +464,7 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	t, ordinal := c.Transaction, c.Ordinal
 	alone := t == nil
 	if alone {
-		t, ordinal = &decoder.Transaction{CommitLSN: c.Message.LSN, CommitTime: p.relay.now()}, 1
+		t, ordinal = &decoder.Transaction{CommitLSN: alonePosition(c), CommitTime: p.relay.now()}, 1
 	}
 	at := eventAt(ordinal)
 	if p.submitted(t.CommitLSN, at) {
@@ -499,15 +499,19 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	if err != nil || !alone {
 		return err
 	}
-	p.newest = transaction{commit: t.CommitLSN, end: t.CommitLSN} // it has no xid, and no time
-	// Not after it: where its record ends is not known. The next position that
-	// the server gives is.
-	if p.relay.tracker.Seal(p.last.tx, t.CommitLSN) {
+	end := c.Message.LSN
+	p.newest = transaction{commit: end, end: end} // it has no xid, and no time
+	if p.relay.tracker.Seal(p.last.tx, end) {
 		p.relay.confirm()
 	}
 	p.last.tx = 0
 	return nil
 }
+
+// alonePosition stands for the commit LSN of a message outside a transaction. PostgreSQL names such a message by the end of
+// its WAL record, and a transaction by the start of its commit record. Where a commit follows the message, both have one LSN, and
+// the transaction's first event would count as submitted. The last byte of the message's record is its own.
+func alonePosition(c *decoder.Change) pglogrepl.LSN { return c.Message.LSN - 1 }
 
 // submitted says that the position is in flight or delivered since before the
 // reconnect.

@@ -168,6 +168,28 @@ func TestMessageIsLikeARow(t *testing.T) {
 	})
 }
 
+// TestI3CommitBehindAMessage: a message outside a transaction has the LSN of a commit that follows it in the WAL. The first
+// event of that transaction is another one than the message.
+func TestI3CommitBehindAMessage(t *testing.T) {
+	t.Parallel()
+	o := messageOutbox(t, kafkaMajor)
+	o.singleTopic("order")
+	stranger := testkit.Connect(t, o.dsn)
+	for n := 1; n <= 3; n++ { // no relay runs, and writes WAL in between
+		o.exec(`begin`)
+		o.emitMany(o.db, "order", n, 1, 1)
+		testkit.ExecOn(t, stranger, `select pg_logical_emit_message(false, 'outbox', 'junk')`)
+		o.exec(`commit`)
+	}
+	r := o.start()
+	o.awaitConfirmed()
+	r.stop()
+	o.noRepeats("order", 3)
+	if n := query[int](o, `select count(*) from walpost.quarantine`); n != 3 {
+		t.Errorf("%d messages are in quarantine, want 3", n)
+	}
+}
+
 // TestPoisonMessage: what is no event is set aside, and only its own aggregate waits.
 func TestPoisonMessage(t *testing.T) {
 	t.Parallel()
