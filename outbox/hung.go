@@ -37,6 +37,7 @@ func (c *Consumer) watch(ctx context.Context, m *Message) (end func() bool) {
 	return time.AfterFunc(c.slow, func() {
 		c.opt.Log.WarnContext(ctx, "event under way for long", "consumer", c.opt.Name, "event_id", m.ID.String(), "event_type", m.Type,
 			"aggregate", m.AggregateType+" "+m.AggregateID, "version", m.Version, "topic", m.Topic, "partition", m.Partition, "offset", m.Offset, "after", c.slow,
-			"hint", "its handler does not come back, or another session has locked what it needs: pg_blocking_pids(pid) tells which one")
+			"hint", "its handler does not come back, or another session has locked what it needs: pg_blocking_pids(pid) tells which one; "+
+				"a handler that queries the consumer's own pool can wait for a connection for ever: use tx, or a second pool")
 	}).Stop
 }

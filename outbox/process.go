@@ -261,6 +261,9 @@ func (c *Consumer) commit(ctx context.Context, tx pgx.Tx, m *Message, out Outcom
 	if errors.Is(err, pgx.ErrTxCommitRollback) {
 		return fmt.Errorf("the handler kept an error of a statement to itself: %w", err), nil
 	}
+	if errors.Is(err, pgx.ErrTxClosed) {
+		err = fmt.Errorf("%w: a handler must not call Commit or Rollback of its tx", err)
+	}
 	err = fmt.Errorf("commit: %w", err)
 	if state := sqlState(err); c.blames(ctx, m, err, state == "" || cutOff(state)) {
 		return err, nil

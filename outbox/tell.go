@@ -36,7 +36,7 @@ func (c *Consumer) tell(r *Result) {
 var ways = map[Reason]string{
 	Gap:    "it follows by itself when the missing version has come; if that is lost, publish it again, or go on without it (ContinueAt)",
 	Failed: "it is tried again by itself; mend the handler, or discard the event",
-	Crash:  "resume or discard it when the reason is known",
+	Crash:  "it is not tried again by itself: mend the handler, and then call Consumer.Resume; or discard the event",
 	Behind: "it follows by itself when the events before it are applied",
 	Age:    "nobody knows whether it was applied before: resume or discard it",
 }

@@ -30,6 +30,10 @@
 //
 // A panic of the handler ends the process, as in any goroutine. Nothing of its event is committed.
 // An event that has ended the process several times is parked, unless Consumer.SharedName is set.
+// Such an event is not tried again by itself: call Resume of Runner.Consumer when the handler is mended.
+//
+// Each partition holds a connection of the pool while its handler runs. So a handler must not query
+// that pool: all connections may be held by handlers that wait for one. Use tx, or a second pool.
 //
 // # How it works
 //

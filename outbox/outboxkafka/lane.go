@@ -27,6 +27,7 @@ type lane struct {
 	state      Partition
 	fetchErr   error
 	fetchSince time.Time
+	stepSince  time.Time // zero: no event is under way
 }
 
 // batch is what a fetch gave: records in order, and where to go on after them.
@@ -63,7 +64,9 @@ func (l *lane) process(ctx, handlers context.Context, b batch) {
 		if ctx.Err() != nil {
 			return
 		}
+		l.setStepSince(time.Now())
 		n, err := l.step(handlers, left)
+		l.setStepSince(time.Time{})
 		if n > 0 {
 			l.done(left[n-1].Offset + 1)
 			left, wait = left[n:], newBackoff()
@@ -81,6 +84,12 @@ func (l *lane) process(ctx, handlers context.Context, b batch) {
 		}
 	}
 	l.done(b.next)
+}
+
+func (l *lane) setStepSince(t time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stepSince = t
 }
 
 // step deals with one or some of the records, and says with how many.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/segmentio/kafka-go"
 
@@ -86,6 +88,24 @@ func TestO8MarkAfterEffect(t *testing.T) {
 			t.Errorf("batches of %d: marked %d in the end, want 6", size, got)
 		}
 	}
+}
+
+// TestHangingHandlerIsNotHealthy: a health check sees a handler that neither fails nor comes back.
+func TestHangingHandlerIsNotHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _, _ := scripted(t, Options{}, func(int64) error { time.Sleep(time.Hour); return nil })
+		l.runner.lanes = []*lane{l}
+		go l.process(t.Context(), t.Context(), queue(1))
+		for _, look := range []struct {
+			after   time.Duration
+			healthy bool
+		}{{time.Second, true}, {time.Minute, false}, {2 * time.Hour, true}} {
+			time.Sleep(look.after)
+			if err := l.runner.Partitions()[0].Err; (err == nil) != look.healthy {
+				t.Errorf("%v later: %v", look.after, err)
+			}
+		}
+	})
 }
 
 // TestLostPartition: what is under way is finished and marked, what is queued is

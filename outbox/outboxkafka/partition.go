@@ -3,6 +3,7 @@ package outboxkafka
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 )
@@ -17,6 +18,8 @@ type Partition struct {
 	Since     time.Time // of the error
 }
 
+var errUnderWay = errors.New("an event or batch is under way for more than a minute: the log names it")
+
 // Partitions tells how far this member is with each partition that it has, for
 // health checks and metrics. A member without partitions is healthy, too.
 func (r *Runner) Partitions() []Partition {
@@ -29,6 +32,9 @@ func (r *Runner) Partitions() []Partition {
 		p := l.state
 		if p.Err == nil {
 			p.Err, p.Since = l.fetchErr, l.fetchSince
+		}
+		if p.Err == nil && !l.stepSince.IsZero() && time.Since(l.stepSince) > time.Minute {
+			p.Err, p.Since = errUnderWay, l.stepSince
 		}
 		l.mu.Unlock()
 		p.Topic, p.Partition, p.End = l.topic, l.partition, max(p.End, p.Next)
