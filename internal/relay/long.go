@@ -67,7 +67,7 @@ func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, 
 
 // partsOf gives a writer that keeps the message of a change beside the quarantine. After its end, rowKept says whether it has.
 func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *parts {
-	at := checkpoint.Position{Commit: alonePosition(c), Ordinal: 1}
+	at := checkpoint.Position{Commit: AlonePosition(c), Ordinal: 1}
 	if c.Transaction != nil {
 		at = checkpoint.Position{Commit: c.Transaction.CommitLSN, Ordinal: c.Ordinal}
 	}

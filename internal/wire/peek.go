@@ -97,7 +97,7 @@ func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error)
 	switch {
 	case c.Kind == decoder.KindMessage:
 		if c.Transaction == nil {
-			n.Commit = c.Message.LSN
+			n.Commit = relay.AlonePosition(c)
 		}
 		publish, n.Err = p.translator.Message(c, &n.Record)
 		if c.Long > 0 && (publish || n.Err != nil) {

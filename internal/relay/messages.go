@@ -1,0 +1,65 @@
+package relay
+
+import (
+	"context"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/sink"
+)
+
+// message takes a logical message. Outside a transaction it is one by itself.
+func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) error {
+	t, ordinal := c.Transaction, c.Ordinal
+	alone := t == nil
+	if alone {
+		t, ordinal = &decoder.Transaction{CommitLSN: AlonePosition(c), CommitTime: p.relay.now()}, 1
+	}
+	at := eventAt(ordinal)
+	if p.submitted(t.CommitLSN, at) {
+		return nil
+	}
+	if p.relay.quarantine.hasHandled(t.CommitLSN, ordinal) {
+		p.relay.ignored("in_quarantine")
+		return nil
+	}
+	publish, err := p.relay.opt.Translator.Message(c, &p.record)
+	if c.Long > 0 && (publish || err != nil) {
+		err = TooLarge(c, nil)
+	}
+	if p.unasked() {
+		if publish, err = p.leaveOut(publish, err); publish {
+			p.record.Tag.Source = sink.Unasked
+			defer func() { p.record.Tag.Source = 0 }() // the next record may be an event
+		}
+	}
+	switch {
+	case err != nil:
+		placed, _ := p.relay.opt.Translator.(route.PlacedPlan)
+		err = p.reject(waiting, delivery, c, t, at, placed, err)
+	case !publish:
+		p.relay.status.clearPoison()
+		p.relay.ignored("other_prefix")
+		return nil
+	default:
+		p.relay.status.clearPoison()
+		err = p.submit(delivery, t, at, p.send)
+	}
+	if err != nil || !alone {
+		return err
+	}
+	end := c.Message.LSN
+	p.newest = transaction{commit: end, end: end} // it has no xid, and no time
+	if p.relay.tracker.Seal(p.last.tx, end) {
+		p.relay.confirm()
+	}
+	p.last.tx = 0
+	return nil
+}
+
+// AlonePosition stands for the commit LSN of a message outside a transaction. PostgreSQL names such a message by the end of
+// its WAL record, and a transaction by the start of its commit record. Where a commit follows the message, both have one LSN, and
+// the transaction's first event would count as submitted. The last byte of the message's record is its own.
+func AlonePosition(c *decoder.Change) pglogrepl.LSN { return c.Message.LSN - 1 }
