@@ -195,7 +195,7 @@ func (e *Envelope) member(name, value []byte) *Reject {
 // column gives the text of the column that would hold the value.
 func (m *member) column(value []byte) (data []byte, wrong string) {
 	if len(value) > mostBesidePayload && m.kind != asJSON && m.kind != asBytes { // before anything is copied
-		return nil, fmt.Sprintf("has %d bytes, and only the payload may have more than %d", len(value), mostBesidePayload)
+		return nil, tooLarge(value)
 	}
 	switch m.kind {
 	case asJSON:

@@ -214,6 +214,11 @@ func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 // memory many times. A broker with Kafka's default settings takes no record of this size.
 const mostBesidePayload = 1 << 20
 
+// tooLarge says that a value is above that bound.
+func tooLarge(value []byte) string {
+	return fmt.Sprintf("has %d bytes, and only the payload may have more than %d", len(value), mostBesidePayload)
+}
+
 const intoPayload = "the application must write large data into the payload; discard this event"
 
 // value gives a column's text, nil for NULL.
@@ -222,7 +227,7 @@ func (p *Plan) value(c *decoder.Change, ev *Event, column int) ([]byte, error) {
 	switch v.Kind {
 	case decoder.Text:
 		if len(v.Data) > mostBesidePayload && column != p.payload {
-			return nil, p.reject(c, ev, column, fmt.Sprintf("has %d bytes, and only the payload may have more than %d", len(v.Data), mostBesidePayload), intoPayload)
+			return nil, p.reject(c, ev, column, tooLarge(v.Data), intoPayload)
 		}
 		return v.Data, nil
 	case decoder.Null:
