@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5"
@@ -15,6 +16,8 @@ import (
 )
 
 const (
+	// A row above longRow does not come with its page. There it would be in memory twice, and pgx's buffer alone would have 16 MiB.
+	longRow = 7 << 20
 	// Of a row that is too large, values above longValue are read in pieces.
 	longValue = 64 << 10
 	// pgx rounds the buffer for a message up to a power of two. A piece and its header fit into 1 MiB.
@@ -73,9 +76,12 @@ func (s *Stream) long(r *row, m *slot.Message) error {
 	}
 	m.Size += int64(len(head))
 	all := io.MultiReader(append(parts, bytes.NewReader(head), closing(end))...)
-	if m.Unprinted == 0 && m.Size <= int64(s.opt.LongMessage) { // another row could not be printed
-		m.Size = 0
-		m.Data, err = io.ReadAll(all)
+	if m.Unprinted == 0 && m.Size <= int64(s.opt.LongMessage) { // it is above longRow, or another row could not be printed
+		s.page.long = slices.Grow(s.page.long[:0], int(m.Size))[:m.Size]
+		m.Data, m.Size = s.page.long, 0
+		if _, err = io.ReadFull(all, m.Data); err == nil {
+			_, err = io.Copy(io.Discard, all) // closes the connection
+		}
 		return err
 	}
 	m.Data = make([]byte, min(headOfLong, m.Size))

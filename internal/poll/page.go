@@ -54,8 +54,9 @@ type page struct {
 	list     []row
 	next     int
 	arena    []byte
-	count    int // rows of this query so far
-	size     int // bytes of this query's rows so far
+	long     []byte // the last row that was read in pieces
+	count    int    // rows of this query so far
+	size     int    // bytes of this query's rows so far
 	limit    int
 	held     bool   // the lease was prolonged, after all rows
 	last     int64  // number of the newest row
@@ -142,7 +143,7 @@ func (p *page) read() error {
 	if cap(p.arena) > 2*mostBytes && len(p.arena) <= mostBytes {
 		p.arena = nil // one row was that large, and no such row has followed
 	}
-	p.list, p.next, p.arena = p.list[:0], 0, p.arena[:0]
+	p.list, p.next, p.arena, p.long = p.list[:0], 0, p.arena[:0], nil
 	type span struct{ from, to int }
 	var spans []span
 	for len(p.arena) < mostBytes && p.rows.NextRow() {

@@ -166,7 +166,7 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 	}
 	s.outbox, outbox.writes = outbox, !opt.Unmoved
 	s.page.oid, s.page.table, s.page.patience = def.OID, opt.Table, opt.Lease/2
-	s.page.number, outbox.most = outbox.number, opt.LongMessage
+	s.page.number, outbox.most = outbox.number, min(opt.LongMessage, longRow)
 	if err := s.reader.QueryRow(ctx, columnsSQL, int64(def.OID)).Scan(&s.page.generated, &outbox.wide, &outbox.printed); err != nil {
 		return nil, pg.Describe(err)
 	}

@@ -110,7 +110,7 @@ func TestLargestEvent(t *testing.T) {
 // whichever column is the large one.
 func TestLargestRowsInARow(t *testing.T) {
 	t.Parallel()
-	const large = `repeat('x', 12000000)`
+	const large = `repeat('x', 12500000)`
 	for name, values := range map[string]string{
 		"payload":    `'doc', n::text, 'Created', to_jsonb(` + large + `), null`,
 		"no event":   `'no topic', n::text, 'Created', to_jsonb(` + large + `), null`,
