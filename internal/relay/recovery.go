@@ -494,6 +494,11 @@ func (r *recovery) run(ctx context.Context) error {
 		case err == nil || ctx.Err() != nil:
 		case unwritten && errors.Is(err, checkpoint.ErrNoStore):
 			r.disable(err) // the checkpoint stays before the gap, of which only this process knows
+		case errors.Is(err, checkpoint.ErrNoStore):
+			// Without events the relay writes nothing. So only this look tells it that its tables are gone.
+			if err := r.callStore(ctx, r.store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
+				r.disable(err)
+			}
 		default:
 			r.relay.log.Debug("gaps not read", zap.Error(err))
 		}

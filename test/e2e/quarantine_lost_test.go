@@ -99,3 +99,16 @@ func TestQuarantineHidden(t *testing.T) {
 		})
 	}
 }
+
+// TestI10TablesDroppedWhileIdle: a relay that has nothing to write notices, too, that its tables are gone.
+func TestI10TablesDroppedWhileIdle(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	r := o.start()
+	r.awaitReady()
+	o.exec(`drop table walpost.gap`) // no write of the checkpoint fails for that
+	r.await("no checkpoint", func(s admin.Status) bool { return s.Protection.Checkpoint != nil })
+	o.must("init")
+	r.await("the checkpoint again", func(s admin.Status) bool { return s.Protection.Checkpoint == nil })
+	r.stop()
+}
