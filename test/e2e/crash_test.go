@@ -22,14 +22,13 @@ func TestKill9InATransaction(t *testing.T) {
 	const rows = 60_000
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
-	r := o.start()
-	r.awaitReady()
 	o.insertMany("order", 1, rows, 997)
 	for _, at := range []int{rows / 5, rows / 2} {
+		r := o.startBinary(failpoints(t), []string{stallAt(at + rows/10)})
 		o.awaitCount("order", at)
 		r.kill()
-		r = o.start()
 	}
+	r := o.start()
 	o.awaitConfirmed()
 	s := r.await("all published", func(s admin.Status) bool { return s.InFlight.Events == 0 })
 	r.stop()

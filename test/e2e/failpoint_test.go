@@ -16,6 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
+// stallAt is the environment of a relay that reads no further than its nth event. So a kill in a transaction is never too late.
+func stallAt(n int) string { return fmt.Sprintf("%s=relay.in-transaction=stall@%d", failpoint.Env, n) }
+
 // failpoints is the program with the failpoints in it.
 func failpoints(t *testing.T) string {
 	t.Helper()

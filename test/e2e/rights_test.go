@@ -138,24 +138,28 @@ func killUnderRights(t *testing.T, cluster *kafkaserver.Cluster, granted rights)
 	limited.dsn = pg.DSNAs(query[string](o, `select current_database()`), role, "secret")
 	password := filepath.Join(t.TempDir(), "password")
 	must.OK(t, os.WriteFile(password, []byte(kafkaserver.Password), 0o600))
-	start := func() *relay {
-		return limited.startAt(cluster.SASLAddr(), "--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User,
+	login := limited
+	login.brokers = cluster.SASLAddr()
+	start := func(env ...string) *relay {
+		return login.startBinary(failpoints(t), env, "--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User,
 			"--kafka-sasl-password-file", password)
 	}
-	// What is delivered of a transaction that is not complete cannot be confirmed:
-	// after a kill it is there, and comes again from PostgreSQL.
-	r := start()
-	r.awaitReady()
-	o.insertMany("order", 1, large, 997)
-	for _, at := range []int{large / 5, large / 2} {
+	// What is delivered of a transaction that is not complete cannot be confirmed: after a kill it is there, and
+	// comes again from PostgreSQL.
+	for round, at := range []int{large / 5, large / 2} {
+		r := start(stallAt(at + large/10))
+		if round == 0 {
+			r.awaitReady()
+			o.insertMany("order", 1, large, 997)
+		}
 		o.awaitCount("order", at)
 		if !granted.read {
 			// The first relay has nothing to read, and yet it says that it could not.
 			r.await("what is off", func(s admin.Status) bool { return s.Protection.Tail != nil })
 		}
 		r.kill()
-		r = start()
 	}
+	r := start()
 	o.awaitConfirmed()
 	// Small ones: most of what is delivered is confirmed soon.
 	l := o.startLoad("order", large+1, 20, 997)

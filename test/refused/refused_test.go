@@ -20,7 +20,7 @@ func TestRefused(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		kill time.Duration
-	}{{"", 0}, {"killed", 4 * time.Second}} {
+	}{{"", 0}, {"killed", 10 * time.Second}} {
 		t.Run(tt.name, func(t *testing.T) {
 			o := options{rate: 200, aggregates: 100, phase: 8 * time.Second, kill: tt.kill, missing: 2 * time.Second, out: t.Output()}
 			must.OK(t, run(t.Context(), o))
