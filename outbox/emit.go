@@ -2,14 +2,16 @@ package outbox
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 )
 
 // emitEvents writes each event as a logical message of the transaction. The relay takes it for the row
 // that has the same content.
-const emitEvents = `select pg_logical_emit_message(true, 'outbox', convert_to(a || {payload} || '}', 'UTF8'))`
+const emitEvents = `select pg_logical_emit_message(true, 'outbox', %s)`
 
 // envelope is all of a message but its payload, which comes last.
 type envelope struct {
@@ -28,6 +30,10 @@ type envelope struct {
 
 // message gives the two parts of an event's message.
 func (w *Writer) message(r *row) (head, payload string, err error) {
+	if w.opt.Binary {
+		head, payload = w.binaryMessage(r)
+		return head, payload, nil
+	}
 	e := envelope{
 		ID: r.id.String(), AggregateType: r.aggregateType, AggregateID: r.aggregateID, Version: r.version, Type: r.eventType,
 		SchemaVersion: r.schemaVersion, OccurredAt: r.occurredAt.UTC().Format("2006-01-02T15:04:05.999999Z"),
@@ -47,13 +53,37 @@ func (w *Writer) message(r *row) (head, payload string, err error) {
 	return head + `,"payload_base64":`, `"` + base64.StdEncoding.EncodeToString(r.payload) + `"`, nil
 }
 
+// binaryMessage is message for the binary form. Its parts travel as base64, but for a payload that the server prints as jsonb.
+func (w *Writer) binaryMessage(r *row) (head, payload string) {
+	b := binary.BigEndian.AppendUint64(append([]byte{1}, r.id[:]...), uint64(r.occurredAt.UnixMicro()))
+	version, schema := "", strconv.Itoa(int(r.schemaVersion))
+	if r.version != nil {
+		version = strconv.FormatInt(*r.version, 10)
+	}
+	for _, text := range []*string{&r.aggregateType, &r.aggregateID, &version, &r.eventType, &schema, r.tenant, r.parent, r.state, r.headers} {
+		if text != nil {
+			b = append(b, *text...) // the writer has refused texts with a zero byte
+		}
+		b = append(b, 0)
+	}
+	if head = base64.StdEncoding.EncodeToString(b); w.opt.Payload == "jsonb" {
+		return head, string(r.payload)
+	}
+	return head, base64.StdEncoding.EncodeToString(r.payload)
+}
+
 // emit is the beginning of a statement that writes messages out of a and b.
 func (w *Writer) emit() string {
-	payload := "b"
-	if w.opt.Payload == "jsonb" { // as the column would print it
-		payload = "b::jsonb::text"
+	content := `convert_to(a || b || '}', 'UTF8')`
+	switch printed := w.opt.Payload == "jsonb"; { // as the column would print it
+	case w.opt.Binary && printed:
+		content = `decode(a, 'base64') || convert_to(b::jsonb::text, 'UTF8')`
+	case w.opt.Binary:
+		content = `decode(a, 'base64') || decode(b, 'base64')`
+	case printed:
+		content = `convert_to(a || b::jsonb::text || '}', 'UTF8')`
 	}
-	return strings.Replace(emitEvents, "{payload}", payload, 1)
+	return fmt.Sprintf(emitEvents, content)
 }
 
 func (w *Writer) messages(rows []row) (heads, payloads []string, err error) {

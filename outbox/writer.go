@@ -25,6 +25,8 @@ type WriterOptions struct {
 	// Messages writes events into the WAL as logical messages, without a table, for
 	// "walpost run --source message". An id or a version that is written twice is not refused then.
 	Messages bool
+	// Binary writes these messages in their binary form, which takes less WAL. The records are the same.
+	Binary bool
 	// Payload is the type of its payload column: jsonb (the default), json, text
 	// or bytea. Without a table, the payload is published as from one of that type.
 	Payload string
@@ -76,6 +78,9 @@ const (
 func NewWriter(o WriterOptions) (*Writer, error) {
 	if o.Messages && o.Table != "" {
 		return nil, &Error{Text: fmt.Sprintf("table %q: a writer of messages has none", o.Table), Way: "leave out one of Table and Messages"}
+	}
+	if o.Binary && !o.Messages {
+		return nil, &Error{Text: "only messages have a binary form", Way: `set Messages, too; for bytes in a table, set Payload to "bytea"`}
 	}
 	if o.Table == "" {
 		o.Table = "outbox_events"

@@ -45,7 +45,7 @@ type member struct {
 }
 
 // members are the columns of the table that walpost init makes, as far as a writer fills them, and
-// after them the other form of the payload. The limits are those of the table.
+// after them the other form of the payload. The limits are those of the table. The binary form has the texts in this order.
 var members = [...]member{
 	{"event_id", 2950, asUUID, true, 0},
 	{"aggregate_type", 25, asText, true, 200},
@@ -128,7 +128,32 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 		e.row.New[i] = decoder.Value{Kind: decoder.Null}
 	}
 	e.row.Transaction, e.row.LSN = c.Transaction, c.Message.LSN
-	b := c.Message.Content
+	if b := c.Message.Content; len(b) > 0 && b[0] == binaryForm {
+		wrong = e.readBinary(b)
+	} else {
+		wrong = e.readJSON(b)
+	}
+	switch {
+	case wrong != nil:
+		return wrong
+	case c.Transaction == nil:
+		return &Reject{
+			Text: "written outside of its transaction: it would be there after a rollback, too",
+			Way:  "call pg_logical_emit_message with true as its first argument, and discard this one",
+		}
+	}
+	for i := range members {
+		if members[i].needed && e.row.New[i].Kind == decoder.Null {
+			return &Reject{Column: members[i].name, Text: "missing, but an event needs it", Way: envelopeWay}
+		}
+	}
+	if e.row.New[memberSchema].Kind == decoder.Null {
+		e.row.New[memberSchema] = decoder.Value{Kind: decoder.Text, Data: []byte("1")}
+	}
+	return nil
+}
+
+func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 	switch {
 	case !utf8.Valid(b):
 		return &Reject{Text: "not UTF-8", Way: "in a database of another encoding write convert_to(…, 'UTF8')"}
@@ -144,24 +169,7 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 			wrong = bad
 		}
 	})
-	switch {
-	case wrong != nil:
-		return wrong
-	case c.Transaction == nil:
-		return &Reject{
-			Text: "written outside of its transaction: it would be there after a rollback, too",
-			Way:  "call pg_logical_emit_message with true as its first argument, and discard this one",
-		}
-	}
-	for i := range members {
-		if members[i].needed && e.row.New[i].Kind == decoder.Null {
-			return &Reject{Column: members[i].name, Text: "missing, but an event needs it", Way: envelopeWay}
-		}
-	}
-	if !e.seen[memberSchema] || e.row.New[memberSchema].Kind == decoder.Null {
-		e.row.New[memberSchema] = decoder.Value{Kind: decoder.Text, Data: []byte("1")}
-	}
-	return nil
+	return wrong
 }
 
 func (e *Envelope) member(name, value []byte) *Reject {
@@ -207,6 +215,11 @@ func (m *member) column(value []byte) (data []byte, wrong string) {
 	if wrong != "" {
 		return nil, wrong
 	}
+	return m.checked(text)
+}
+
+// checked gives the text as its column would print it.
+func (m *member) checked(text []byte) (data []byte, wrong string) {
 	switch m.kind {
 	case asUUID:
 		id, err := uuid.ParseBytes(text)

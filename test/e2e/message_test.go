@@ -3,6 +3,8 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -326,6 +328,27 @@ func TestMessagesRefuse(t *testing.T) {
 // its calls, and in the order of the arguments.
 func TestMessageWriter(t *testing.T) {
 	t.Parallel()
+	t.Run("JSON", func(t *testing.T) { messageWriter(t, false) })
+	t.Run("binary", func(t *testing.T) { messageWriter(t, true) })
+}
+
+// TestBinaryMessageBySQL runs the statement of the contract.
+func TestBinaryMessageBySQL(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/contract.md")
+	must.OK(t, err)
+	o := messageOutbox(t, kafkaMajor)
+	o.singleTopic("account")
+	r := o.start()
+	o.exec(string(regexp.MustCompile(`select pg_logical_emit_message\(true, 'outbox', '\\x01'[^;]+`).Find(page)))
+	o.awaitCount("account", 1)
+	if got := o.read("account")[0]; string(got.Key) != "42" || string(got.Value) != "\xca\xfe" {
+		t.Errorf("key %q, value %q", got.Key, got.Value)
+	}
+	r.stop()
+}
+
+func messageWriter(t *testing.T, binary bool) {
 	messages := messageOutbox(t, kafkaMajor)
 	db := stdlib.OpenDB(*messages.db.Config())
 	t.Cleanup(func() { _ = db.Close() })
@@ -346,7 +369,7 @@ func TestMessageWriter(t *testing.T) {
 			}
 			events = append(events, e)
 		}
-		options := []service.WriterOptions{{Table: rows.table, Payload: payload}, {Messages: true, Payload: payload}}
+		options := []service.WriterOptions{{Table: rows.table, Payload: payload}, {Messages: true, Binary: binary, Payload: payload}}
 		for _, opt := range options {
 			w, err := service.NewWriter(opt)
 			must.OK(t, err)
