@@ -119,6 +119,12 @@ func (r *rig) polls(ctx context.Context, who string, rows int, latency time.Dura
 			return nil, err
 		}
 	}
+	// The loop marks rows after it has sent them. Stopped before, it would send them again among those of the steady rate.
+	for unmarked := idle == nil; unmarked; time.Sleep(10 * time.Millisecond) {
+		if err := r.sql.QueryRow(ctx, "select exists (select from outbox_events where published_at is null)").Scan(&unmarked); err != nil {
+			return nil, err
+		}
+	}
 	if err := w.stop(ctx); err != nil {
 		return nil, err
 	}
