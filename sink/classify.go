@@ -145,8 +145,18 @@ func classify(err error) verdict {
 		return verdict{class: Passing, reason: "connection_refused", refresh: true, way: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
 	default:
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
-			way: "if this lasts, the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl)"}
+			way: "if this lasts, the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl); or the port is that of a controller, and not of a broker"}
 	}
+}
+
+// notRegisteredFor is notRegistered with the error's own hint where the server is gone: no lock and no disk is at fault then.
+func notRegisteredFor(err error) verdict {
+	v := notRegistered
+	var hinted interface{ Hint() string }
+	if errors.Is(err, net.ErrClosed) && errors.As(err, &hinted) && hinted.Hint() != "" {
+		v.way = hinted.Hint()
+	}
+	return v
 }
 
 // IsPassing says whether Kafka may answer otherwise later, with nothing changed.

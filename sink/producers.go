@@ -109,7 +109,7 @@ func (k *Kafka) registerProducers(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		k.unreached(&k.producerHold, notRegistered, fmt.Errorf("register the producer id: %w", err))
+		k.unreached(&k.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
 		if retry.Wait(ctx, k.timing.backoff(Passing, attempt)) != nil {
 			return context.Cause(ctx)
 		}

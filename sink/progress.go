@@ -162,7 +162,7 @@ func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context
 	if err != nil {
 		v = classify(err)
 	} else if err = register(ctx, offsets); err != nil {
-		v = notRegistered
+		v = notRegisteredFor(err)
 	} else if err = failpoint.Fail("sink.after-register"); err != nil {
 		v = classify(err)
 	}

@@ -34,7 +34,7 @@ func (k *Kafka) protected() Protection {
 // lookReadable finds out, for topics that are new to us, whether our successor will
 // be able to read what we write there. Nothing waits for the answer.
 func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
-	requests := make(map[int32]*fetchRequest)
+	requests, topics := make(map[int32]*fetchRequest), make(map[int32][]*topic)
 	k.mu.Lock()
 	for p, end := range ends {
 		t := k.topics[p.Topic]
@@ -48,22 +48,28 @@ func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
 			requests[id] = k.newFetch(leader(id), 0, 1)
 		}
 		requests[id].add(p, end, 1)
+		topics[id] = append(topics[id], t)
 	}
 	k.mu.Unlock()
-	for _, request := range requests {
+	for id, request := range requests {
 		k.group.Go(func() error {
-			k.askReadable(ctx, request)
+			k.askReadable(ctx, request, topics[id])
 			return nil
 		})
 	}
 }
 
-func (k *Kafka) askReadable(ctx context.Context, request *fetchRequest) {
+func (k *Kafka) askReadable(ctx context.Context, request *fetchRequest, topics []*topic) {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
 	defer cancel()
 	answer, err := k.askFetch(ctx, request)
 	if err != nil {
 		k.log.Debug("rights to read not known", zap.Error(err))
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		for _, t := range topics {
+			t.looked = false // watchRights asks again
+		}
 		return
 	}
 	for _, p := range answer.partitions {

@@ -63,11 +63,24 @@ type topicReader struct {
 	keep  func(key []byte) bool
 }
 
+// unreadableError says that the principal may not read a topic.
+type unreadableError struct{ error }
+
+func (e unreadableError) Unwrap() error { return e.error }
+
+// Hint says what to do.
+func (unreadableError) Hint() string {
+	return "grant READ on the topic to the principal, or log in as one that has it (kafka.sasl)"
+}
+
 // again repeats a call while its failure passes and ctx lasts; the error is the
 // call's own.
 func (l *topicReader) again(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		err := l.k.responseTimeout.ask(ctx, call)
+		if errors.Is(err, kafka.TopicAuthorizationFailed) {
+			return unreadableError{err}
+		}
 		if err == nil || errors.Is(err, ErrNoTopic) || classify(err).class != Passing {
 			return err
 		}

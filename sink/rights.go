@@ -10,12 +10,18 @@ import (
 	"github.com/walpost/walpost/internal/retry"
 )
 
+// looksBetween is how much more often a topic is asked for while its right is not known: after a restart, or after a look that failed.
+const looksBetween = 20
+
 // watchRights looks now and then whether the protections still have their rights. One that is taken
 // away while we run changes nothing before the next start, and would be noticed only there.
 func (k *Kafka) watchRights(ctx context.Context) error {
-	for retry.Wait(ctx, jitter(k.timing.rights)) == nil {
-		k.lookFence(ctx)
-		k.lookAt(ctx, k.written())
+	for turn := 1; retry.Wait(ctx, jitter(k.timing.rights/looksBetween)) == nil; turn++ {
+		all := turn%looksBetween == 0
+		if all {
+			k.lookFence(ctx)
+		}
+		k.lookAt(ctx, k.written(all))
 	}
 	return nil
 }
@@ -52,8 +58,8 @@ func (k *Kafka) lookFence(ctx context.Context) {
 	}
 }
 
-// written gives some topics that we have written, others each time.
-func (k *Kafka) written() []string {
+// written gives some topics that we have written, others each time. Without all, they are those whose right is not known.
+func (k *Kafka) written(all bool) []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var names []string
@@ -61,7 +67,7 @@ func (k *Kafka) written() []string {
 		if len(names) == describeAtOnce {
 			break
 		}
-		if len(t.lanes) > 0 && t.hold == nil && !t.unused() {
+		if len(t.lanes) > 0 && t.hold == nil && !t.unused() && (all || !t.looked) {
 			names = append(names, name)
 		}
 	}

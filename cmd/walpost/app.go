@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/wire"
 )
 
 // The values of -o.
@@ -31,7 +32,8 @@ type app struct {
 	output string // outputTable or outputJSON
 	warned bool   // load has said the warnings
 
-	given *given // nil before load
+	given   *given         // nil before load
+	running *wire.Instance // the relay that a command runs itself; nil: none
 
 	connector *connectorconfig.Spec // what load has read of a connector's file; nil: none
 	storage   takeover.Storage      // of the connector's position

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -76,7 +77,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 	}
 	p := cli.NewProgress(r.app.stderr, func(n int64) string { return size(&n) })
 	defer p.End()
-	for began := time.Now(); ; {
+	for began, asked := time.Now(), time.Now(); ; {
 		info, err := slot.Inspect(ctx, r.conn, r.info.Name)
 		if err == nil {
 			err = slot.CheckSlot(info, r.conn.Config().Database)
@@ -93,14 +94,17 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 				Code: cli.Failure, Err: fmt.Errorf("the slot is at %s after %s, and not at %s", at, wait, end),
 				Way: `"walpost status" says what holds the relay; nothing is lost, and drain can be run again`,
 			}
-			if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil {
-				for _, p := range live.problems() {
-					late.Err, late.Way = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
-				}
+			for _, p := range r.holding(ctx) {
+				late.Err, late.Way = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
 			}
 			return "", late
 		case !info.Active && time.Since(began) > 5*time.Second:
 			p.Note("no relay streams from the slot yet")
+		case time.Since(asked) > 3*time.Second:
+			asked = time.Now()
+			if list := r.holding(ctx); len(list) > 0 {
+				p.Note(list[0].Error() + "; " + cli.Hint(list[0]))
+			}
 		}
 		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))
 		select {
@@ -109,6 +113,18 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			return "", context.Cause(ctx)
 		}
 	}
+}
+
+// holding asks the relay what holds it: the one in this process, or else the one that runs.
+func (r *slotRun) holding(ctx context.Context) problems {
+	if own := r.app.running; own != nil {
+		status := admin.StatusFrom(own.Snapshot(), r.app.given.way)
+		return liveFrom(&status).problems()
+	}
+	if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil {
+		return live.problems()
+	}
+	return nil
 }
 
 // published says so, if it is true of all events.

@@ -80,6 +80,7 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 	}
 	log.Info("starting", zap.String("version", built.Version), zap.String("slot", cfg.Postgres.Slot))
 	if beside != nil {
+		a.running = instance
 		until, over := context.WithCancelCause(intake)
 		done := make(chan struct{})
 		go func() {

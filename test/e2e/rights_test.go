@@ -59,6 +59,19 @@ func TestRights(t *testing.T) {
 				t.Errorf("copies are not noticed: %q", off)
 			}
 			r.stop()
+			if !test.granted.read {
+				// After a clean stop there is nothing to read, and no partition is new.
+				r = o.start(scramLogin(t)...)
+				r.awaitReady()
+				o.insertMany("order", 1, 1, 1)
+				r.await("what is off", func(s admin.Status) bool { return s.Protection.Tail != nil })
+				owner := *o
+				owner.dsn = o.db.Config().ConnString()
+				if _, stderr, code := owner.run(append([]string{"verify", "--settle", "1s"}, scramLogin(t)...)...); code == 0 || !strings.Contains(stderr, "hint: grant READ on the topic") {
+					t.Errorf("verify: exit %d\n%s", code, stderr)
+				}
+				r.stop()
+			}
 		})
 	}
 }
@@ -93,6 +106,14 @@ func saysWhatIsOff(t *testing.T, o *outbox, r *relay, s admin.Status, off, becau
 			t.Errorf("the log says %q: %v", warning, got)
 		}
 	}
+}
+
+// scramLogin are the flags for a listener with SASL.
+func scramLogin(t *testing.T) []string {
+	t.Helper()
+	password := filepath.Join(t.TempDir(), "password")
+	must.OK(t, os.WriteFile(password, []byte(kafkaserver.Password), 0o600))
+	return []string{"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", password}
 }
 
 // killUnderRights kills a relay that has only these rights several times, and
@@ -136,14 +157,8 @@ func killUnderRights(t *testing.T, cluster *kafkaserver.Cluster, granted rights)
 	})
 	limited := *o
 	limited.dsn = pg.DSNAs(query[string](o, `select current_database()`), role, "secret")
-	password := filepath.Join(t.TempDir(), "password")
-	must.OK(t, os.WriteFile(password, []byte(kafkaserver.Password), 0o600))
-	login := limited
-	login.brokers = cluster.SASLAddr()
-	start := func(env ...string) *relay {
-		return login.startBinary(failpoints(t), env, "--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User,
-			"--kafka-sasl-password-file", password)
-	}
+	limited.brokers = cluster.SASLAddr()
+	start := func(env ...string) *relay { return limited.startBinary(failpoints(t), env, scramLogin(t)...) }
 	// What is delivered of a transaction that is not complete cannot be confirmed: after a kill it is there, and
 	// comes again from PostgreSQL.
 	for round, at := range []int{large / 5, large / 2} {
@@ -172,6 +187,18 @@ func killUnderRights(t *testing.T, cluster *kafkaserver.Cluster, granted rights)
 	written := l.stop()
 	o.awaitConfirmed()
 	return checkNumbers(t, o.read("order"), written), &limited, r
+}
+
+// TestDrainSaysWhatHolds: drain names the cause while it waits, and at its end. Here the relay runs in its own process, where
+// "walpost status" cannot ask it.
+func TestDrainSaysWhatHolds(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.insertMany("missing", 1, 1, 1)
+	_, stderr, code := o.run("drain", "--wait", "25s")
+	if code != 1 || !strings.Contains(stderr, "note: events wait") || !strings.Contains(stderr, "hint: create") {
+		t.Errorf("drain: exit %d\n%s", code, stderr)
+	}
 }
 
 // TestI10CheckpointRightComesBack: a right to the checkpoint's tables is taken away, under a
