@@ -142,6 +142,9 @@ func (g *Gap) takeEntries() (err error) {
 
 // String says in one sentence what may be missing.
 func (g Gap) String() string {
+	if g.Reason == OldPrimary { // its positions are none of this server
+		return "events may be missing in Kafka: " + g.Detail
+	}
 	to := "now"
 	if g.To > 0 {
 		to = g.To.String()
@@ -184,11 +187,15 @@ func (g Gap) Hint() string {
 // apart says that not all of these gaps may be meant to be filled: a topic or a cluster can be new on purpose, and years of rows would
 // be published again.
 func apart(gaps []Gap) bool {
-	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.Unconfigured() })
+	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OutOfReach() })
 	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return g.Reason == AnotherKafka || g.Reason == KafkaLost })
 }
 
 func (g Gap) hint() string {
+	if g.Reason == OldPrimary {
+		return `keep applications away from the old primary. Before you rewind it, save what only it has: the business rows, and their events. ` +
+			`Write to this server what shall count: walpost publishes these events. Then close the gap: "walpost recover --give-up REASON"`
+	}
 	if g.Unconfigured() && len(g.Dropped) > 0 {
 		return `if it was a copy, nothing is missing; if it was an outbox, let the services write its events again. Then: "walpost recover --give-up REASON"`
 	}
@@ -260,6 +267,9 @@ func (g Gap) FromDump() bool { return g.Copied || g.Reason == AnotherCluster }
 // The gap has no end as long as that is so.
 func (g *Gap) Unconfigured() bool { return g.Reason == TableUnknown && g.To == 0 }
 
+// OutOfReach says that the events are in no table that the relay reads. So it cannot fill the gap.
+func (g Gap) OutOfReach() bool { return g.Unconfigured() || g.Reason == OldPrimary }
+
 // The reasons of gaps.
 const (
 	SlotMissing        = "slot_missing"        // dropped, or not on the server that was promoted or restored
@@ -272,6 +282,7 @@ const (
 	Upgraded           = "upgraded"            // by pg_upgrade
 	TableUnknown       = "table_unknown"       // published, like an outbox, and not configured
 	Released           = "released"            // the slot was let go before it was lost
+	OldPrimary         = "old_primary"         // committed on a primary of an older timeline, and not on this server
 	CheckpointMissing  = "checkpoint_missing"  // walpost's tables were dropped, and what was in quarantine with them
 )
 
@@ -383,7 +394,7 @@ const requestRefill = `
 update walpost.gap set requested_at = now(), problem = '',
        recent = array(select r from unnest(recent) r where r <> '` + askedEntry + `' and ($2::text = '' or r not like '` + wantedEntry + `%'))
                 || '` + askedEntry + `'::text || array_remove(array[$2::text], '')
- where slot = $1 and id = any ($3::bigint[]) and closed_at is null and (reason <> 'table_unknown' or to_lsn is not null)`
+ where slot = $1 and id = any ($3::bigint[]) and closed_at is null and reason <> 'old_primary' and (reason <> 'table_unknown' or to_lsn is not null)`
 
 const requestAutoRefill = `
 update walpost.gap set requested_at = now() where slot = $1 and closed_at is null and id = any ($2::bigint[])`

@@ -82,6 +82,16 @@ func (s *Store) Forgotten(ctx context.Context, gaps []Gap) (list []Gap, err erro
 	return list, err
 }
 
+// Covered says whether the same gap was noted with this end or a later one. It may be closed.
+func (s *Store) Covered(ctx context.Context, g Gap) (covered bool, err error) {
+	err = s.do(ctx, "look for gaps", func(conn *pgx.Conn) error {
+		there, err := s.noted(ctx, conn, g.Reason, `to_lsn >= $3::pg_lsn`, g.To)
+		covered = slices.ContainsFunc(there, g.Same)
+		return err
+	})
+	return covered, err
+}
+
 // Unpublished gives the gaps that a change of the publication has left at a position, also where they are closed.
 func (s *Store) Unpublished(ctx context.Context, at pglogrepl.LSN) (gaps []Gap, err error) {
 	err = s.do(ctx, "look for a time without a publication", func(conn *pgx.Conn) error {

@@ -52,19 +52,7 @@ func (s *Stream) found(ctx context.Context, side *pgx.Conn, info *Info, id pglog
 	return Found{
 		SystemID: id.SystemID, Timeline: id.Timeline, WALEnd: id.XLogPos,
 		Slot: info.position(), Synced: info.Synced != nil && *info.Synced, Info: info, Published: s.tables,
-		Ended: func(timeline int32) (pglogrepl.LSN, bool, error) {
-			if timeline == id.Timeline {
-				return id.XLogPos, true, nil
-			}
-			if timeline > id.Timeline {
-				return 0, false, nil
-			}
-			file, err := pglogrepl.TimelineHistory(ctx, s.conn, id.Timeline)
-			if err != nil {
-				return 0, false, describe("read the timeline's history", err)
-			}
-			return switchPoint(string(file.Content), timeline)
-		},
+		Ended:  func(timeline int32) (pglogrepl.LSN, bool, error) { return timelineEnd(ctx, s.conn, id, timeline) },
 		Unused: func(since time.Time) (bool, error) { return unused(ctx, side, info, since) },
 	}
 }

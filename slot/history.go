@@ -1,11 +1,16 @@
 package slot
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // History says which WAL an LSN belongs to: LSNs of two system identifiers, or
@@ -17,6 +22,36 @@ type History struct {
 	LSN      pglogrepl.LSN
 	// Server is a name that this server has until it is restarted. Empty: not known.
 	Server string
+}
+
+// TimelineEnd is the position at which a server has left an older timeline; zero: it does not come from that one.
+func TimelineEnd(ctx context.Context, config *pgx.ConnConfig, application string, timeline int32) (pglogrepl.LSN, error) {
+	conn, err := pg.ConnectReplication(ctx, pg.ReplicationConfig(config, application))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	id, err := pglogrepl.IdentifySystem(ctx, conn)
+	if err != nil {
+		return 0, describe("ask for the timeline", err)
+	}
+	end, _, err := timelineEnd(ctx, conn, id, timeline)
+	return end, err
+}
+
+// timelineEnd says up to where the server has the WAL of a timeline, and whether it has any.
+func timelineEnd(ctx context.Context, conn *pgconn.PgConn, id pglogrepl.IdentifySystemResult, timeline int32) (pglogrepl.LSN, bool, error) {
+	if timeline == id.Timeline {
+		return id.XLogPos, true, nil
+	}
+	if timeline > id.Timeline {
+		return 0, false, nil
+	}
+	file, err := pglogrepl.TimelineHistory(ctx, conn, id.Timeline)
+	if err != nil {
+		return 0, false, describe("read the timeline's history", err)
+	}
+	return switchPoint(string(file.Content), timeline)
 }
 
 // switchPoint finds where a timeline ended, in the text of a history file: a

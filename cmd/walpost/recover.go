@@ -230,9 +230,17 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 	if r.cfg.Messages() {
 		steps = append(steps, "leave the gap open: "+checkpoint.Gap{Messages: true}.Hint())
 	}
+	var here []checkpoint.Gap // whose events this server has
+	for _, g := range r.gaps {
+		if g.Reason == checkpoint.OldPrimary {
+			steps = append(steps, fmt.Sprintf("leave gap %d open: %s", g.ID, g.Hint()))
+		} else {
+			here = append(here, g)
+		}
+	}
 	var rows []string
 	for _, t := range r.cfg.Postgres.Tables {
-		since, some := checkpoint.MissingOf(r.gaps, slot.Table{Schema: t.Schema, Name: t.Name}.String())
+		since, some := checkpoint.MissingOf(here, slot.Table{Schema: t.Schema, Name: t.Name}.String())
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
@@ -261,7 +269,9 @@ func (r *recovering) making() string {
 // lacking says how much of the tables Kafka lacks, where transaction ids do not tell what was
 // published. Empty: they do, or it cannot be found out now.
 func (r *recovering) lacking(ctx context.Context) string {
-	if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool { return g.Copied || g.PublishedBefore == "" || g.Problem != "" }) {
+	if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool {
+		return g.Reason != checkpoint.OldPrimary && (g.Copied || g.PublishedBefore == "" || g.Problem != "")
+	}) {
 		return ""
 	}
 	cfg, err := r.app.load(r.cmd, config.NeedPostgres|config.NeedSink)
@@ -608,10 +618,10 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		}
 		return how, true, nil
 	}
-	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Unconfigured() }) {
+	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
 		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), Way: gaps[0].Hint()}
 	}
-	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested }) { // noted since, or more is missing there
+	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
 		if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, gaps, r.wanted); err != nil {
 			return "", false, setupExit(pg.Describe(err))
 		}

@@ -1,6 +1,23 @@
 package pg
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// OldPrimary is a primary of an older timeline than that of the session.
+type OldPrimary struct {
+	Server
+	Config *pgx.ConnConfig // leads there and nowhere else
+}
+
+// OldPrimaries are those that answered at the last Newer.
+func (h *Hosts) OldPrimaries() []OldPrimary {
+	h.oldPrimaries.mu.Lock()
+	defer h.oldPrimaries.mu.Unlock()
+	return h.oldPrimaries.list
+}
 
 // oldPrimaries are primaries of an older timeline that answer beside the server of the session.
 // Such a server does no harm while the application does not write to it. If it does, there may be
@@ -9,6 +26,7 @@ type oldPrimaries struct {
 	mu      sync.Mutex
 	first   map[string]string // the next transaction id at the first look, by server
 	written error
+	list    []OldPrimary
 }
 
 // look takes the answers of one survey.
@@ -17,11 +35,15 @@ func (o *oldPrimaries) look(ours *Server, all []found) {
 	var written error
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.list = nil
 	for i := range all {
 		s := all[i].server
 		if s == nil || s.InRecovery || s.NextXID == "" || s.same(ours) || !s.sameCluster(ours.SystemID) || s.Timeline >= ours.Timeline {
 			continue
 		}
+		config := all[i].target.config.Copy()
+		config.ValidateConnect = nil
+		o.list = append(o.list, OldPrimary{*s, config})
 		name := s.Address + " " + s.Started
 		xid, known := o.first[name]
 		if !known {
@@ -44,5 +66,5 @@ func (o *oldPrimaries) found() error {
 func (o *oldPrimaries) say(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.written = err
+	o.written, o.list = err, nil
 }

@@ -182,28 +182,12 @@ func clamp(started, done, open time.Time) time.Time {
 // since its transaction began, or, where no column tells that, since a relay has found it, or has published the one before.
 // Zero: nothing tells.
 func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, most int) (rows int, since time.Time, err error) {
-	var done snapshot
-	var marks string
-	var strange bool
-	var at time.Time
-	var found *time.Time
-	if err := conn.QueryRow(ctx, "select done_snapshot::text, mark_column, done_at, window_at[1], "+strangeSQL+" from walpost.poll_cursor c where source = $1", name).Scan(&done, &marks, &at, &found, &strange); err != nil {
-		return 0, since, pg.Describe(err)
-	}
-	if strange {
-		return 0, since, stranger(name, at)
-	}
-	o, _, err := columnsOf(ctx, conn, table, marks, nil)
+	o, from, found, err := unpublished(ctx, conn, name, table)
 	if err != nil {
 		return 0, since, err
 	}
-	from, err := o.between(done, "", 0)
-	if err != nil {
-		return 0, since, err
-	}
-	from += " order by w." + pg.QuoteIdent(o.number)
-	if marks != "" {
-		from = pg.QuoteQualified(table.Schema, table.Name) + " w where " + pg.QuoteIdent(marks) + " is null"
+	if o.marks == "" {
+		from += " order by w." + pg.QuoteIdent(o.number)
 	}
 	started := "null::timestamptz"
 	if o.started != "" {
@@ -221,4 +205,48 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 		since = *oldest
 	}
 	return rows, since, nil
+}
+
+// unpublished gives the rows that the cursor has not passed as w, and when a relay has found the first of them.
+func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table) (o *outbox, from string, found *time.Time, err error) {
+	var done snapshot
+	var marks string
+	var strange bool
+	var at time.Time
+	if err := conn.QueryRow(ctx, "select done_snapshot::text, mark_column, done_at, window_at[1], "+strangeSQL+" from walpost.poll_cursor c where source = $1", name).Scan(&done, &marks, &at, &found, &strange); err != nil {
+		return nil, "", nil, pg.Describe(err)
+	}
+	if strange {
+		return nil, "", nil, stranger(name, at)
+	}
+	if o, _, err = columnsOf(ctx, conn, table, marks, nil); err != nil {
+		return nil, "", nil, err
+	}
+	if marks != "" {
+		return o, pg.QuoteQualified(table.Schema, table.Name) + " w where " + pg.QuoteIdent(marks) + " is null", found, nil
+	}
+	from, err = o.between(done, "", 0)
+	return o, from, found, err
+}
+
+// OnlyThere counts the rows that wait on an old primary, and that this server lacks. It looks at the newest ones, and gives their
+// highest number. Both servers give out the same numbers and transaction ids, so it compares the content.
+func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table) (rows int, highest int64, err error) {
+	o, from, _, err := unpublished(ctx, there, name, table)
+	if err != nil {
+		return 0, 0, err
+	}
+	number := "w." + pg.QuoteIdent(o.number)
+	sum := "encode(sha256(convert_to((to_jsonb(w.*) - " + pg.QuoteLiteral(o.marks) + ")::text, getdatabaseencoding())), 'hex')"
+	var numbers []int64
+	var sums []string
+	err = there.QueryRow(ctx, "select array_agg("+number+"::bigint), array_agg("+sum+") from (select * from "+from+" order by "+number+" desc limit "+strconv.Itoa(fewRows)+") w").Scan(&numbers, &sums)
+	if err == nil && len(numbers) > 0 {
+		err = here.QueryRow(ctx, "select count(*), coalesce(max(n), 0) from (select * from unnest($1::bigint[], $2::text[]) except select "+number+", "+sum+
+			" from "+pg.QuoteQualified(table.Schema, table.Name)+" w where "+number+" = any ($1::bigint[])) lacking (n)", numbers, sums).Scan(&rows, &highest)
+	}
+	if err != nil {
+		return 0, 0, pg.Describe(err)
+	}
+	return rows, highest, nil
 }

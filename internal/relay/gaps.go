@@ -73,6 +73,9 @@ func (g *gaps) note(r *Relay, gap checkpoint.Gap) {
 		zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", gap.Hint()))
 }
 
+// NoteGap takes a gap that was found outside of the stream.
+func (r *Relay) NoteGap(gap checkpoint.Gap) { r.recovery.gaps.note(r, gap) }
+
 // refresh makes the next update read the open gaps.
 func (g *gaps) refresh() {
 	g.mu.Lock()

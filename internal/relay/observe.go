@@ -97,7 +97,7 @@ func (r *Relay) Snapshot() Snapshot {
 		s.Ready, s.StandbyReady, s.Reason = false, false, "standby_missing"
 		s.explain(heldBack)
 	}
-	if s.Ready && r.opt.CommitsElsewhere != nil {
+	if (s.Ready || s.Reason == "gap") && r.opt.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.CommitsElsewhere(); err != nil {
 			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason
 			s.explain(err)

@@ -50,6 +50,9 @@ func (w *wiring) streams(at *pgx.ConnConfig, s session) {
 	h := s.History()
 	w.hosts.Streamed(h.SystemID, h.Timeline)
 	w.stream.Store(&s)
+	if h.Timeline > 1 {
+		w.lookNow() // an old primary may be there
+	}
 	go func() {
 		<-s.Done()
 		w.hosts.Ended(at)
@@ -75,10 +78,13 @@ func (w *wiring) watch(ctx context.Context) {
 		at := w.hosts.Config()
 		known := w.hosts.Elsewhere() != nil
 		err := w.hosts.Newer(ctx)
-		if two, ok := errors.AsType[*pg.Error](w.hosts.Elsewhere()); ok && !known { // readiness forgets it when that server stops
+		if two, ok := errors.AsType[*pg.Error](w.hosts.Elsewhere()); ok && !known {
 			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.Way))
 		}
 		w.lookAtPrimary(ctx)
+		if err == nil {
+			w.compareOldPrimaries(ctx)
+		}
 		if err == nil || ctx.Err() != nil || at != w.hosts.Config() {
 			continue
 		}

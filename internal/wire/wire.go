@@ -174,6 +174,7 @@ func New(opt Options) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.noteGap = r.NoteGap
 	i := &Instance{relay: r, watch: w.watch, guard: guard, standbys: standbys}
 	if translation.Heartbeat != nil && translation.HeartbeatQuery != "" {
 		i.beside = w.heartbeatQuery
@@ -283,7 +284,9 @@ type wiring struct {
 	stays          atomic.Pointer[pg.Error]
 	// partitionsBlocked is nil where there are all partitions for times to come.
 	partitionsBlocked atomic.Pointer[kept]
-	topicNoted        bool // the topic template
+	noteGap           func(checkpoint.Gap)
+	compared          map[pg.Server]bool // old primaries, as they were then; for watch alone
+	topicNoted        bool               // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since
 	named     map[string]bool // the topics of the rows that a snapshot reads; nil: not known
