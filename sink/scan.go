@@ -56,6 +56,12 @@ func (s *Scanned) clone() *Scanned {
 	return &c
 }
 
+// Scan reads so many partitions at once, and so many bytes of each. Unpacked, the records take ten times that.
+const (
+	scanParallel = 2
+	scanBytes    = 256 << 10
+)
+
 // Scan reads topics, and hands over their records, some at a time and each partition in its
 // order. What a transaction has not committed is left out. It is called from several goroutines,
 // for different partitions; the records are good until it returns. After passing failures it
@@ -68,7 +74,7 @@ func (k *Kafka) Scan(ctx context.Context, opt ScanOptions, each func([]Scanned) 
 		return nil, fmt.Errorf("look for the topics: %w", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(tailParallel)
+	group.SetLimit(scanParallel)
 	for p, b := range ranges {
 		group.Go(func() error {
 			if err := s.partition(ctx, p, b); err != nil {
@@ -177,7 +183,7 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 
 func (s *scan) partition(ctx context.Context, p Partition, b bounds) error {
 	span := s.spans[p]
-	r := &scanner{ledPartition: ledPartition{Partition: p, leader: b.leader}, open: make(map[int64][]Scanned)}
+	r := &scanner{ledPartition: ledPartition{Partition: p, leader: b.leader, most: scanBytes}, open: make(map[int64][]Scanned)}
 	for from := b.First; from < b.Last; {
 		var next int64
 		err := s.again(ctx, func(call context.Context) (err error) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -423,6 +424,7 @@ func (r *comparison) readBeyond(ctx context.Context, part sink.ScanOptions) erro
 
 // scan adds the records that are wanted.
 func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func(*entry) bool) (map[sink.Partition]*sink.Span, error) {
+	rooms := sync.Pool{New: func() any { return new([]entry) }}
 	spans, err := r.Kafka.Scan(ctx, opt, func(list []sink.Scanned) error {
 		if len(list) == 0 {
 			return nil
@@ -436,7 +438,10 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		}
 		r.mu.Unlock()
 		topic := r.topic(p.Topic)
-		entries := make([]entry, 0, len(list))
+		room := rooms.Get().(*[]entry)
+		defer rooms.Put(room)
+		*room = slices.Grow(*room, len(list))
+		entries := *room
 		others := int64(0)
 		var e entry // one for all records
 		var event bool

@@ -53,26 +53,22 @@ type order struct {
 	rest func(a, b *entry) int
 }
 
-func (o *order) compare(a, b *entry) int {
-	if x, y := o.hash(a), o.hash(b); x != y {
-		return cmp.Compare(x, y)
-	}
-	return o.rest(a, b)
-}
-
 var byID = order{func(e *entry) uint64 { return e.id }, func(a, b *entry) int { return cmp.Compare(a.at, b.at) }}
 
 var byKey = order{func(e *entry) uint64 { return e.key }, func(a, b *entry) int {
 	if a.flags&b.flags&removed != 0 {
 		return cmp.Compare(b.order, a.order)
 	}
-	return cmp.Or(cmp.Compare(a.flags&removed, b.flags&removed), cmp.Compare(b.flags&home, a.flags&home), cmp.Compare(a.at, b.at))
+	if (a.flags^b.flags)&(removed|home) == 0 {
+		return cmp.Compare(a.at, b.at)
+	}
+	return cmp.Or(cmp.Compare(a.flags&removed, b.flags&removed), cmp.Compare(b.flags&home, a.flags&home))
 }}
 
 var byPlace = order{func(e *entry) uint64 { return e.at }, func(a, b *entry) int { return 0 }}
 
-// sorter orders entries. So many are held in memory, the others are in temporary files that
-// have no name any more.
+// sorter orders entries. So many are held in memory, the others are in a temporary file that
+// has no name any more.
 type sorter struct {
 	dir  string
 	by   order
@@ -80,7 +76,9 @@ type sorter struct {
 
 	chunk  []entry
 	hashes []hashed // of the chunk, while it is sorted
-	runs   []*os.File
+	ends   []int32  // for sort
+	file   *os.File
+	runs   []int64 // bytes of the sorted parts of the file, one after the other
 	count  int64
 }
 
@@ -91,8 +89,9 @@ type hashed struct {
 }
 
 const (
-	chunkEntries = 1 << 18 // 15 MB
-	blockEntries = 1 << 9  // are written and read at once
+	chunkEntries = 1 << 16 // 3.7 MB: the processor's cache has much of it
+	blockEntries = 1 << 10 // are written and read at once
+	readEntries  = 1 << 16 // a reader has about so many in memory, of all runs together
 )
 
 const roomWay = "name a folder with the variable TMPDIR, or with --temp-dir of walpost verify; in a container, mount a volume at /tmp. 100 million events take some 15 GB"
@@ -122,7 +121,9 @@ func (s *sorter) add(list ...entry) error {
 // bring them nearly to their places.
 func (s *sorter) sort() []hashed {
 	const first = 16
-	ends := make([]int32, 1<<first+1)
+	s.ends = slices.Grow(s.ends[:0], 1<<first+1)[:1<<first+1]
+	ends := s.ends
+	clear(ends)
 	for i := range s.chunk {
 		ends[s.by.hash(&s.chunk[i])>>(64-first)+1]++
 	}
@@ -153,19 +154,22 @@ func (s *sorter) sort() []hashed {
 
 func (s *sorter) spill() error {
 	sorted := s.sort()
-	f, err := os.CreateTemp(s.dir, "walpost-verify-")
-	if err != nil {
-		return &Error{Text: "no room for what is compared: " + err.Error(), Way: roomWay}
+	if s.file == nil {
+		f, err := os.CreateTemp(s.dir, "walpost-verify-")
+		if err != nil {
+			return &Error{Text: "no room for what is compared: " + err.Error(), Way: roomWay}
+		}
+		s.file = f
+		_ = os.Remove(f.Name()) // it is there until it is closed
 	}
-	s.runs = append(s.runs, f)
-	_ = os.Remove(f.Name()) // it is there until it is closed
+	s.runs = append(s.runs, int64(len(sorted)*entrySize))
 	block := make([]entry, 0, blockEntries)
 	for list := range slices.Chunk(sorted, blockEntries) {
 		block = block[:0]
 		for _, h := range list {
 			block = append(block, s.chunk[h.i])
 		}
-		if _, err := f.Write(raw(block)); err != nil {
+		if _, err := s.file.Write(raw(block)); err != nil {
 			return &Error{Text: "no room for what is compared: " + err.Error(), Way: roomWay}
 		}
 	}
@@ -186,15 +190,15 @@ func (s *sorter) finish() error {
 			sorted = append(sorted, s.chunk[h.i])
 		}
 	}
-	s.chunk, s.hashes = sorted, nil
+	s.chunk, s.hashes, s.ends = sorted, nil, nil
 	return nil
 }
 
 func (s *sorter) close() {
-	for _, f := range s.runs {
-		_ = f.Close()
+	if s.file != nil {
+		_ = s.file.Close()
 	}
-	s.runs, s.chunk = nil, nil
+	s.file, s.runs, s.chunk = nil, nil, nil
 }
 
 // reader gives the entries of a finished sorter in their order. It can be made again.
@@ -204,6 +208,7 @@ type reader struct {
 }
 
 type run struct {
+	hash  uint64    // of its next entry
 	next  []entry   // in memory
 	file  io.Reader // has what follows; nil: nothing does
 	block []entry
@@ -212,14 +217,18 @@ type run struct {
 func (s *sorter) reader() (*reader, error) {
 	r := &reader{by: s.by}
 	runs := []*run{{next: s.chunk}}
-	for _, f := range s.runs {
-		runs = append(runs, &run{file: io.NewSectionReader(f, 0, 1<<62), block: make([]entry, blockEntries)})
+	var at int64
+	for _, size := range s.runs {
+		block := min(max(readEntries/len(s.runs), 16), blockEntries)
+		runs = append(runs, &run{file: io.NewSectionReader(s.file, at, size), block: make([]entry, block)})
+		at += size
 	}
 	for _, run := range runs {
 		if err := run.fill(); err != nil {
 			return nil, err
 		}
 		if len(run.next) > 0 {
+			run.hash = r.by.hash(&run.next[0])
 			r.heap = append(r.heap, run)
 		}
 	}
@@ -242,11 +251,15 @@ func (r *run) fill() error {
 	return nil
 }
 
+func (r *reader) before(a, b *run) bool {
+	return a.hash < b.hash || a.hash == b.hash && r.by.rest(&a.next[0], &b.next[0]) < 0
+}
+
 func (r *reader) down(i int) {
 	for {
 		least := i
 		for _, child := range [...]int{2*i + 1, 2*i + 2} {
-			if child < len(r.heap) && r.by.compare(&r.heap[child].next[0], &r.heap[least].next[0]) < 0 {
+			if child < len(r.heap) && r.before(r.heap[child], r.heap[least]) {
 				least = child
 			}
 		}
@@ -276,6 +289,8 @@ func (r *reader) pop() (entry, error) {
 	if len(first.next) == 0 {
 		r.heap[0] = r.heap[len(r.heap)-1]
 		r.heap = r.heap[:len(r.heap)-1]
+	} else {
+		first.hash = r.by.hash(&first.next[0])
 	}
 	r.down(0)
 	return e, nil

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -16,7 +17,7 @@ func TestSorter(t *testing.T) {
 		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, rand.Uint64(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32()), uint16(rand.Uint32())})
 	}
 	want := slices.Clone(all)
-	slices.SortFunc(want, func(a, b entry) int { return byID.compare(&a, &b) })
+	slices.SortFunc(want, func(a, b entry) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.at, b.at)) })
 	for _, most := range []int{2000, 1000, 300, 7} {
 		s := newSorter(t.TempDir(), byID)
 		s.most = most
