@@ -157,6 +157,14 @@ const recordOverhead = 256
 
 func (r *Record) cost() int64 { return int64(bodySize(r)) + recordOverhead }
 
+// hugeCost is the cost of a huge record, and zero for others. While it waits to be kept, the others need not wait: see pool.charged.
+func (r *Record) hugeCost() int64 {
+	if cost := r.cost(); cost > maxKept {
+		return cost
+	}
+	return 0
+}
+
 // clone copies a record that the caller will use again.
 func (r *Record) clone() *Record {
 	c := *r
@@ -191,6 +199,7 @@ func (k *Kafka) divert(r *Record) bool {
 // keep hands a record over to be kept. Its memory is charged already.
 func (k *Kafka) keep(r Quarantined) {
 	k.quarantine.list = append(k.quarantine.list, r)
+	k.pool.huge += r.hugeCost()
 	select {
 	case k.quarantine.work <- struct{}{}:
 	default:
@@ -478,6 +487,7 @@ func (k *Kafka) kept(list []Quarantined) {
 	k.quarantine.hold = nil
 	for i := range list {
 		k.pool.used -= list[i].cost()
+		k.pool.huge -= list[i].hugeCost()
 		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
 	}
 	k.quarantine.list = slices.Delete(k.quarantine.list, 0, len(list))

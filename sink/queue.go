@@ -72,7 +72,7 @@ type pool struct {
 	free  [classes][]*block
 	large []*block // of other sizes
 	used  int64
-	huge  int64 // part of used: blocks above maxKept
+	huge  int64 // part of used: blocks above maxKept, and such records on their way into quarantine
 }
 
 // charged is what counts against a limit when so many bytes more are taken. Huge

@@ -41,7 +41,7 @@ func TestBinaryIsLikeJSON(t *testing.T) {
 func TestBinaryRefused(t *testing.T) {
 	t.Parallel()
 	for content, want := range map[string]string{
-		"\x01abc":                               "too short",
+		"\x01abc":                                    "too short",
 		binaryMessage("order|o-1||Created"):          "no zero byte",
 		binaryMessage("order|||Created||||||"):       "missing",
 		binaryMessage("a b|o-1||Created||||||"):      "other characters",

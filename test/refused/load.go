@@ -159,6 +159,7 @@ func (l *load) take(ctx context.Context) error {
 			if err := l.write(ctx, n, row{aggregateType: control, aggregateID: fmt.Sprint(n), pad: k.row.pad}); err != nil {
 				return err
 			}
+			time.Sleep(l.arena.opt.apart)
 			n++
 		}
 	}
@@ -186,6 +187,7 @@ func (l *load) refuse(ctx context.Context) error {
 					return err
 				}
 			}
+			time.Sleep(l.arena.opt.apart)
 			n++
 		}
 		total += k.count

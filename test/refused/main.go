@@ -18,6 +18,7 @@ type options struct {
 	rate       int
 	aggregates int
 	phase      time.Duration
+	apart      time.Duration
 	kill       time.Duration
 	missing    time.Duration
 	pg         int
@@ -31,6 +32,7 @@ func parse(args []string, out io.Writer) (o options, err error) {
 	flags.IntVar(&o.rate, "rate", 2000, "events a `second`")
 	flags.IntVar(&o.aggregates, "aggregates", 1000, "`number` of aggregates")
 	flags.DurationVar(&o.phase, "phase", 40*time.Second, "how long the load is measured before, and with, the refused events")
+	flags.DurationVar(&o.apart, "apart", 0, "`time` between two refused events; 0: all 15 MB come at once")
 	flags.DurationVar(&o.kill, "kill", 0, "kill the relay with SIGKILL so `often`; 0: never")
 	flags.DurationVar(&o.missing, "topic-missing-after", 0, "quarantine.topic_missing_after; 0: its default")
 	flags.IntVar(&o.pg, "pg", 0, "`major` version of PostgreSQL; 0: any")
