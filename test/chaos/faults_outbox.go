@@ -10,13 +10,16 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// outboxFaults are migrations that take the outbox table away from the relay.
+// outboxFaults take the outbox table, its rows or the slot away from the relay.
 func outboxFaults() []fault {
 	return []fault{
 		{"pg-publication-alter", "the outbox table leaves the publication and comes back between two looks of the relay", postgresDomain, operated | slotOnly, pgPublicationAlter},
 		{"pg-publication-drop", "the publication is dropped and made anew between two looks of the relay", postgresDomain, operated | slotOnly, pgPublicationDrop},
 		{"pg-publication-away", "one of these two happens while the relay is away", postgresDomain | relayDomain, operated | slotOnly, pgPublicationAway},
 		{"pg-table", "the outbox table is renamed and replaced while the relay is away", postgresDomain | relayDomain, operated | slotOnly, pgTable},
+		{"pg-slot-drop", "the slot is dropped under the relay", postgresDomain, operated | slotOnly, pgSlotDrop},
+		{"pg-cleanup", "cleanup deletes all rows that may go", postgresDomain, slotOnly, pgCleanup},
+		{"pg-cleanup-away", "cleanup runs while the relay is away, and then the slot is dropped", postgresDomain | relayDomain, operated | slotOnly, pgCleanupAway},
 	}
 }
 

@@ -67,7 +67,7 @@ func (s *servers) judgeAgain(ctx context.Context) error {
 
 // outboxTables are all that were an outbox once; faults rename them.
 const outboxTables = `select string_agg(format('select event_id from %s', oid::regclass), ' union all ')
-	from pg_class where relnamespace = 'public'::regnamespace and relkind = 'r' and relname like 'outbox_events%'`
+	from pg_class where relnamespace = 'public'::regnamespace and relkind = 'r' and (relname like 'outbox_events%' or relname = 'cleaned_rows')`
 
 func (s *servers) outboxSize(ctx context.Context) (n int, err error) {
 	err = s.once(ctx, func(db *pgx.Conn) error {

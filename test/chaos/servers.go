@@ -137,6 +137,10 @@ func (s *servers) prepare(ctx context.Context) error {
 		// Not the relay's publication: that one is changed by faults.
 		`create publication ` + judgeSlot + ` for table public.outbox_events with (publish = 'insert')`,
 		`select pg_create_logical_replication_slot('` + judgeSlot + `', 'pgoutput')`,
+		// The judge counts what cleanup has deleted as rows of the outbox.
+		`create table cleaned_rows (event_id uuid, created_at timestamptz)`,
+		`create function note_cleaned() returns trigger language plpgsql as $$
+			begin insert into public.cleaned_rows select event_id, created_at from gone; return null; end $$`,
 		// What has waited for a topic leaves no trace in quarantine.
 		`create table set_aside (event_id text)`,
 		`create function note_set_aside() returns trigger language plpgsql security definer as $$

@@ -192,7 +192,7 @@ func (w *writer) several(n int) []aggregate {
 }
 
 const insertEvent = `insert into public.outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-	values ($1, $2, $3, 'Changed', $4, now())`
+	values ($1, $2, $3, 'Changed', $4, now() - interval '2 hours')` // so old that cleanup may delete it
 
 // versions locks an aggregate until the end of the transaction and takes the
 // next n versions; it returns the first one.
