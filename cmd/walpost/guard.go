@@ -33,7 +33,8 @@ The limits are the server's max_slot_wal_keep_size, and guard.wal_budget. Exit c
 that somebody has to do something now.
 
 With guard.on_critical: release it lets the WAL go minutes before the limit, if no relay
-uses the slot. The events are still in the outbox table: the next relay publishes them from
+uses the slot; a relay with this setting does it by itself.
+The events are still in the outbox table: the next relay publishes them from
 there, before it streams. Where somebody has deleted rows since the last checkpoint, or has
 taken a partition away, guard keeps the WAL: nothing else may have these events.`,
 		Example: `  walpost guard --once --guard-wal-budget 50GiB

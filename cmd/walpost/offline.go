@@ -83,7 +83,7 @@ func (a *app) withRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn,
 	var failed error
 	interrupted := false
 	// The relay stops softly at a signal, which would end ctx at once.
-	err = a.relay(context.WithoutCancel(ctx), cfg, func(ctx context.Context) {
+	err = a.relay(context.WithoutCancel(ctx), cmd, cfg, func(ctx context.Context) {
 		outcome, failed = f(ctx)
 		interrupted = ctx.Err() != nil
 	})

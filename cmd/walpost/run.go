@@ -47,11 +47,11 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return a.relay(cmd.Context(), cfg, nil)
+	return a.relay(cmd.Context(), cmd, cfg, nil)
 }
 
 // relay relays until a signal comes, or until beside returns, which may be nil.
-func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context.Context)) error {
+func (a *app) relay(ctx context.Context, cmd *cobra.Command, cfg *config.Config, beside func(context.Context)) error {
 	log, err := a.logger(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
@@ -60,10 +60,19 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 		// When the reader of the log has ended, a write fails, and the relay goes on.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
-	info, _ := debug.ReadBuildInfo()
-	built := newVersionInfo(info, version, revision)
 	intake, hard, stop := signals(ctx, log)
 	defer stop()
+	if beside == nil && cfg.Sink == config.SinkKafka && cfg.Guard.OnCritical == config.GuardRelease {
+		return a.relayReleasing(intake, hard, cmd, cfg, log)
+	}
+	return a.runInstance(intake, hard, wire.Options{Config: cfg, Log: log}, beside)
+}
+
+// runInstance runs one instance of the relay to its end.
+func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside func(context.Context)) error {
+	cfg, log := opt.Config, opt.Log
+	info, _ := debug.ReadBuildInfo()
+	built := newVersionInfo(info, version, revision)
 	translation, err := a.translation(intake, cfg, log)
 	if errors.Is(err, wire.ErrStopped) {
 		return nil
@@ -71,10 +80,9 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 	if err != nil {
 		return err
 	}
-	instance, err := wire.New(wire.Options{
-		Config: cfg, Version: built.Version, Revision: built.Revision,
-		Stdout: a.stdout, ReadFile: a.readFile, Translation: translation, Log: log, Way: a.given.way,
-	})
+	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
+	opt.Stdout, opt.ReadFile, opt.Way = a.stdout, a.readFile, a.given.way
+	instance, err := wire.New(opt)
 	if err != nil {
 		return startExit(err)
 	}
@@ -96,8 +104,10 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 	}
 	err = instance.Run(intake, hard)
 	switch {
+	case errors.Is(context.Cause(hard), errOutOfRoom) && !relay.IsFenced(err):
+		return errOutOfRoom
 	case err == nil:
-		a.dropOnStop(ctx, cfg, log)
+		a.dropOnStop(context.WithoutCancel(hard), cfg, log)
 		log.Info("stopped")
 		return nil
 	case relay.IsFenced(err):

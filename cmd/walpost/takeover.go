@@ -155,7 +155,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		}()
 		defer func() { stop(); <-ended }()
 	}
-	return a.relay(cmd.Context(), cfg, nil)
+	return a.relay(cmd.Context(), cmd, cfg, nil)
 }
 
 // noteTakeover moves an older checkpoint of ours to where Debezium has come since:

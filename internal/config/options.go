@@ -260,7 +260,7 @@ func Options() []Option {
 		{
 			Name: "guard.on_critical", Flag: "guard-on-critical", Group: groupGuard, Default: GuardHold,
 			Enum: []string{GuardHold, GuardRelease},
-			Help: "what \"walpost guard\" does minutes before that, when no relay runs: release lets the WAL go, and the next relay publishes from the table",
+			Help: "what the relay, or \"walpost guard\", does minutes before that: release lets the WAL go, and its events are published from the table",
 			at:   func(c *Config) any { return &c.Guard.OnCritical },
 		},
 

@@ -38,6 +38,9 @@ func (w *wiring) guard(ctx context.Context) {
 		case v.Stage < before && v.Stage == guard.Calm:
 			w.opt.Log.Info("there is room for the WAL again")
 		}
+		if v.Stage == guard.Release && v.Fault == guard.Ours && w.opt.OutOfRoom != nil {
+			w.opt.OutOfRoom()
+		}
 	}
 }
 

@@ -32,6 +32,9 @@ import (
 
 // Options are what the configuration does not say.
 type Options struct {
+	// OutOfRoom is called at each look while the slot is in the guard's last stage; may be nil.
+	OutOfRoom func()
+
 	Config   *config.Config
 	Version  string
 	Revision string

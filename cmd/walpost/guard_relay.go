@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/guard"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// errOutOfRoom ends an instance, so that its slot can be released.
+var errOutOfRoom = errors.New("there is no more room for WAL")
+
+// afterRefusal is how long the relay runs undisturbed after a release that was not done.
+const afterRefusal = 5 * time.Minute
+
+// relayReleasing relays with guard.on_critical: release. In the guard's last stage it ends the instance as a kill would, does what
+// "walpost guard" does, and starts another instance. So an instance never confirms what Kafka lacks (I1).
+func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, cfg *config.Config, log *zap.Logger) error {
+	var notBefore time.Time
+	for {
+		running, end := context.WithCancelCause(hard)
+		err := a.runInstance(intake, running, wire.Options{Config: cfg, Log: log, OutOfRoom: func() {
+			if intake.Err() == nil && time.Now().After(notBefore) {
+				end(errOutOfRoom)
+			}
+		}}, nil)
+		end(nil)
+		if !errors.Is(err, errOutOfRoom) {
+			return err
+		}
+		if err := a.releaseForRelay(intake, cmd, log); err != nil {
+			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", cli.Hint(err)), zap.Duration("retry_in", afterRefusal))
+			notBefore = time.Now().Add(afterRefusal)
+		}
+	}
+}
+
+// releaseForRelay releases the slot, unless another instance has just done that.
+func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.Logger) error {
+	r, done, err := a.onSlot(cmd, &slotFlags{})
+	if err != nil {
+		return err
+	}
+	defer done()
+	// A second instance ends at its next look, too. The lock lets one of the two go first.
+	waiting, cancel := context.WithTimeout(ctx, 2*r.cfg.Postgres.PollInterval+10*time.Second)
+	defer cancel()
+	if _, err := r.checkpointConn.Exec(waiting, "select pg_advisory_lock(hashtextextended('walpost release ' || $1::text, 0))", r.info.Name); err != nil {
+		return pg.Describe(err)
+	}
+	for {
+		inUse := r.idle(ctx)
+		if r.info == nil {
+			return inUse
+		}
+		if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
+			return err
+		}
+		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
+		switch {
+		case v.Stage < guard.Release || v.Fault != guard.Ours:
+			return nil
+		case inUse == nil && v.Helps:
+			log.Warn("the WAL is let go: its events will be published from the table", zap.String("detail", v.String()))
+			return r.release(ctx, &v)
+		case waiting.Err() == nil:
+			time.Sleep(100 * time.Millisecond)
+		case inUse != nil:
+			return inUse
+		default:
+			return &slot.Error{Text: walText(r.info, &v) + "; others hold the same WAL", Way: `"walpost guard --once" names them`}
+		}
+	}
+}
