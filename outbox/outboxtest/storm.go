@@ -38,10 +38,16 @@ import (
 // the storm pointless, and fails it, too.
 func Storm(t testing.TB, c *outbox.Consumer, h outbox.Handler, events []outbox.Message, check func()) {
 	t.Helper()
+	StormWithOutage(t, 0, c, h, events, check)
+}
+
+// StormWithOutage is Storm in which what the handler needs is away for at least so long. It takes that time.
+func StormWithOutage(t testing.TB, outage time.Duration, c *outbox.Consumer, h outbox.Handler, events []outbox.Message, check func()) {
+	t.Helper()
 	if c == nil || h == nil || check == nil || len(events) == 0 {
 		t.Fatalf("outboxtest: Storm needs a consumer, a handler, events and a check")
 	}
-	s := &storm{consumer: c, handler: h, applied: map[uuid.UUID]int{}, killed: map[uuid.UUID]bool{}}
+	s := &storm{consumer: c, handler: h, back: time.Now().Add(outage), applied: map[uuid.UUID]int{}, killed: map[uuid.UUID]bool{}}
 	// The first one comes alone: a consumer without a pool is found out before
 	// anything uses its one connection at the same time.
 	s.note(s.deliver(t.Context(), events[0]))
@@ -64,6 +70,7 @@ func Storm(t testing.TB, c *outbox.Consumer, h outbox.Handler, events []outbox.M
 type storm struct {
 	consumer *outbox.Consumer
 	handler  outbox.Handler
+	back     time.Time // the outage does not end before
 
 	mu         sync.Mutex
 	calls      int // of the handler
@@ -170,6 +177,8 @@ func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 			return fmt.Errorf("%s was applied twice", &m)
 		case err == nil || errors.Is(err, outbox.ErrGap):
 			return err
+		case ctx.Err() == nil && time.Now().Before(s.back):
+			try = 0
 		case try == tries || ctx.Err() != nil:
 			return fmt.Errorf("%s could not be delivered in %d attempts: %w (the consumer needs a pool: connections are cut)", &m, try, err)
 		}
@@ -183,16 +192,16 @@ func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 	}
 }
 
-// outage is how many calls of the handler fail at first: more than the attempts of one
+// failedCalls is how many calls of the handler fail at first: more than the attempts of one
 // delivery.
-const outage = 7
+const failedCalls = 7
 
 // killing is the handler in a process that is killed, once per event, when the
 // work is done and not committed.
 func (s *storm) killing(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 	s.mu.Lock()
 	s.calls++
-	away := s.calls <= outage
+	away := s.calls <= failedCalls || time.Now().Before(s.back)
 	s.mu.Unlock()
 	if away {
 		return errors.New("outboxtest: what the handler needs is away")

@@ -3,6 +3,7 @@ package outboxtest_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"testing"
 	"time"
 
@@ -38,6 +39,24 @@ func TestO6StormAppliesOnce(t *testing.T) {
 			outboxtest.Storm(t, consumer(t, outbox.BeginWith(db, pgx.TxOptions{IsoLevel: c.isolation}), c.options), h, events, check(len(events)))
 		})
 	}
+}
+
+var outage = flag.Duration("outage", 3*time.Second, "how long what the handler needs is away in TestStormWithOutage")
+
+// TestStormWithOutage: with the default options an outage costs no event and no manual step. A consumer with less patience fails.
+func TestStormWithOutage(t *testing.T) {
+	t.Parallel()
+	db := open(t, outbox.SchemaOptions{})
+	h, check := ledger(t, db)
+	events := moves(t, db, 3, 4, true)
+	c, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "patient"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	outboxtest.StormWithOutage(t, *outage, c, h, events, check(len(events)))
+	wantFailure(t, "is away", func(tb testing.TB) {
+		outboxtest.StormWithOutage(tb, time.Minute, consumer(t, db, outbox.ConsumerOptions{Name: "impatient", RetryFor: time.Second}), h, events[:1], func() {})
+	})
 }
 
 // TestStormTwoConsumers: consumers that share a database do not shadow each other.
