@@ -35,8 +35,9 @@ type app struct {
 	given   *given         // nil before load
 	running *wire.Instance // the relay that a command runs itself; nil: none
 
-	connector *connectorconfig.Spec // what load has read of a connector's file; nil: none
-	storage   takeover.Storage      // of the connector's position
+	connector      *connectorconfig.Spec // what load has read of a connector's file; nil: none
+	connectorState string                // what a running Kafka Connect says of the connector; empty: nothing
+	storage        takeover.Storage      // of the connector's position
 }
 
 // load reads the configuration with the command's flags, says the warnings and

@@ -106,7 +106,7 @@ func (a *app) readOptions(ctx context.Context, d config.Debezium) (connectorconf
 	if err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	opt.ConfigData = found.connector
+	opt.ConfigData, a.connectorState = found.connector, found.state
 	if opt.Worker == "" {
 		opt.Worker, opt.WorkerData = found.address, found.worker
 	}

@@ -119,6 +119,8 @@ func connect(t *testing.T, connector string) string {
 	t.Helper()
 	answers := map[string]string{
 		"GET /connectors/orders": `{"name": "orders", "config": ` + connector + `, "tasks": [], "type": "source"}`,
+		"GET /connectors/orders/status": `{"connector": {"state": "RUNNING"}, "tasks": [{"id": 0, "state": "FAILED",
+			"trace": "ConnectException: gave up\n\tat a.b\nCaused by: RecordTooLargeException: too large\n\tat c.d\n"}]}`,
 		"GET /connector-plugins": `[{"class": "io.debezium.connector.postgresql.PostgresConnector", "type": "source", "version": "3.1.2.Final"}]`,
 		"PUT /connector-plugins/PostgresConnector/config/validate": `{"configs": [
 			{"definition": {"name": "key.converter", "default_value": "org.apache.kafka.connect.storage.StringConverter"}},
@@ -152,7 +154,7 @@ func TestExplainRunningConnector(t *testing.T) {
 		t.Errorf("%v: got %+v", err, got)
 	}
 	got = execute(t, nil, "debezium", "explain", url+"/connectors/orders", "--worker", workerFile(t, stringConverters))
-	if got.code != 0 || got.stderr != "" {
+	if got.code != 0 || got.stderr != "note: in Kafka Connect the connector is RUNNING, and its task is FAILED: RecordTooLargeException: too large\n" {
 		t.Errorf("with the worker's file: got %+v", got)
 	}
 	got = execute(t, nil, "debezium", "explain", url+"/connectors/other")

@@ -56,6 +56,7 @@ type explanation struct {
 	Version string                  `json:"version"`
 	Result  string                  `json:"result"`
 	Verdict string                  `json:"verdict"`
+	Status  string                  `json:"status,omitempty"` // of a connector that is named by its address
 	Keys    []connectorconfig.Entry `json:"keys"`
 }
 
@@ -72,9 +73,12 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 		verdict, result, code = "Runs, with "+plural(n, "difference")+".", "runs with differences", cli.Findings
 	}
 	if a.json() {
-		err = cli.WriteJSON(a.stdout, explanation{file, d.Worker, report.Version, result, verdict, entries})
+		err = cli.WriteJSON(a.stdout, explanation{file, d.Worker, report.Version, result, verdict, a.connectorState, entries})
 	} else {
 		err = printExplanation(a.stdout, verdict, file, entries, all)
+		if a.connectorState != "" {
+			cli.PrintNote(a.stderr, a.connectorState)
+		}
 	}
 	if err != nil || code == cli.OK {
 		return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/logging"
 )
 
 // isAddress says that a connector is named by its address in Kafka Connect.
@@ -24,12 +26,13 @@ type fetched struct {
 	address   string // of the worker
 	connector []byte // JSON
 	worker    []byte // .properties: the converters that the connector leaves to it
+	state     string // of the connector and its task, in words; empty: not said
 	version   string // of Debezium; empty: not said
 }
 
 const connectorWay = "name the connector as http://HOST:8083/connectors/NAME; curl has to be able to read it from here"
 
-// fetchConnector asks Kafka Connect for a connector, for the version of Debezium, and
+// fetchConnector asks Kafka Connect for a connector and its status, for the version of Debezium, and
 // for the converters of the worker. The options of those are not served.
 func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 	u, err := url.Parse(address)
@@ -57,6 +60,9 @@ func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 	if err := json.Unmarshal(f.connector, &connector); err != nil {
 		return nil, cli.UsageError(u.Redacted()+" does not answer as Kafka Connect does", connectorWay)
 	}
+	if status, err := ask(http.MethodGet, "/connectors/"+name+"/status", ""); err == nil {
+		f.state = connectorState(status)
+	}
 	class := connector.Config["connector.class"]
 	if plugins, err := ask(http.MethodGet, "/connector-plugins", ""); err == nil {
 		var list []struct{ Class, Version string }
@@ -76,6 +82,28 @@ func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 		f.worker = workerConverters(answer)
 	}
 	return f, nil
+}
+
+// connectorState puts Connect's answer into words. Of a stack trace it takes the last cause.
+func connectorState(answer []byte) string {
+	type part struct{ State, Trace string }
+	var status struct {
+		Connector part
+		Tasks     []part
+	}
+	if json.Unmarshal(answer, &status) != nil || status.Connector.State == "" {
+		return ""
+	}
+	text, trace := "in Kafka Connect the connector is "+status.Connector.State, status.Connector.Trace
+	for _, task := range status.Tasks {
+		text, trace = text+", and its task is "+task.State, cmp.Or(task.Trace, trace)
+	}
+	if trace == "" {
+		return text
+	}
+	causes := strings.Split(trace, "\nCaused by: ")
+	cause, _, _ := strings.Cut(causes[len(causes)-1], "\n")
+	return text + ": " + logging.Scrub(cause)
 }
 
 // workerConverters finds the worker's converters among the defaults that Connect's
