@@ -244,7 +244,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
-		n, written := writtenSince(ctx, r.conn, t, since)
+		n, written := writtenSince(ctx, r.conn, t, r.cfg.Retention.TimeColumn, since)
 		r.rows += n
 		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
 	}
@@ -343,9 +343,16 @@ func (r *recovering) print(ctx context.Context) error {
 // countTime bounds how long a plan may read a large table.
 const countTime = 10 * time.Second
 
-// writtenSince says how many rows a transaction and later ones have written.
-func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, xid string) (n int64, text string) {
-	count, since := "select count(*) from "+pg.QuoteQualified(t.Schema, t.Name), []any(nil)
+// writtenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
+func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+	at := "null::timestamptz"
+	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
+		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
+			at = slot.Finite(written)
+		}
+	}
+	var first, last *time.Time
+	count, since := "select count(*), min("+at+"), max("+at+") from "+pg.QuoteQualified(t.Schema, t.Name), []any(nil)
 	if xid != "" {
 		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
@@ -353,17 +360,21 @@ func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, xid strin
 		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
 			return err
 		}
-		return conn.QueryRow(ctx, count, since...).Scan(&n)
+		return conn.QueryRow(ctx, count, since...).Scan(&n, &first, &last)
 	})
+	times := ""
+	if first != nil && last != nil {
+		times = fmt.Sprintf(", from %s to %s,", first.UTC().Format(time.RFC3339), last.UTC().Format(time.RFC3339))
+	}
 	switch {
 	case err != nil && xid == "":
 		return 0, "all rows"
 	case xid == "":
-		return n, fmt.Sprintf("all rows (%d)", n)
+		return n, fmt.Sprintf("all rows (%d)%s", n, times)
 	case err != nil:
 		return 0, "the rows written since transaction " + xid
 	}
-	return n, fmt.Sprintf("%d rows written since transaction %s", n, xid)
+	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times)
 }
 
 // choose leaves the gaps that are meant. Where several are open, it takes none by itself to give it up: their

@@ -49,7 +49,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 		since = left.PublishedBefore
 	}
 	for i, t := range r.cfg.Postgres.Tables {
-		_, rows := writtenSince(ctx, r.checkpointConn, t, since)
+		_, rows := writtenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
 	why := "the server could not count them within " + r.flags.wait.String()

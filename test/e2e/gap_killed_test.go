@@ -1,0 +1,34 @@
+package e2e
+
+import (
+	"regexp"
+	"testing"
+)
+
+// TestKilledInARefill: the relay is killed when it has published half of a gap. The next one publishes the rest, and nothing twice. Together
+// that is what the plan has said.
+func TestKilledInARefill(t *testing.T) {
+	t.Parallel()
+	const rows = 20_000
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("order", 11, rows, 97)
+	o.must("init")
+	plan := o.must("recover", "--plan")
+	planned := regexp.MustCompile(`(\d+) rows written since transaction \d+, from 20\S+ to 20\S+Z,`).FindStringSubmatch(plan)
+	if planned == nil {
+		t.Fatalf("plan:\n%s", plan)
+	}
+	r := o.startBinary(failpoints(t), []string{stallAt(rows / 2)})
+	o.awaitCount("order", rows/3)
+	r.kill()
+	if missing := len(o.missing("order")); missing == 0 {
+		t.Fatal("the kill came too late")
+	}
+	r = o.start()
+	r.awaitSaid(`"msg":"gap refilled","rows":` + planned[1] + `,`)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 10+rows)
+}
