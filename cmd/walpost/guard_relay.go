@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/pg"
@@ -38,7 +37,7 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 			return err
 		}
 		if err := a.releaseForRelay(intake, cmd, log); err != nil {
-			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", cli.Hint(err)), zap.Duration("retry_in", afterRefusal))
+			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", pg.Hint(err, "raise max_slot_wal_keep_size, if the disk has room")), zap.Duration("retry_in", afterRefusal))
 			notBefore = time.Now().Add(afterRefusal)
 		}
 	}

@@ -69,6 +69,11 @@ func (o *outbox) startCommand(path string, out io.Writer, env []string, args ...
 		if o.t.Failed() {
 			o.t.Logf("log of the relay:\n%s", r.logText())
 		}
+		for line := range strings.Lines(r.logText()) { // whatever a test does to a relay, it says what to do
+			if strings.Contains(line, `"hint":""`) {
+				o.t.Errorf("an empty hint: %s", line)
+			}
+		}
 		if strings.Contains(r.logText(), "WARNING: DATA RACE") || strings.Contains(r.logText(), "panic:") {
 			o.t.Errorf("data race or panic in the relay:\n%s", r.logText())
 		}
