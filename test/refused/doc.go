@@ -3,6 +3,7 @@
 //
 //	go run ./test/refused                 # two minutes
 //	go run ./test/refused -kill 10s       # and the relay is killed every ten seconds
+//	go run ./test/refused -apart 500ms    # the refused events come one by one, and not at once
 //
 // A relay with its default settings stands under a steady load. In the middle of it come
 // events that Kafka refuses, for every reason that walpost's own configuration can give it,
