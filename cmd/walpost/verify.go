@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
@@ -29,6 +30,7 @@ type verifyFlags struct {
 	wait           time.Duration
 	shared         bool
 	limit          int
+	daily          string
 	tempDir        string
 }
 
@@ -57,23 +59,61 @@ that schema; its Kafka principal READ on the topics.
 Times are 2026-12-02, 2026-12-02T14:00, with seconds or a zone as well, in UTC where
 they have none; or how long ago: 90m, 36h.`,
 		Example: `  walpost verify --from 2026-12-02 --to 2026-12-03
+  walpost verify --daily /var/lib/walpost/proven.jsonl
   walpost verify --from 24h -o json | jq .findings
   walpost verify --debezium connector.json --worker worker.properties`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.verify(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.from, "from", "", "only events from this time on")
-	flags.StringVar(&f.to, "to", "", "only events from before this time; else up to a moment ago")
-	flags.DurationVar(&f.settle, "settle", time.Minute, "how old the newest events are that are compared")
+	f.addWindow(flags)
+	flags.StringVar(&f.daily, "daily", "", "compare the whole days that this file does not have as proven, and add their fingerprints to it")
 	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "how long a transaction, the relay, and differences of clocks may take")
 	flags.StringVar(&f.timeColumn, "time-column", "", "column that tells when a row was written; else the one that the server fills with its clock, or the commit")
 	flags.BoolVar(&f.shared, "shared", false, "others write to the topics too: their records are no finding")
-	flags.IntVar(&f.limit, "limit", 20, "most findings of a kind to name")
 	flags.StringVar(&f.tempDir, "temp-dir", "", "folder for temporary files; else the system's")
 	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation")
 	addRelayFlags(cmd)
+	cmd.AddCommand(newVerifyConsumerCommand(a))
 	return cmd
+}
+
+// addWindow adds the flags that both forms of verify have.
+func (f *verifyFlags) addWindow(flags *pflag.FlagSet) {
+	flags.StringVar(&f.from, "from", "", "only events from this time on")
+	flags.StringVar(&f.to, "to", "", "only events from before this time; else up to a moment ago")
+	flags.DurationVar(&f.settle, "settle", time.Minute, "how old the newest events are that are compared")
+	flags.IntVar(&f.limit, "limit", 20, "most findings of a kind to name")
+}
+
+// window gives the times between which events are compared; from may be zero.
+func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
+	for _, t := range []struct {
+		name, text string
+		into       *time.Time
+	}{{"--from", f.from, &from}, {"--to", f.to, &to}} {
+		if t.text == "" {
+			continue
+		}
+		if *t.into, err = parseTime(t.text, now); err != nil {
+			return from, to, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
+		}
+	}
+	if newest := now.Add(-f.settle); to.IsZero() || to.After(newest) {
+		to = newest
+	}
+	if !from.IsZero() && !from.Before(to) {
+		return from, to, cli.UsageError("--from is not before --to", "exchange them; the newest events are left out for --settle")
+	}
+	return from, to, nil
+}
+
+// noteSettle tells an operator who has named no end that the newest events were not compared.
+func (a *app) noteSettle(cmd *cobra.Command, f *verifyFlags) {
+	now := time.Now()
+	if _, to, _ := f.window(now); to.Equal(now.Add(-f.settle)) && !cmd.Flags().Changed("settle") && !a.json() {
+		cli.PrintNote(a.stderr, "the events of the last minute are left out; --settle 0s compares them, too")
+	}
 }
 
 func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
@@ -91,32 +131,34 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 		Slot: cfg.Postgres.Slot, TimeColumn: cmp.Or(f.timeColumn, cfg.Retention.TimeColumn), Margin: f.margin, Shared: f.shared, Limit: f.limit, TempDir: f.tempDir,
 		Whole: f.from == "" && f.to == "",
 	}
-	now := time.Now()
-	for _, t := range []struct {
-		name, text string
-		into       *time.Time
-	}{{"--from", f.from, &opt.From}, {"--to", f.to, &opt.To}} {
-		if t.text == "" {
-			continue
-		}
-		if *t.into, err = parseTime(t.text, now); err != nil {
-			return cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
-		}
+	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
+		return err
 	}
-	if newest := now.Add(-f.settle); opt.To.IsZero() || opt.To.After(newest) {
-		opt.To = newest
+	if f.daily != "" {
+		return a.verifyDays(cmd.Context(), cfg, f, opt)
 	}
-	if !opt.From.IsZero() && !opt.From.Before(opt.To) {
-		return cli.UsageError("--from is not before --to", "exchange them; the newest events are left out for --settle")
-	}
-	ctx := cmd.Context()
-	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	report, gaps, err := a.verifyWindow(cmd.Context(), cfg, f, opt)
 	if err != nil {
 		return err
 	}
+	a.noteSettle(cmd, f)
+	if err := a.printVerified(report, gaps, cfg.Source == config.SourcePoll); err != nil || isProven(report, gaps) {
+		return err
+	}
+	return cli.SilentExit(cli.Findings)
+}
+
+func isProven(r *verify.Report, gaps []checkpoint.Gap) bool { return len(gaps) == 0 && !r.Wrong() }
+
+// verifyWindow compares one window, and gives the open gaps, too.
+func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
+	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	if err != nil {
+		return nil, nil, err
+	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if opt.PublishedBefore, opt.Behind, err = publishedBefore(ctx, conn, cfg, f.wait); err != nil {
-		return err
+		return nil, nil, err
 	}
 	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
 		opt.Confirmed = func(ctx context.Context) (string, error) {
@@ -125,16 +167,13 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 	}
 	report, err := a.compared(ctx, cfg, conn, opt)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
-		return verifyExit(err, conn)
+		return nil, nil, verifyExit(err, conn)
 	}
-	if opt.To.Equal(now.Add(-f.settle)) && !cmd.Flags().Changed("settle") && !a.json() {
-		cli.PrintNote(a.stderr, "the events of the last minute are left out; --settle 0s compares them, too")
-	}
-	return a.printVerified(report, gaps, cfg.Source == config.SourcePoll)
+	return report, gaps, nil
 }
 
 // compared reads the tables and the topics. The connection is for it alone.
@@ -179,11 +218,13 @@ func verifyExit(err error, conn *pgx.Conn) error {
 
 // refilled says that "walpost recover" publishes what is missing, before anything else does.
 func refilled(gaps []checkpoint.Gap) bool {
-	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled })
+	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary })
 }
 
 func mendGap(g checkpoint.Gap) string {
 	switch {
+	case g.Reason == checkpoint.OldPrimary:
+		return g.Hint()
 	case g.Polled:
 		return fmt.Sprintf("once nothing is missing: walpost recover --source poll --give-up REASON --gap %d", g.ID)
 	case g.Apart:
@@ -273,16 +314,19 @@ func thousands(n int64) string {
 	return s
 }
 
+// windowText begins the sentence.
+func windowText(r *verify.Report) string {
+	to := r.To.UTC().Format(time.DateTime) + " UTC"
+	if r.From.IsZero() {
+		return "Up to " + to
+	}
+	return "Between " + r.From.UTC().Format(time.DateTime) + " and " + to
+}
+
 // verified is the sentence. What an open gap had may be in no table.
 func verified(r *verify.Report, gap bool) string {
 	var b strings.Builder
-	to := r.To.UTC().Format("2006-01-02 15:04:05")
-	if r.From.IsZero() {
-		b.WriteString("Up to " + to)
-	} else {
-		b.WriteString("Between " + r.From.UTC().Format("2006-01-02 15:04:05") + " and " + to)
-	}
-	b.WriteString(" UTC ")
+	b.WriteString(windowText(r) + " ")
 	other := ""
 	if gap {
 		b.WriteString("it cannot be proven that every committed event is in its topic, because a gap is open; ")
@@ -368,19 +412,20 @@ func verified(r *verify.Report, gap bool) string {
 }
 
 type reportVerified struct {
-	From       *time.Time       `json:"from"` // null: from the beginning
-	To         time.Time        `json:"to"`
-	Events     int64            `json:"events"`
-	Records    int64            `json:"records"`
-	Deleted    int64            `json:"deleted_rows"`       // among the events
-	Uncompared int64            `json:"uncompared_records"` // whose rows are deleted, and of another time
-	Replayed   int64            `json:"replayed_records"`
-	Settled    []reportSettled  `json:"settled"`
-	Counts     map[string]int64 `json:"counts"` // of findings, by kind
-	Findings   []reportFinding  `json:"findings"`
-	Replay     *string          `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
-	Gaps       []reportGap      `json:"gaps"`   // open gaps: with one, nothing is proven
-	Text       string           `json:"text"`
+	From        *time.Time       `json:"from"` // null: from the beginning
+	To          time.Time        `json:"to"`
+	Events      int64            `json:"events"`
+	Fingerprint string           `json:"fingerprint,omitempty"` // of the events' ids
+	Records     int64            `json:"records"`
+	Deleted     int64            `json:"deleted_rows"`       // among the events
+	Uncompared  int64            `json:"uncompared_records"` // whose rows are deleted, and of another time
+	Replayed    int64            `json:"replayed_records"`
+	Settled     []reportSettled  `json:"settled"`
+	Counts      map[string]int64 `json:"counts"` // of findings, by kind
+	Findings    []reportFinding  `json:"findings"`
+	Replay      *string          `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
+	Gaps        []reportGap      `json:"gaps"`   // open gaps: with one, nothing is proven
+	Text        string           `json:"text"`
 }
 
 type reportSettled struct {
@@ -412,7 +457,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 	var err error
 	if a.json() {
 		out := verifiedJSON(r, refill, polls, text)
-		out.Gaps = reportGaps(gaps)
+		out.Gaps, out.Fingerprint = reportGaps(gaps), fingerprint(r)
 		for i := range out.Findings {
 			out.Findings[i].Mend = a.way(out.Findings[i].Mend)
 		}
@@ -459,13 +504,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 			_, err = fmt.Fprintf(a.stdout, "\nThis publishes %s:\n%s\n", what, again)
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if gap || r.Wrong() {
-		return cli.SilentExit(cli.Findings)
-	}
-	return nil
+	return err
 }
 
 func verifiedJSON(r *verify.Report, refill, polls bool, text string) reportVerified {

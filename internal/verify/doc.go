@@ -19,4 +19,6 @@
 //
 // Rows that cleanup has deleted are compared by the ledger (package retention): how many, and
 // the sum of the hashes of their ids. Where that cannot tell, it is a finding: Unproven.
+//
+// Consumer (consumer.go) makes the next step of the proof: from the topics to the tables of a consumer.
 package verify

@@ -272,6 +272,7 @@ func (r *comparison) left(records []entry, taken []bool, copies int) error {
 func (r *comparison) count(row *entry) {
 	if row.flags&inside != 0 {
 		r.report.Events++
+		r.report.Fingerprint += row.id
 	}
 }
 

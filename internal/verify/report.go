@@ -97,6 +97,8 @@ type Report struct {
 	From, To time.Time
 	// Events were committed, Records are in Kafka.
 	Events, Records int64
+	// Fingerprint is the sum of the hashes of the events' ids. It stays the same when cleanup deletes their rows.
+	Fingerprint uint64
 	// Deleted rows are among the events; they were compared by the ledger.
 	Deleted int64
 	// Uncompared are records in the window whose rows are deleted, and of another time.

@@ -364,10 +364,10 @@ func (r *comparison) balance(ctx context.Context) error {
 			r.report.Uncompared += b.found.Events
 			continue
 		case b.whole && b.even():
-			r.report.Deleted += b.line.Events
+			r.report.countDeleted(&b.line)
 			continue
 		case back:
-			r.report.Deleted += b.found.Events
+			r.report.countDeleted(&b.found)
 			continue
 		case b.line.Slice.IsZero() && (!b.whole || b.others > 0):
 			f.Kind, f.Why = Unproven, WhyIDs
@@ -386,12 +386,17 @@ func (r *comparison) balance(ctx context.Context) error {
 			r.report.unproven(f)
 			continue
 		}
-		r.report.Deleted += b.line.Events
+		r.report.countDeleted(&b.line)
 		r.report.add(f, r.Limit)
 	}
 	r.report.Events += r.report.Deleted
 	slices.SortStableFunc(r.report.Findings, func(a, b Finding) int { return slices.Index(Kinds, a.Kind) - slices.Index(Kinds, b.Kind) })
 	return nil
+}
+
+func (r *Report) countDeleted(c *checkpoint.Cleaned) {
+	r.Deleted += c.Events
+	r.Fingerprint += uint64(c.Sum)
 }
 
 // removed says whether the topics may have lost records since that time: old ones, or those that a

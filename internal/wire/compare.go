@@ -51,6 +51,17 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 		there, _, err := Rows(ctx, conn, "", tables, t.IDColumn, ids) // no slot has this name, and so no quarantine
 		return there, err
 	}
+	kafka, err := KafkaToCompare(ctx, cfg, readFile)
+	if err != nil {
+		return nil, err
+	}
+	defer kafka.CloseIdle()
+	opt.Kafka = kafka
+	return verify.Run(ctx, opt)
+}
+
+// KafkaToCompare gives a client that only reads, once Kafka has answered. The caller calls its CloseIdle.
+func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error)) (*sink.Kafka, error) {
 	options, err := SinkOptions(cfg, readFile)
 	if err != nil {
 		return nil, err
@@ -61,12 +72,11 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	if err != nil {
 		return nil, err
 	}
-	defer kafka.CloseIdle()
 	if err := kafka.Reach(ctx, answersWithin); err != nil {
+		kafka.CloseIdle()
 		return nil, err
 	}
-	opt.Kafka = kafka
-	return verify.Run(ctx, opt)
+	return kafka, nil
 }
 
 // writtenTopics are those that a relay or Debezium has written for this slot, also where the

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -56,6 +57,8 @@ func (o *outbox) produce(partition int, r *topic.Record) {
 	})
 }
 
+var moreVerified = flag.Int("verify-events", 0, "how many more events TestVerify has around its faults")
+
 // TestVerify plants one fault of each kind between events that are as they must be. All are
 // found, with the place, and nothing else is. What the findings say mends what can be.
 func TestVerify(t *testing.T) {
@@ -67,6 +70,9 @@ func TestVerify(t *testing.T) {
 	}
 	r := o.start("--quarantine-in-a-row", "0")
 	o.insertMany("user", 1, 50, 5)
+	for n := 0; n < *moreVerified; n += 100_000 {
+		o.insertMany("user", 51+n, min(100_000, *moreVerified-n), 10_000)
+	}
 	o.insertMany("order", 1, 1000, 10)
 	// These are refused: one waits, one is discarded, and two are forgotten.
 	o.insertLarge("order", "waits", 2001, 5000)
@@ -75,7 +81,7 @@ func TestVerify(t *testing.T) {
 	elsewhere := o.insertLarge("order", "4", 2004, 5000)
 	o.awaitQuarantined("refused", 4)
 	o.awaitConfirmed()
-	if v := o.verify(0); v.Events != 1054 || !strings.Contains(v.Text, "4 are in quarantine") {
+	if v := o.verify(0); v.Events != 1054+*moreVerified || !strings.Contains(v.Text, "4 are in quarantine") {
 		t.Errorf("before the faults: %+v", v)
 	}
 	o.must("quarantine", "discard", query[string](o, `select id::text from walpost.quarantine where convert_from(key, 'UTF8') = 'discarded'`), "--reason", "test data")
@@ -119,7 +125,8 @@ func TestVerify(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || len(v.Findings) != len(want) || len(v.Counts) != len(want) {
 		t.Errorf("findings (-planted +found):\n%s%s", diff, v.Text)
 	}
-	if v.Events != 1053 || !strings.Contains(v.Text, "1 are in quarantine") || !strings.Contains(v.Text, "1 were discarded by postgres: 'test data'") {
+	t.Log(v.Text)
+	if v.Events != 1053+*moreVerified || !strings.Contains(v.Text, "1 are in quarantine") || !strings.Contains(v.Text, "1 were discarded by postgres: 'test data'") {
 		t.Errorf("%d events: %s", v.Events, v.Text)
 	}
 	for _, f := range v.Findings {

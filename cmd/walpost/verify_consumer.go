@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/wire"
+)
+
+func newVerifyConsumerCommand(a *app) *cobra.Command {
+	f, opt := &verifyFlags{}, verify.ConsumerOptions{}
+	cmd := &cobra.Command{
+		Use:   "consumer --name NAME --in-topic TOPIC [flags]",
+		Short: "Prove that a consumer has processed every event of its topics",
+		Long: `verify consumer reads topics, and looks up each event in processed_events: the table in
+which package outbox and receive_event keep what a consumer has applied. --dsn leads to
+the consumer's database here. Nothing is changed, and the consumer may run meanwhile.
+
+It names the events that had no effect, and says why. Exit code 3 means that there are
+some. Events that an operator has discarded are counted, and are no finding.`,
+		Example: `  walpost verify consumer --name billing --in-topic outbox.event.order --from 24h`,
+		Args:    noArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.verifyConsumer(cmd, f, opt) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&opt.Name, "name", "", "the consumer's name in its tables; mostly that of its group")
+	flags.StringSliceVar(&opt.Topics, "in-topic", nil, "the topics that it reads")
+	flags.StringVar(&opt.Schema, "schema", "public", "schema of its tables")
+	flags.BoolVar(&opt.ByVersion, "by-version", false, "it keeps no ids, but only the version of each aggregate")
+	f.addWindow(flags)
+	addHiddenRelayFlags(cmd)
+	return cmd
+}
+
+// consumerFindings are in the order of the sentence.
+var consumerFindings = []struct {
+	kind       verify.Kind
+	text, mend string
+}{
+	{verify.Unprocessed, "are not processed", "check --name, and let the consumer run; if its group has passed this offset, set the group back to it"},
+	{verify.Parked, "are parked", "the columns reason and error of parked_events say what the event waits for"},
+	{verify.Stale, "had no effect, because their aggregates were at newer versions", "apply it by hand, if it is needed; for a consumer that keeps no ids, add --by-version"},
+	{verify.Unproven, "are older than the ids that it keeps", "compare a later time with --from"},
+}
+
+func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.ConsumerOptions) error {
+	if opt.Name == "" || len(opt.Topics) == 0 {
+		return cli.UsageError("--name and --in-topic are needed", "this gives the names: select distinct consumer from processed_events")
+	}
+	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
+	if err != nil {
+		return err
+	}
+	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	if opt.Conn, err = connectTo(ctx, cfg, "verify", pg.Newest); err != nil {
+		return err
+	}
+	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
+	kafka, err := wire.KafkaToCompare(ctx, cfg, a.readFile)
+	if err != nil {
+		return setupExit(err)
+	}
+	defer kafka.CloseIdle()
+	progress := cli.NewProgress(a.stderr, nil)
+	opt.Kafka, opt.Limit, opt.Show = kafka, max(f.limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
+	report, err := verify.Consumer(ctx, opt)
+	progress.End()
+	if err != nil {
+		return setupExit(err)
+	}
+	if report.Events == 0 && report.Records > 0 {
+		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its header id", "name topics that walpost or Debezium's event router writes")
+	}
+	a.noteSettle(cmd, f)
+	if err := a.printConsumer(report, &opt); err != nil || !report.Wrong() {
+		return err
+	}
+	return cli.SilentExit(cli.Findings)
+}
+
+func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error {
+	var others []string
+	processed, mends := r.Events, make(map[verify.Kind]string)
+	for _, c := range consumerFindings {
+		if n := r.Counts[c.kind]; n > 0 {
+			others, processed, mends[c.kind] = append(others, thousands(n)+" "+c.text), processed-n, c.mend
+		}
+	}
+	for _, s := range r.Settled {
+		others, processed = append(others, fmt.Sprintf("%s were discarded by %s: '%s'", thousands(s.Events), s.By, oneLine(s.Reason))), processed-s.Events
+	}
+	if n := r.Records - r.Events; n > 0 {
+		others = append(others, thousands(n)+" more records are no events")
+	}
+	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
+	text = strings.Join(append([]string{text}, others...), "; ") + "."
+	if a.json() {
+		out := verifiedJSON(r, false, false, text)
+		for i := range out.Findings {
+			out.Findings[i].Mend = mends[r.Findings[i].Kind]
+		}
+		return cli.WriteJSON(a.stdout, out)
+	}
+	if err := a.say(text); err != nil || len(r.Findings) == 0 {
+		return err
+	}
+	t := cli.NewTable(a.stdout)
+	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
+	for i := range r.Findings {
+		f := &r.Findings[i]
+		t.Row(string(f.Kind), f.Topic, strconv.Itoa(int(f.Partition)), strconv.FormatInt(f.Offset, 10), printable([]byte(f.Key)), f.ID, mends[f.Kind])
+	}
+	return t.Flush()
+}

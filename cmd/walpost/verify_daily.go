@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/verify"
+)
+
+const oneDay = 24 * time.Hour
+
+// dayLine is a line of the file of --daily. The last line of a day counts.
+type dayLine struct {
+	Database    string    `json:"database"`
+	Slot        string    `json:"slot"`
+	Day         string    `json:"day"` // in UTC
+	Proven      bool      `json:"proven"`
+	Events      int64     `json:"events"`
+	Fingerprint string    `json:"fingerprint"`
+	ComparedAt  time.Time `json:"compared_at"`
+	Text        string    `json:"text"`
+}
+
+// verifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
+// --from, the first day is the oldest one of the file, or else the last whole day.
+func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) error {
+	const way = "name a file that this user may write, and that only --daily has written"
+	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	if err != nil {
+		return setupExit(err)
+	}
+	file, err := os.OpenFile(f.daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
+	if err != nil {
+		return cli.UsageError("--daily: "+err.Error(), way)
+	}
+	defer file.Close() // each line was synced
+	ours := dayLine{Database: at.Database, Slot: cfg.Postgres.Slot}
+	proven, err := readDays(file, &ours)
+	if err != nil {
+		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), way)
+	}
+	end := opt.To.UTC().Truncate(oneDay)
+	first := end.Add(-oneDay)
+	for day := range proven {
+		if day.Before(first) {
+			first = day
+		}
+	}
+	if !opt.From.IsZero() {
+		first = opt.From.UTC().Truncate(oneDay)
+	}
+	if !first.Before(end) {
+		return cli.UsageError("--daily compares whole days, and none has ended since --from", "name an earlier day, or leave --daily out")
+	}
+	open := 0
+	for day := first; day.Before(end); day = day.Add(oneDay) {
+		if proven[day] {
+			continue
+		}
+		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
+		report, gaps, failed := a.verifyWindow(ctx, cfg, f, opt)
+		line := ours
+		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
+		if failed == nil {
+			line.Proven, line.Text = isProven(report, gaps), verified(report, len(gaps) > 0)
+			line.Events, line.Fingerprint = report.Events, fingerprint(report)
+			failed = a.printVerified(report, gaps, cfg.Source == config.SourcePoll)
+		}
+		// A day that has failed gets its line, too. Else tomorrow's run might begin behind it.
+		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
+			return fmt.Errorf("--daily: %w", err)
+		}
+		if failed != nil {
+			return failed
+		}
+		if !line.Proven {
+			open++
+		}
+	}
+	days := first.Format(time.DateOnly) + " to " + end.Add(-oneDay).Format(time.DateOnly)
+	if open > 0 {
+		return &cli.Exit{
+			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, plural(open, "day")),
+			Way: "mend the findings, and run this again; where nothing mends them, begin behind that day with --from",
+		}
+	}
+	cli.PrintNote(a.stderr, "all days from "+days+" are proven; "+f.daily+" has their fingerprints")
+	return nil
+}
+
+// readDays says of each day that the file has for this database and slot whether it is proven.
+func readDays(file io.Reader, ours *dayLine) (map[time.Time]bool, error) {
+	proven := make(map[time.Time]bool)
+	for lines := json.NewDecoder(file); ; {
+		var line dayLine
+		if err := lines.Decode(&line); errors.Is(err, io.EOF) {
+			return proven, nil
+		} else if err != nil {
+			return nil, err
+		}
+		day, err := time.Parse(time.DateOnly, line.Day)
+		if err != nil {
+			return nil, err
+		}
+		if line.Database == ours.Database && line.Slot == ours.Slot {
+			proven[day] = line.Proven
+		}
+	}
+}
+
+func fingerprint(r *verify.Report) string { return fmt.Sprintf("%016x", r.Fingerprint) }

@@ -1,0 +1,147 @@
+package verify
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/outbox"
+	"github.com/walpost/walpost/sink"
+)
+
+// The findings of a consumer, beside Unproven.
+const (
+	Unprocessed Kind = "unprocessed" // the consumer's tables know nothing of the event
+	Parked      Kind = "parked"      // it waits in parked_events
+	Stale       Kind = "stale"       // its aggregate has passed its version, and it had no effect
+)
+
+// ConsumerOptions say which topics are compared with the tables of which consumer.
+type ConsumerOptions struct {
+	Conn      *pgx.Conn // to the consumer's database
+	Schema    string    // of its tables
+	Name      string
+	ByVersion bool // the consumer keeps no ids of events that have versions
+	Kafka     Kafka
+	Topics    []string
+	From, To  time.Time // of the records; To is left out. Zero: no bound
+	Limit     int       // of the findings of a kind that are named
+	Show      func(done, of int64)
+}
+
+// notProcessedSQL gives the events that were not applied: their place in the arrays, and what else is known of them.
+// A discarded one has a row in processed_events, too.
+const notProcessedSQL = `
+select e.n, p.event_id is not null and p.resolved_at is null, coalesce(p.resolution, ''), coalesce(p.resolved_by, ''),
+       coalesce(e.version > 0 and a.version >= e.version, false),
+       coalesce(e.at < (select greatest(floor, positions) from {schema}consumer_floors where consumer = $1), false)
+  from unnest($2::uuid[], $3::text[], $4::text[], $5::bigint[], $6::timestamptz[]) with ordinality e (id, type, aggregate, version, at, n)
+  left join {schema}parked_events p on p.consumer = $1 and p.event_id = e.id
+  left join {schema}consumer_positions a on a.consumer = $1 and a.aggregate_type = e.type and a.aggregate_id = e.aggregate
+ where p.event_id is not null and (p.resolved_at is null or p.resolution like 'discarded%')
+    or not exists (select from {schema}processed_events d where d.consumer = $1 and d.event_id = e.id offset 0)
+ order by e.n`
+
+// Consumer reads topics once, and looks up each event in the tables of a consumer. It keeps one answer of Kafka in memory.
+// In the report, Records are all that were read, and Events those of them that are events.
+func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
+	report := &Report{From: opt.From, To: opt.To}
+	if err := opt.lookUp(ctx, nil, report); err != nil { // also where the topics are empty, the tables must be there
+		return nil, err
+	}
+	var mu sync.Mutex // of the connection and the report
+	// The reading does not end at To: an older record can stand behind a newer one.
+	scan := sink.ScanOptions{Topics: func(name string) bool { return slices.Contains(opt.Topics, name) }, From: opt.From, Show: opt.Show}
+	spans, err := opt.Kafka.Scan(ctx, scan, func(list []sink.Scanned) error {
+		mu.Lock()
+		defer mu.Unlock()
+		var events []outbox.Message
+		for i := range list {
+			if at := list[i].Time; at.Before(opt.From) || !opt.To.IsZero() && !at.Before(opt.To) {
+				continue
+			}
+			report.Records++
+			if m, err := messageOf(&list[i]); err == nil {
+				events = append(events, m)
+			}
+		}
+		report.Events += int64(len(events))
+		return opt.lookUp(ctx, events, report)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range opt.Topics {
+		if spans[sink.Partition{Topic: name}] == nil {
+			return nil, &Error{Text: "topic " + name + " does not exist, or this principal may not see it", Way: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
+		}
+	}
+	for p, span := range spans {
+		if span.Larger > 0 {
+			return nil, &Error{Text: "topic " + p.Topic + " has records that become too large when they are unpacked", Way: "compare a later time with --from"}
+		}
+	}
+	return report, nil
+}
+
+// messageOf reads a record as the consumer does.
+func messageOf(s *sink.Scanned) (outbox.Message, error) {
+	return outbox.Parse(outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}, func(yield func(string, []byte) bool) {
+		for _, h := range s.Headers {
+			if !yield(h.Name, h.Value) {
+				return
+			}
+		}
+	})
+}
+
+// lookUp reports the events that the consumer has not processed.
+func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message, report *Report) error {
+	var ids, types, aggregates []string
+	var versions []int64
+	var times []time.Time
+	for i := range events {
+		m := &events[i]
+		ids, types, aggregates = append(ids, m.ID.String()), append(types, m.AggregateType), append(aggregates, m.AggregateID)
+		versions, times = append(versions, m.Version), append(times, m.Time)
+	}
+	schema := pg.QuoteIdent(opt.Schema) + "."
+	var n int
+	var parked, passed, swept bool
+	var resolution, by string
+	rows, _ := opt.Conn.Query(ctx, strings.ReplaceAll(notProcessedSQL, "{schema}", schema), opt.Name, ids, types, aggregates, versions, times) // rows has the error
+	_, err := pgx.ForEachRow(rows, []any{&n, &parked, &resolution, &by, &passed, &swept}, func() error {
+		m := &events[n-1]
+		f := Finding{Kind: Unprocessed, ID: m.ID.String(), Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Key: m.AggregateID, Time: m.Time}
+		switch reason, discarded := strings.CutPrefix(resolution, "discarded"); {
+		case parked:
+			f.Kind = Parked
+		case discarded:
+			report.settle("discarded", by, strings.TrimPrefix(reason, ": "))
+			return nil
+		case passed && opt.ByVersion:
+			return nil
+		case swept:
+			f.Kind = Unproven
+		case passed:
+			f.Kind = Stale
+		}
+		report.add(f, opt.Limit)
+		return nil
+	})
+	if err == nil {
+		return nil
+	}
+	if !strings.HasPrefix(pg.SQLState(err), "42") {
+		return pg.Describe(err)
+	}
+	return &Error{
+		Text: "read the consumer's tables: " + pg.Describe(err).Error(),
+		Way:  "let --dsn lead to the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors",
+	}
+}

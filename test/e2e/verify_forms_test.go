@@ -1,0 +1,134 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	service "github.com/walpost/walpost/outbox"
+)
+
+// TestVerifyDaily: a day is compared until it is proven, and not again. Its fingerprint stays when cleanup deletes its rows.
+func TestVerifyDaily(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	r := o.start("--poll-interval", "1s")
+	days := query[[]string](o, `select array(select ((now() at time zone 'UTC')::date - n)::text from generate_series(5, 3, -1) n)`)
+	for i, day := range days[:2] {
+		o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
+			select (lpad(to_hex((extract(epoch from at) * 1000)::bigint), 12, '0') || '7000800000000000' || lpad(n::text, 4, '0'))::uuid, 'order', 'a', 'Created', '{}', at, at
+			  from generate_series(1, $2::int) n, lateral (select ($1::text || ' 12:00Z')::timestamptz) t (at)`, day, 10*(i+1))
+	}
+	o.insertMany("order", 1, 10, 1)
+	o.awaitConfirmed()
+	type line struct {
+		Day, Fingerprint string
+		Proven           bool
+		Events           int
+	}
+	daily := func(file string, want int, flags ...string) (lines []line) {
+		t.Helper()
+		if stdout, stderr, code := o.run(append([]string{"verify", "--daily", file, "--to", days[2]}, flags...)...); code != want {
+			t.Fatalf("exit %d, want %d\n%s%s", code, want, stdout, stderr)
+		}
+		text, err := os.ReadFile(file)
+		must.OK(t, err)
+		must.OK(t, json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(string(text)), "\n", ",")+"]"), &lines))
+		return lines
+	}
+	file := filepath.Join(t.TempDir(), "days")
+	o.exec(`alter table ` + o.table + ` disable trigger all`)
+	o.exec(`update ` + o.table + ` set payload = '[]' where seq = 1`)
+	if got := daily(file, 3, "--from", days[0]); len(got) != 2 || got[0].Proven || !got[1].Proven || got[1].Events != 20 {
+		t.Fatalf("with a changed row: %+v", got)
+	}
+	o.exec(`update ` + o.table + ` set payload = '{}' where seq = 1`)
+	daily(file, 0)
+	proven := daily(file, 0)
+	if len(proven) != 3 || proven[2].Day != days[0] || !proven[2].Proven || proven[2].Fingerprint == proven[1].Fingerprint {
+		t.Fatalf("mended: %+v", proven)
+	}
+	testkit.Await(t, "deleted rows", func() bool {
+		o.insertMany("order", 1, 1, 1)
+		o.run("cleanup", "--retention-published", "1h")
+		return query[bool](o, `select count(*) < 30 from `+o.table+` where aggregate_id = 'a'`)
+	})
+	if diff := cmp.Diff([]line{proven[2], proven[1]}, daily(file+".later", 0, "--from", days[0])); diff != "" {
+		t.Errorf("after cleanup:\n%s", diff)
+	}
+	r.stop()
+}
+
+// TestVerifyConsumer: each way in which an event has no effect is named, until the consumer has dealt with it.
+func TestVerifyConsumer(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.singleTopic("order")
+	r := o.start()
+	o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
+		select gen_random_uuid(), 'order', id, version, 'Created', '{}', now()
+		  from (values ('applied', 1), ('stale', 2), ('stale', 1), ('parked', 1), ('unprocessed', 1)) v (id, version)`)
+	o.awaitCount("order", 5)
+	r.stop()
+	flags := []string{"consumer", "--name", "billing", "--in-topic", o.topic("order")}
+	if _, stderr, code := o.run(append([]string{"verify"}, flags...)...); code == 0 || !strings.Contains(stderr, "the consumer's database") {
+		t.Errorf("without its tables: exit %d\n%s", code, stderr)
+	}
+	_, err := service.Migrate(t.Context(), o.db, service.MigrateOptions{})
+	must.OK(t, err)
+	c, err := service.NewConsumer(o.db, service.ConsumerOptions{Name: "billing"})
+	must.OK(t, err)
+	var events []service.Message
+	for _, rec := range o.read("order") {
+		m, err := service.Parse(service.Record{Topic: rec.Topic, Offset: rec.Offset, Key: rec.Key}, func(yield func(string, []byte) bool) {
+			for _, h := range rec.Headers {
+				yield(h.Key, h.Value)
+			}
+		})
+		must.OK(t, err)
+		events = append(events, m)
+	}
+	process := func(list []service.Message) {
+		for _, m := range list {
+			_, err := c.Process(t.Context(), m, func(_ context.Context, _ pgx.Tx, m service.Message) error {
+				if m.AggregateID == "parked" {
+					return service.Permanent(errors.New("no"))
+				}
+				return nil
+			})
+			must.OK(t, err)
+		}
+	}
+	process(events[:4])
+	got := map[string]string{}
+	v := o.verify(3, flags...)
+	for _, f := range v.Findings {
+		got[f.Kind] = f.ID
+	}
+	want := map[string]string{"stale": events[2].ID.String(), "parked": events[3].ID.String(), "unprocessed": events[4].ID.String()}
+	if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(v.Text, "has 5 records of events; consumer billing has processed 2;") {
+		t.Errorf("%s\n%s", v.Text, diff)
+	}
+	process(events[4:])
+	must.OK(t, c.Discard(t.Context(), events[3].ID, "test data"))
+	if v := o.verify(0, append(flags, "--by-version")...); !strings.Contains(v.Text, "1 were discarded by postgres: 'test data'") {
+		t.Error(v.Text)
+	}
+	o.exec(`delete from processed_events; insert into consumer_floors values ('billing', now())`)
+	if v := o.verify(3, flags...); v.Counts["unproven"] != 4 {
+		t.Errorf("after a sweep: %s", v.Text)
+	}
+	if _, stderr, code := o.run("verify", "consumer", "--name", "billing", "--in-topic", "mistyped"); code == 0 || !strings.Contains(stderr, "does not exist") {
+		t.Errorf("another topic: exit %d\n%s", code, stderr)
+	}
+}
