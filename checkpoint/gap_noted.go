@@ -2,12 +2,15 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // Same says that two notes are of one gap. A gap of named tables is not one of other tables, or of all. A note that only
@@ -80,6 +83,29 @@ func (s *Store) Forgotten(ctx context.Context, gaps []Gap) (list []Gap, err erro
 		return nil
 	})
 	return list, err
+}
+
+// asideSQL gives the newest events that wait in quarantine, and the end of these and of the open gaps.
+const asideSQL = `
+with waiting as (select event_id, commit_lsn from walpost.quarantine where slot = $1 and ` + openStates + ` and commit_lsn >= $2::pg_lsn order by id desc limit 10000)
+select array(select event_id from waiting),
+       greatest('0/0', (select max(commit_lsn) from waiting),
+                (select max(to_lsn) from walpost.gap where slot = $1 and closed_at is null and reason <> 'old_primary' and to_lsn > $2::pg_lsn))::text`
+
+// AsideSince tells of the events from a position on that the slot has passed, and Kafka lacks. ids are those in quarantine. end is behind
+// them and behind the open gaps; zero: there are none.
+func AsideSince(ctx context.Context, conn *pgx.Conn, slot string, from pglogrepl.LSN) (ids []string, end pglogrepl.LSN, err error) {
+	err = conn.QueryRow(ctx, asideSQL, slot, from.String()).Scan(&ids, &end)
+	if errors.Is(noStore(err), ErrNoStore) {
+		return nil, 0, nil // the relay could set nothing aside there
+	}
+	if err != nil {
+		return nil, 0, pg.Describe(err)
+	}
+	if len(ids) > 0 {
+		end++ // it was where a commit begins
+	}
+	return ids, end, nil
 }
 
 // Covered says whether the same gap was noted with this end or a later one. It may be closed.

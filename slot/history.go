@@ -24,19 +24,22 @@ type History struct {
 	Server string
 }
 
-// TimelineEnd is the position at which a server has left an older timeline; zero: it does not come from that one.
-func TimelineEnd(ctx context.Context, config *pgx.ConnConfig, application string, timeline int32) (pglogrepl.LSN, error) {
-	conn, err := pg.ConnectReplication(ctx, pg.ReplicationConfig(config, application))
-	if err != nil {
-		return 0, err
+// Diverged says whether a server has WAL that ours lacks. from is where their timelines part.
+// It is zero where ours does not come from the other's timeline.
+func Diverged(ctx context.Context, ours, other *pgx.ConnConfig, application string) (from pglogrepl.LSN, diverged bool, err error) {
+	var conn *pgconn.PgConn
+	var ids [2]pglogrepl.IdentifySystemResult
+	for i, config := range []*pgx.ConnConfig{other, ours} {
+		if conn, err = pg.ConnectReplication(ctx, pg.ReplicationConfig(config, application)); err != nil {
+			return 0, false, err
+		}
+		defer conn.Close(context.WithoutCancel(ctx))
+		if ids[i], err = pglogrepl.IdentifySystem(ctx, conn); err != nil {
+			return 0, false, describe("ask for the timeline", err)
+		}
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	id, err := pglogrepl.IdentifySystem(ctx, conn)
-	if err != nil {
-		return 0, describe("ask for the timeline", err)
-	}
-	end, _, err := timelineEnd(ctx, conn, id, timeline)
-	return end, err
+	from, _, err = timelineEnd(ctx, conn, ids[1], ids[0].Timeline)
+	return from, err == nil && ids[0].Timeline < ids[1].Timeline && ids[0].XLogPos > from, err
 }
 
 // timelineEnd says up to where the server has the WAL of a timeline, and whether it has any.

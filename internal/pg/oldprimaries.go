@@ -6,7 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// OldPrimary is a primary of an older timeline than that of the session.
+// OldPrimary is a primary of an older timeline than that of the session. It may have come back as a standby that
+// cannot follow. A standby that follows can look the same for a while, because its control file is old.
 type OldPrimary struct {
 	Server
 	Config *pgx.ConnConfig // leads there and nowhere else
@@ -24,7 +25,7 @@ func (h *Hosts) OldPrimaries() []OldPrimary {
 // events among these transactions.
 type oldPrimaries struct {
 	mu      sync.Mutex
-	first   map[string]string // the next transaction id at the first look, by server
+	first   map[string]string // the snapshot at the first look, by server
 	written error
 	list    []OldPrimary
 }
@@ -38,18 +39,18 @@ func (o *oldPrimaries) look(ours *Server, all []found) {
 	o.list = nil
 	for i := range all {
 		s := all[i].server
-		if s == nil || s.InRecovery || s.NextXID == "" || s.same(ours) || !s.sameCluster(ours.SystemID) || s.Timeline >= ours.Timeline {
+		if s == nil || s.Timeline == 0 || s.same(ours) || !s.sameCluster(ours.SystemID) || s.Timeline >= ours.Timeline {
 			continue
 		}
 		config := all[i].target.config.Copy()
 		config.ValidateConnect = nil
 		o.list = append(o.list, OldPrimary{*s, config})
 		name := s.Address + " " + s.Started
-		xid, known := o.first[name]
+		snapshot, known := o.first[name]
 		if !known {
-			xid = s.NextXID
+			snapshot = s.Snapshot
 		}
-		if first[name] = xid; xid != s.NextXID && written == nil {
+		if first[name] = snapshot; snapshot != s.Snapshot && written == nil {
 			written = twoWritten(ours, s)
 		}
 	}

@@ -40,7 +40,7 @@ type Server struct {
 	Started    string // when its postmaster started, which tells two copies apart
 	Database   string // the OID of the one that we are connected to
 	InRecovery bool
-	NextXID    string // of a primary: it grows with each transaction that writes
+	Snapshot   string // of a primary: it changes with the end of each transaction that has written
 }
 
 // same says whether two answers come from one server. One server may have several
@@ -59,7 +59,7 @@ func (s *Server) sameCluster(systemID string) bool {
 // follows at the next checkpoint. One statement: a walsender of 14 takes no more.
 const identitySQL = `select extract(epoch from pg_postmaster_start_time())::text, pg_is_in_recovery()::text,
  case when not pg_is_in_recovery() then pg_walfile_name(pg_current_wal_lsn()) end,
- case when not pg_is_in_recovery() then pg_snapshot_xmax(pg_current_snapshot())::text end,
+ case when not pg_is_in_recovery() then pg_current_snapshot()::text end,
  (select oid::text from pg_database where datname = current_database())`
 
 // What a standby knows of its timeline may be old, and is never too high. The
@@ -74,7 +74,7 @@ func identify(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	if err != nil || row == nil {
 		return nil, err
 	}
-	s := &Server{Started: string(row[0]), InRecovery: string(row[1]) == "true", NextXID: string(row[3]), Database: string(row[4])}
+	s := &Server{Started: string(row[0]), InRecovery: string(row[1]) == "true", Snapshot: string(row[3]), Database: string(row[4])}
 	if len(row[2]) >= 8 {
 		if n, err := strconv.ParseInt(string(row[2][:8]), 16, 32); err == nil {
 			s.Timeline = int32(n)

@@ -80,7 +80,7 @@ func (r *recovery) keepAdvanced(ctx context.Context) error {
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
 		r.relay.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
-			zap.String("hint", pg.Hint(err, "")))
+			zap.String("hint", hint(err)))
 	case errors.Is(err, checkpoint.ErrTakenOver), errors.Is(err, checkpoint.ErrGone):
 		return nil // the checkpoint is not written either, and that says so
 	case err != nil:
@@ -185,7 +185,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: somebody has advanced it while no relay was running", missing)
 		if err != nil {
 			gap.Detail = "the last relay was killed, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
-			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", pg.Hint(err, "")))
+			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))
 		}
 		r.recovery.gaps.note(r, gap)
 		for r.recovery.gaps.unwritten() && !r.recovery.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows

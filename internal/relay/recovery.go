@@ -221,7 +221,7 @@ func (r *recovery) disable(err error) {
 	r.mu.Unlock()
 	if first {
 		r.relay.log.Warn("no checkpoint: what is in flight when this process is killed comes again, and a slot that was made anew or moved is not noticed", zap.Error(err),
-			zap.String("hint", pg.Hint(err, "")))
+			zap.String("hint", hint(err)))
 	}
 }
 

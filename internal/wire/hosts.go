@@ -76,15 +76,15 @@ func (w *wiring) watch(ctx context.Context) {
 		case <-w.look:
 		}
 		at := w.hosts.Config()
-		known := w.hosts.Elsewhere() != nil
+		known := w.commitsElsewhere() != nil
 		err := w.hosts.Newer(ctx)
-		if two, ok := errors.AsType[*pg.Error](w.hosts.Elsewhere()); ok && !known {
-			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.Way))
-		}
-		w.lookAtPrimary(ctx)
 		if err == nil {
 			w.compareOldPrimaries(ctx)
 		}
+		if two, ok := errors.AsType[*pg.Error](w.commitsElsewhere()); ok && !known {
+			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.Way))
+		}
+		w.lookAtPrimary(ctx)
 		if err == nil || ctx.Err() != nil || at != w.hosts.Config() {
 			continue
 		}

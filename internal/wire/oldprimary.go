@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -27,21 +28,32 @@ func (w *wiring) compareOldPrimaries(ctx context.Context) {
 	if s := w.stream.Load(); s == nil || ended(s) || w.confirmsNothing() {
 		return // only the relay that publishes notes gaps
 	}
-	compared := make(map[pg.Server]bool)
+	compared, written := make(map[pg.Server]bool), false
 	for _, old := range w.hosts.OldPrimaries() {
-		if !w.compared[old.Server] {
+		hasEvents, known := w.compared[old.Server]
+		if !known {
 			gap, err := w.onlyOn(ctx, old)
 			if err != nil {
-				w.opt.Log.Warn("an old primary is not compared yet", zap.String("server", old.Address), zap.Error(err))
+				w.opt.Log.Warn("a server of an older timeline is not compared yet", zap.String("server", old.Address), zap.Error(err))
+				written = true
 				continue
 			}
-			if gap.To > 0 {
+			if hasEvents = gap.To > 0; hasEvents {
 				w.noteOldPrimary(ctx, gap)
 			}
 		}
-		compared[old.Server] = true
+		compared[old.Server], written = hasEvents, written || hasEvents
 	}
 	w.compared = compared
+	w.oldHasEvents.Store(written)
+}
+
+// commitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events do no harm on an old primary: autovacuum makes some.
+func (w *wiring) commitsElsewhere() error {
+	if len(w.hosts.OldPrimaries()) > 0 && !w.oldHasEvents.Load() {
+		return nil
+	}
+	return w.hosts.Elsewhere()
 }
 
 // noteOldPrimary gives the gap to the relay, unless an operator has seen all its events before.
@@ -55,7 +67,7 @@ func (w *wiring) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 
 // onlyOn gives the gap of the events that only this server has. Its To is zero where there are none. An error passes.
 func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary) (gap checkpoint.Gap, err error) {
-	gap.Reason = checkpoint.OldPrimary
+	gap.Reason, gap.From = checkpoint.OldPrimary, pglogrepl.LSN(old.Timeline) // without a position, this tells the gaps of two failovers apart
 	limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
 	conn, err := pg.Connect(limited, old.Config, w.name)
@@ -64,34 +76,41 @@ func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary) (gap checkpoint.
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	var walEnd pglogrepl.LSN
-	if err := conn.QueryRow(limited, "select pg_current_wal_lsn()::text").Scan(&walEnd); err != nil {
+	if err := conn.QueryRow(limited, "select case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end::text").Scan(&walEnd); err != nil {
 		return gap, pg.Describe(err)
 	}
 	server := fmt.Sprintf("the old primary at %s (timeline %d)", old.Address, old.Timeline)
-	count := w.countInSlot
+	var events int
+	diverged := !old.InRecovery
 	if w.opt.Config.Source == config.SourcePoll {
-		count = w.countInTable
+		events, err = w.countInTable(limited, conn, &gap)
+	} else if from, is, failed := slot.Diverged(limited, w.hosts.Config(), old.Config, w.name); is {
+		gap.From, diverged = max(gap.From, from), true
+		events, err = w.countInSlot(limited, old, conn, &gap)
+	} else {
+		err = failed
 	}
-	events, err := count(limited, old, conn, &gap)
 	switch {
 	case events > 0:
 		gap.Detail = fmt.Sprintf("%s has at least %d events that this server lacks", server, events)
 	case err == nil:
 	case ctx.Err() != nil, limited.Err() == nil && slot.IsPassing(err):
 		return gap, err
-	default:
+	case diverged: // else it may be a standby like any other
 		gap.To, gap.Detail = walEnd, fmt.Sprintf("nothing tells whether %s has events that this server lacks: %v", server, err)
 	}
 	return gap, nil
 }
 
 // countInSlot reads a copy of the old primary's slot. It counts what was committed after the two timelines part, and
-// was not published there.
+// was not published there. The slot has passed what is in quarantine there.
 func (w *wiring) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.Conn, gap *checkpoint.Gap) (events int, err error) {
 	cfg := w.opt.Config
-	if gap.From, err = slot.TimelineEnd(ctx, w.hosts.Config(), w.name, old.Timeline); err != nil {
+	aside, end, err := checkpoint.AsideSince(ctx, conn, cfg.Postgres.Slot, gap.From)
+	if err != nil {
 		return 0, err
 	}
+	gap.To = end
 	from := gap.From
 	if c, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot); err == nil && c != nil { // after a crash the slot is older
 		from = max(from, c.LSN)
@@ -104,26 +123,41 @@ func (w *wiring) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.C
 		c, err := p.decode(m)
 		if err == nil && (c.Kind == decoder.KindInsert || c.Kind == decoder.KindMessage) && c.Transaction != nil && c.Transaction.CommitLSN >= from {
 			events++
-			gap.To = c.Transaction.CommitLSN + 1
+			gap.To = max(gap.To, c.Transaction.CommitLSN+1)
 		}
 		return err == nil, err
 	})
 	if err == nil && !read.All {
 		err = errors.New("its slot was not read to the end in time")
 	}
-	return events, err
+	if err == nil && end > 0 && len(aside) == 0 {
+		err = errors.New("a gap is open there")
+	}
+	return max(events, len(aside)), err // the slot may have those in quarantine, too
 }
 
-// countInTable is countInSlot for a relay that polls. The gap ends behind the highest number of these rows.
-func (w *wiring) countInTable(ctx context.Context, _ pg.OldPrimary, conn *pgx.Conn, gap *checkpoint.Gap) (int, error) {
+// countInTable is countInSlot for a relay that polls. There the end of the gap is no position: it only grows with each event.
+func (w *wiring) countInTable(ctx context.Context, conn *pgx.Conn, gap *checkpoint.Gap) (int, error) {
+	name, t := w.opt.Config.Postgres.Slot, w.translation
 	ours, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = ours.Close(context.WithoutCancel(ctx)) }()
-	rows, highest, err := poll.OnlyThere(ctx, conn, ours, w.opt.Config.Postgres.Slot, w.translation.Tables[0])
-	if rows > 0 {
-		gap.To = pglogrepl.LSN(max(highest, 0) + 1)
+	aside, _, err := checkpoint.AsideSince(ctx, conn, name, 0)
+	if err != nil {
+		return 0, err
 	}
-	return rows, err
+	if len(aside) > 0 {
+		here, _, err := Rows(ctx, ours, name, t.Tables, t.IDColumn, aside)
+		if err != nil {
+			return 0, err
+		}
+		aside = slices.DeleteFunc(aside, func(id string) bool { return here[id] })
+	}
+	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, t.Tables[0])
+	if n := rows + len(aside); n > 0 {
+		gap.To = gap.From + pglogrepl.LSN(max(highest, 0)) + pglogrepl.LSN(n)
+	}
+	return max(rows, len(aside)), err
 }

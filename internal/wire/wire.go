@@ -135,7 +135,7 @@ func New(opt Options) (*Instance, error) {
 		SlotName:         cfg.Postgres.Slot,
 		Instance:         instance,
 		Locate:           w.locate,
-		CommitsElsewhere: w.hosts.Elsewhere,
+		CommitsElsewhere: w.commitsElsewhere,
 		Follows:          w.hosts.Follows,
 		Cleanup:          w.uncleaned,
 		Open:             w.open,
@@ -288,7 +288,8 @@ type wiring struct {
 	// partitionsBlocked is nil where there are all partitions for times to come.
 	partitionsBlocked atomic.Pointer[kept]
 	noteGap           func(checkpoint.Gap)
-	compared          map[pg.Server]bool // old primaries, as they were then; for watch alone
+	compared          map[pg.Server]bool // old primaries as they were then, and whether they had events; for watch alone
+	oldHasEvents      atomic.Bool        // one of them has, or is not compared yet
 	topicNoted        bool               // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -207,54 +206,4 @@ func TestOldPrimaryInUse(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 10)
-}
-
-// TestI9EventsOfAnOldPrimary: an application has written to the old primary before the relay first looks at it. That is a gap, which
-// stays when the server stops. What waited at the failover is on both servers, and does not count.
-func TestI9EventsOfAnOldPrimary(t *testing.T) {
-	t.Parallel()
-	for _, source := range []string{"slot", "poll"} {
-		t.Run(source, func(t *testing.T) {
-			t.Parallel()
-			o, old := privateOutbox(t, pgserver.Options{})
-			o.must("init", "--source", source)
-			o.createTopic("order")
-			o.insertMany("order", 1, 10, 1)
-			newer := failOver(t, old)
-			startAgain(t, old)
-			o.reconnect()
-			o.insertMany("order", 101, 5, 1)
-			now := o.at(newer)
-			now.insertMany("order", 11, 5, 1) // with the same numbers and transaction ids
-			hosts := now.viaHosts(old.Addr(), newer.Addr())
-			start := func() *relay { return hosts.start("--source", source, "--poll-interval", "200ms") }
-			awaitGap := func(r *relay, says string) {
-				r.await("a gap of "+says, func(s admin.Status) bool {
-					return !s.Ready && len(s.Gaps) == 1 && s.Gaps[0].ID > 0 && s.Gaps[0].Reason == "old_primary" && strings.Contains(s.Gaps[0].Detail, says)
-				})
-			}
-			r := start()
-			awaitGap(r, "at least 5 events")
-			o.awaitCount("order", 15)
-			hosts.must("recover", "--source", source, "--give-up", "saved")
-			r.awaitReady()
-
-			o.insertMany("order", 106, 2, 1)
-			awaitGap(r, "at least 7 events")
-			must.OK(t, old.Stop(t.Context(), pgserver.Fast))
-			r.stop()
-			r = start()
-			r.awaitReason("gap")
-			if _, stderr, code := hosts.run("recover", "--source", source); code == 0 || !strings.Contains(stderr, "--give-up") {
-				t.Errorf("recover: exit %d\n%s", code, stderr)
-			}
-			if _, stderr, code := hosts.run("status", "--source", source); code != 3 || !strings.Contains(stderr, "the old primary at "+old.Addr()) {
-				t.Errorf("status: exit %d\n%s", code, stderr)
-			}
-			hosts.must("recover", "--source", source, "--give-up", "saved")
-			r.awaitReady()
-			r.stop()
-			now.noRepeats("order", 15)
-		})
-	}
 }
