@@ -414,7 +414,11 @@ func (k *Kafka) Status() Status {
 		s.Holds = append(s.Holds, *k.quarantine.hold)
 	}
 	for l := range k.held {
-		s.Holds = append(s.Holds, *l.hold)
+		h := *l.hold
+		if k.outage != nil && h.Class == Passing {
+			h.Err = k.outage.Err // its own is older, and may say that the cluster answers
+		}
+		s.Holds = append(s.Holds, h)
 	}
 	s.HoldCount = len(s.Holds)
 	sort.Slice(s.Holds, func(i, j int) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -67,7 +68,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 			said = v.Stage
 		}
 		err := slot.CheckSlot(r.info, r.conn.Config().Database)
-		if err == nil && v.Stage == guard.Release && v.Fault == guard.Ours && v.Helps && r.cfg.Guard.OnCritical == config.GuardRelease {
+		if err == nil && v.Releases() && r.cfg.Guard.OnCritical == config.GuardRelease {
 			return r.release(ctx, &v)
 		}
 		if once {
@@ -96,6 +97,14 @@ func judge(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.I
 	in := guard.Input{Slot: info, Budget: int64(cfg.Guard.WALBudget)}
 	if left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot); err == nil && left != nil {
 		in.Rate = guard.Since(info, uint64(left.LSN), left.SavedAt)
+	}
+	if !info.Active || info.LagBytes == nil || *info.LagBytes < muchLag {
+		return guard.Judge(in)
+	}
+	// A relay that holds saves its checkpoint again and again. It knows since when the slot stands.
+	if live := fetchLive(ctx, cfg.Admin.Listen, info); live != nil && live.State == string(relay.Holding) && live.LagSeconds != nil && info.ConfirmedFlushLSN != nil {
+		since := info.ServerTime.Add(-time.Duration(*live.LagSeconds * float64(time.Second)))
+		in.Rate = max(in.Rate, guard.Since(info, uint64(*info.ConfirmedFlushLSN), since))
 	}
 	return guard.Judge(in)
 }

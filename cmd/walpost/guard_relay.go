@@ -18,14 +18,14 @@ import (
 // errOutOfRoom ends an instance, so that its slot can be released.
 var errOutOfRoom = errors.New("there is no more room for WAL")
 
-// afterRefusal is how long the relay runs undisturbed after a release that was not done.
-const afterRefusal = 5 * time.Minute
+// afterRefusal is how long the relay runs undisturbed after a release that was not done. It doubles with each further one.
+const afterRefusal = time.Minute
 
 // relayReleasing relays with guard.on_critical: release. In the guard's last stage it ends the instance as a kill would, does what
 // "walpost guard" does, and starts another instance. So an instance never confirms what Kafka lacks (I1).
 func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, cfg *config.Config, log *zap.Logger) error {
 	var notBefore time.Time
-	for {
+	for pause := afterRefusal; ; {
 		running, end := context.WithCancelCause(hard)
 		err := a.runInstance(intake, running, wire.Options{Config: cfg, Log: log, OutOfRoom: func() {
 			if intake.Err() == nil && time.Now().After(notBefore) {
@@ -37,8 +37,10 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 			return err
 		}
 		if err := a.releaseForRelay(intake, cmd, log); err != nil {
-			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", pg.Hint(err, "raise max_slot_wal_keep_size, if the disk has room")), zap.Duration("retry_in", afterRefusal))
-			notBefore = time.Now().Add(afterRefusal)
+			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", "mend what holds the relay; or raise max_slot_wal_keep_size, if the disk has room"), zap.Duration("retry_in", pause))
+			notBefore, pause = time.Now().Add(pause), min(2*pause, 16*afterRefusal)
+		} else {
+			pause = afterRefusal
 		}
 	}
 }
@@ -51,13 +53,15 @@ func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.
 	}
 	defer done()
 	// A second instance ends at its next look, too. The lock lets one of the two go first.
-	waiting, cancel := context.WithTimeout(ctx, 2*r.cfg.Postgres.PollInterval+10*time.Second)
-	defer cancel()
-	if _, err := r.checkpointConn.Exec(waiting, "select pg_advisory_lock(hashtextextended('walpost release ' || $1::text, 0))", r.info.Name); err != nil {
-		return pg.Describe(err)
-	}
-	for {
+	for deadline := time.Now().Add(r.cfg.Postgres.PollInterval*3/2 + 5*time.Second); ; {
+		var first bool
+		if err := r.checkpointConn.QueryRow(ctx, "select pg_try_advisory_lock(hashtextextended('walpost release ' || $1::text, 0))", r.info.Name).Scan(&first); err != nil {
+			return pg.Describe(err)
+		}
 		inUse := r.idle(ctx)
+		if inUse == nil && !first {
+			inUse = errors.New("another instance releases it")
+		}
 		if r.info == nil {
 			return inUse
 		}
@@ -66,17 +70,14 @@ func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.
 		}
 		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
 		switch {
-		case v.Stage < guard.Release || v.Fault != guard.Ours:
+		case !v.Releases():
 			return nil
-		case inUse == nil && v.Helps:
-			log.Warn("the WAL is let go: its events will be published from the table", zap.String("detail", v.String()))
+		case inUse == nil:
+			log.Warn("the slot is out of room, and is released if the table has all its events", zap.String("detail", v.String()))
 			return r.release(ctx, &v)
-		case waiting.Err() == nil:
-			time.Sleep(100 * time.Millisecond)
-		case inUse != nil:
+		case time.Now().After(deadline):
 			return inUse
-		default:
-			return &slot.Error{Text: walText(r.info, &v) + "; others hold the same WAL", Way: `"walpost guard --once" names them`}
 		}
+		time.Sleep(100 * time.Millisecond)
 	}
 }

@@ -651,7 +651,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		}
 		return olderText(r.older), false, nil
 	}
-	if info.Active || strings.Contains(info.HolderApplication, "walpost") {
+	if r.app.running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil
 	}
 	return `waiting for a relay: "walpost run", or --offline, publishes what is missing before it streams`, false, nil

@@ -76,7 +76,8 @@ type Verdict struct {
 	Lost  bool // the slot is
 	// Others hold WAL beside the slot, as far as that is worth a word; the first one the most.
 	Others []Holder
-	// Helps says that WAL goes when the slot releases it: no other slot, archiver or setting holds it as well.
+	// Helps says that a release saves the slot, or is needed for the WAL to go. Another slot that holds the same WAL does not count
+	// against it: that may be the slot of another relay, and each would wait for the other.
 	Helps bool
 }
 
@@ -85,6 +86,9 @@ type Holder struct {
 	Who   Fault
 	Bytes int64 // 0: not known
 }
+
+// Releases says that guard.on_critical: release lets the WAL go now.
+func (v *Verdict) Releases() bool { return v.Stage == Release && v.Fault == Ours && v.Helps }
 
 // ByOther says that the limit is near because of another slot, the archiver or wal_keep_size.
 func (v *Verdict) ByOther() bool {
@@ -109,7 +113,7 @@ func Judge(in Input) Verdict {
 	}
 	v.Others = others(i)
 	held := v.Others[0].Bytes
-	v.Helps = held < retained/2
+	kept := slices.ContainsFunc(v.Others, func(h Holder) bool { return h.Who != OtherSlot && h.Bytes >= retained/2 })
 	more := held > retained+retained/4 // both may wait for the same transaction
 	if in.Budget > 0 {
 		rate := in.Rate
@@ -118,6 +122,7 @@ func Judge(in Input) Verdict {
 		}
 		v.consider("budget", max(retained, held), in.Budget-max(retained, held), rate)
 	}
+	v.Helps = v.Limit == "slot" || !kept && !more
 	v.Others = slices.DeleteFunc(v.Others, func(h Holder) bool {
 		much := h.Bytes > little || in.Budget > 0 && float64(h.Bytes) >= entries[Notice].share*float64(in.Budget)
 		return !much && (h.Who != Archiver || !failing(i))

@@ -37,6 +37,8 @@ func TestJudge(t *testing.T) {
 	archiver.ArchiverFailed = new(true)
 	lost := info(0, 0, 10*gb)
 	lost.WALStatus, lost.RetainedBytes, lost.SafeWALBytes = "lost", nil, nil
+	neighbour := info(9800*mb, 9800*mb, 10*gb)
+	neighbour.OtherSlotsMax = new(9800 * mb)
 	const perSecond = float64(5 * mb)
 	for _, test := range []struct {
 		name   string
@@ -65,6 +67,8 @@ func TestJudge(t *testing.T) {
 		{"wal_keep_size", Input{Slot: keep, Budget: 10 * gb}, Urgent, KeepSize, "budget", -1},
 		{"an archiver that holds much", Input{Slot: unarchived, Budget: 10 * gb}, Critical, Archiver, "budget", -1},
 		{"another slot, while this one is nearly lost", Input{Slot: both}, Urgent, Ours, "slot", -1},
+		{"the relay of another database waits, too", Input{Slot: neighbour, Rate: perSecond}, Release, Ours, "slot", 10 * time.Minute},
+		{"… under a budget", Input{Slot: neighbour, Budget: 9 * gb}, Release, Ours, "budget", -1},
 		{"the archiver", Input{Slot: archiver}, Calm, Archiver, "slot", -1},
 		{"lost", Input{Slot: lost, Before: Release}, Calm, NoFault, "", -1},
 		{"not quite left", Input{Slot: info(7*gb, 7*gb, 10*gb), Rate: perSecond / 10, Before: Urgent}, Urgent, Ours, "slot", 4 * time.Hour},

@@ -94,6 +94,17 @@ func (r *Relay) awaitOlder(ctx context.Context, wait time.Duration) error {
 	return err
 }
 
+// awaitKafka comes before a snapshot of the tables is taken. While one is open, vacuum removes no rows in the whole database,
+// and Kafka can be away for days.
+func (r *Relay) awaitKafka(ctx context.Context) error {
+	if r.recovery.sink == nil {
+		return nil
+	}
+	r.status.set(r.now(), CatchingUp, "", nil) // in this state, readiness shows what holds the sink
+	_, err := r.recovery.sink.ClusterID(ctx)   // it asks until Kafka answers
+	return err
+}
+
 // errFull puts a refill off. An event in flight waits for room in quarantine, and nothing is released from there
 // without a stream.
 var errFull = errors.New("the quarantine is full, and an event waits for room; the stream goes on meanwhile")
@@ -148,6 +159,9 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 		r.log.Warn("the gap is not refilled yet", zap.Error(err), zap.String("hint", `"walpost status" says what makes room`))
 		return nil
 	} else if err != nil {
+		return err
+	}
+	if err := r.awaitKafka(intake); err != nil {
 		return err
 	}
 	if err := r.awaitOlder(intake, UntilEnded); errors.Is(err, ErrOlder) {

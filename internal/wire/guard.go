@@ -31,14 +31,16 @@ func (w *wiring) guard(ctx context.Context) {
 		v := watch.Look(o.At, o.Info)
 		w.metrics.Guarded(metrics.Guard{Stage: int(v.Stage), Left: v.Left, Budget: watch.Budget})
 		before := guard.Stage(w.stage.Swap(int32(v.Stage)))
+		own := *o.Info
+		own.Active = true // also while it does not stream, this relay runs
 		switch {
 		case v.Stage > before:
 			w.opt.Log.Warn("more and more WAL is held back", zap.Stringer("stage", v.Stage), zap.String("detail", v.String()),
-				zap.String("held_by", string(v.Fault)), zap.String("hint", v.Hint(o.Info)))
+				zap.String("held_by", string(v.Fault)), zap.String("hint", v.Hint(&own)))
 		case v.Stage < before && v.Stage == guard.Calm:
 			w.opt.Log.Info("there is room for the WAL again")
 		}
-		if v.Stage == guard.Release && v.Fault == guard.Ours && w.opt.OutOfRoom != nil {
+		if v.Releases() && w.opt.OutOfRoom != nil {
 			w.opt.OutOfRoom()
 		}
 	}

@@ -63,6 +63,9 @@ func TestGuardDrill(t *testing.T) {
 	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "may be missing in Kafka") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
+	if strings.Contains(r.logText()+second.logText(), "publishing what may be missing") {
+		t.Error("a snapshot was taken while Kafka was away: it stops vacuum")
+	}
 
 	must.OK(t, cluster.StartAgain(t.Context(), 0))
 	testkit.Await(t, "closed gaps", func() bool { return query[bool](o, `select bool_and(closed_at is not null) from walpost.gap`) })
