@@ -149,9 +149,8 @@ const (
 	releasing  = `id in (select unnest(c.releasing) from walpost.checkpoint c where c.slot = $1)`
 	// followSQL counts what the relay releases by itself, and all that is held.
 	followSQL = `select count(*) filter (where ` + releasing + ` or state = 'topic' or retry_at <= now()
-		or state = 'behind' and not exists (select from walpost.quarantine r
-			where r.slot = q.slot and r.topic = q.topic and r.key = q.key and r.state = 'refused')), count(*)
-		from walpost.quarantine q where ` + openEvents
+		or state = 'behind' and not led), count(*)
+		from (select id, state, retry_at, bool_or(state = 'refused') over (partition by topic, key) as led from walpost.quarantine where ` + openEvents + `) q`
 )
 
 // follow waits until what is released without an operator is gone, and says how much is
@@ -160,6 +159,7 @@ func (o *operator) follow(ctx context.Context) (held int, err error) {
 	b := o.bench
 	for deadline := time.Now().Add(b.opt.patience); ctx.Err() == nil; pause(ctx, 200*time.Millisecond) {
 		var moving int
+		asked := time.Now() // the answer is of this moment, however long it takes
 		err := b.servers.query(ctx, func(db *pgx.Conn) error {
 			if there, err := hasStore(ctx, db); err != nil || !there {
 				return err
@@ -169,7 +169,7 @@ func (o *operator) follow(ctx context.Context) (held int, err error) {
 		if err != nil || moving == 0 {
 			return held, err
 		}
-		if time.Now().After(deadline) {
+		if asked.After(deadline) {
 			return held, finding{fmt.Errorf("%d events in quarantine do not follow by themselves; the relay's last words:\n%s", moving, b.first.tail(20))}
 		}
 	}
