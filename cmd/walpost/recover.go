@@ -584,7 +584,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 
 // olderText says why a refill that was requested has not begun.
 func olderText(p *slot.Pinner) string {
-	return "the relay publishes what is missing when an older transaction has ended: " + pinner(p) + "; new events are published meanwhile; to end it: " + p.End()
+	return "the relay publishes what is missing when an older transaction has ended: " + pinner(p) + "; new events are published meanwhile, after a minute at most, and so before the missing ones; to end it: " + p.End()
 }
 
 // split tells the gaps that are to be filled now from those that an operator has not seen in the plan. One that

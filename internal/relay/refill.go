@@ -73,6 +73,17 @@ var ErrOlder = errors.New("a transaction that began before is still running; eve
 // UntilEnded is how long older transactions may take to end while nothing is published.
 const UntilEnded = 2 * time.Second
 
+// untilEndedAtStart takes its place once, where a relay starts behind a slot that was lost or released. Events have waited for
+// long then, and their order is worth a minute more.
+const untilEndedAtStart = time.Minute
+
+// waitsLong says whether that is so. The caller holds refillLock.
+func (r *Relay) waitsLong() bool {
+	return !r.waitedLong && r.recovery.mustRecover() && slices.ContainsFunc(r.recovery.gaps.all(), func(g checkpoint.Gap) bool {
+		return g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.Released
+	})
+}
+
 // awaitOlder waits until a snapshot of the tables can be taken. With ErrOlder the stream goes on without the refill,
 // and recovery.run looks again.
 func (r *Relay) awaitOlder(ctx context.Context, wait time.Duration) error {
@@ -82,6 +93,14 @@ func (r *Relay) awaitOlder(ctx context.Context, wait time.Duration) error {
 		return nil
 	}
 	xid, err := r.opt.AwaitOlder(ctx, r.olderThan, wait)
+	if errors.Is(err, ErrOlder) && r.waitsLong() {
+		if wait == 0 {
+			return err // the session decides whether the stream goes first
+		}
+		r.waitedLong = true
+		r.log.Warn("events wait for a transaction to end, so that those of the gap come first", zap.Duration("at_most", untilEndedAtStart), zap.String("hint", `"walpost status" names the transaction`))
+		xid, err = r.opt.AwaitOlder(ctx, xid, untilEndedAtStart)
+	}
 	if err != nil && !errors.Is(err, ErrOlder) {
 		return err
 	}
@@ -468,13 +487,17 @@ func (r *Relay) requestAutoRefill(ctx context.Context) (requested bool) {
 	}
 	next(askInterval)
 	small, err := r.opt.TablesSmall(ctx)
+	ended := r.now() // TablesSmall has waited for older transactions
+	if errors.Is(err, ErrOlder) && r.recovery.gaps.update(ctx, r.recovery.store, r.now()) == nil && r.waitsLong() { // at a start the gaps are not read yet
+		ended, err = time.Time{}, nil // the refill waits on
+	}
 	if err == nil && small {
 		err = r.recovery.gaps.update(ctx, r.recovery.store, r.now()) // what is not written cannot be requested
 	}
 	if err == nil && small {
 		err = r.recovery.store.RequestAutoRefill(ctx)
 		r.recovery.gaps.refresh()
-		r.olderThan, r.olderEnded = "", r.now() // TablesSmall has waited for them
+		r.olderThan, r.olderEnded = "", ended
 		r.olderOpen.Store(false)
 	}
 	if err != nil {

@@ -195,6 +195,7 @@ type Relay struct {
 	refillLock     sync.Mutex      // held while the relay asks for a refill
 	refillErr      string          // why the last refill could not be asked for
 	olderThan      string          // transactions that a refill waits for are older than this one; guarded by refillLock
+	waitedLong     bool            // see untilEndedAtStart
 	olderEnded     time.Time       // when they were found to have ended; guarded by refillLock
 	refillAskAt    time.Time       // when the relay looks again whether the tables are small enough for a refill; guarded by mu
 	skipTo         pglogrepl.LSN   // end of a gap that the next session leaves out; zero: none

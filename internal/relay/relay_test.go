@@ -376,10 +376,9 @@ func TestReconnectBeginsWithTheNewestTransaction(t *testing.T) {
 	commit := b.lsn - 8 // of what was received in part
 	b.mu.Unlock()
 	b.cut()
-	b.await("second session", func() bool { return b.sessions() == 2 })
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.begun != commit {
-		t.Errorf("began at %s, want %s", b.begun, commit)
-	}
+	b.await("a second session that begins at "+commit.String(), func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return b.opened == 2 && b.begun == commit
+	})
 }

@@ -3,6 +3,8 @@ package e2e
 import (
 	"regexp"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
 )
 
 // TestKilledInARefill: the relay is killed when it has published half of a gap. The next one publishes the rest, and nothing twice. Together
@@ -31,4 +33,24 @@ func TestKilledInARefill(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 10+rows)
+}
+
+// TestGapWaitsForATransaction: a transaction that has nothing to do with the outbox is open when the relay starts. It does not cost the order.
+func TestGapWaitsForATransaction(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	o.must("init")
+	other := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
+	o.insertMany("order", 21, 10, 3)
+	r := o.start()
+	r.awaitSaid("events wait for a transaction to end")
+	testkit.ExecOn(t, other, `commit`)
+	r.awaitReady()
+	o.awaitConfirmed()
+	r.stop()
+	o.noRepeats("order", 30)
 }
