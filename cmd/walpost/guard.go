@@ -145,7 +145,7 @@ func walText(i *slot.Info, v *guard.Verdict) string {
 	if others != "" {
 		text += "; " + others
 	}
-	if v.Limit == "" && (i.RetainedBytes != nil || others != "") {
+	if v.Limit == "" && !v.Lost && (i.RetainedBytes != nil || others != "") {
 		text += "; nothing sets a limit: set guard.wal_budget, or max_slot_wal_keep_size"
 	}
 	return text
@@ -193,7 +193,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	for _, t := range r.cfg.Postgres.Tables {
 		var rows bool
 		if err := r.checkpointConn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+")").Scan(&rows); err != nil {
-			return refuse("what it has could not be published from " + t.String() + ": " + pg.Describe(err).Error())
+			return refuse("what it has could not be published from " + t.String() + ": " + pg.Describe(err).Error() + "; this role needs SELECT on it")
 		}
 		if !rows {
 			return refuse(t.String() + " is empty, so that its events may be nowhere else")
@@ -205,7 +205,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	op := operation{reason: "guard.on_critical is release", plan: []string{
 		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", left.LSN, end),
-		"advance slot " + strconv.Quote(r.info.Name) + " to " + end.String() + ", which lets " + size(r.info.RetainedBytes) + " of WAL go",
+		"advance slot " + strconv.Quote(r.info.Name) + " to " + end.String() + ", which lets up to " + size(r.info.RetainedBytes) + " of WAL go",
 	}}
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		gone, err := checkpoint.NoteReleased(ctx, r.checkpointConn, r.info.Name, checkpoint.Gap{
@@ -227,6 +227,11 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		})
 		if err != nil {
 			return "", setupExit(err)
+		}
+		if now, err := slot.Inspect(ctx, r.conn, r.info.Name); err == nil {
+			if v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.cfg.Guard.WALBudget)}); v.Stage >= guard.Urgent && v.Fault == guard.Transaction && now.RestartPinner != nil {
+				return "", &cli.Exit{Code: cli.Findings, Err: errors.New("the slot is advanced, but " + walText(now, &v) + "; " + pinner(now.RestartPinner)), Way: now.RestartPinner.End()}
+			}
 		}
 		return fmt.Sprintf("slot %q is at %s; the next relay publishes from the table what it had", r.info.Name, end), nil
 	})
