@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
@@ -83,6 +84,25 @@ func (s *Store) Forgotten(ctx context.Context, gaps []Gap) (list []Gap, err erro
 		return nil
 	})
 	return list, err
+}
+
+// GivenUp is a gap that an operator has closed.
+type GivenUp struct {
+	ID     int64     `json:"id"`
+	Noted  time.Time `json:"noted_at"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason"`
+}
+
+// GivenUpSince gives the gaps that were given up at a time, or later.
+func GivenUpSince(ctx context.Context, db Executor, slot string, since time.Time) ([]GivenUp, error) {
+	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), regexp_replace(closed_because, '^given up: ', '') from walpost.gap
+    where slot = $1 and closed_at >= $2 and closed_because like 'given up%' order by id`, slot, since)
+	if err != nil {
+		return nil, noStore(err)
+	}
+	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[GivenUp])
+	return list, noStore(err)
 }
 
 // asideSQL gives the newest events that wait in quarantine, and the end of these and of the open gaps.

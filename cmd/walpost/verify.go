@@ -157,6 +157,11 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		return nil, nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if f.daily != "" {
+		if err := dayEnded(ctx, conn, opt.To); err != nil {
+			return nil, nil, err
+		}
+	}
 	if opt.PublishedBefore, opt.Behind, err = publishedBefore(ctx, conn, cfg, f.wait); err != nil {
 		return nil, nil, err
 	}
@@ -170,6 +175,9 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		return nil, nil, err
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
+	if err == nil {
+		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
+	}
 	if err != nil {
 		return nil, nil, verifyExit(err, conn)
 	}
@@ -408,24 +416,28 @@ func verified(r *verify.Report, gap bool) string {
 	if r.Uncompared > 0 {
 		fmt.Fprintf(&b, "; %s more records are of another time, as their ids tell, and their rows are deleted", thousands(r.Uncompared))
 	}
+	for _, g := range r.GivenUp {
+		fmt.Fprintf(&b, "; gap %d of %s may have had events that are in no table, and was given up by %s: '%s'", g.ID, g.Noted.UTC().Format(time.DateTime), g.By, oneLine(g.Reason))
+	}
 	return b.String() + "."
 }
 
 type reportVerified struct {
-	From        *time.Time       `json:"from"` // null: from the beginning
-	To          time.Time        `json:"to"`
-	Events      int64            `json:"events"`
-	Fingerprint string           `json:"fingerprint,omitempty"` // of the events' ids
-	Records     int64            `json:"records"`
-	Deleted     int64            `json:"deleted_rows"`       // among the events
-	Uncompared  int64            `json:"uncompared_records"` // whose rows are deleted, and of another time
-	Replayed    int64            `json:"replayed_records"`
-	Settled     []reportSettled  `json:"settled"`
-	Counts      map[string]int64 `json:"counts"` // of findings, by kind
-	Findings    []reportFinding  `json:"findings"`
-	Replay      *string          `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
-	Gaps        []reportGap      `json:"gaps"`   // open gaps: with one, nothing is proven
-	Text        string           `json:"text"`
+	From        *time.Time           `json:"from"` // null: from the beginning
+	To          time.Time            `json:"to"`
+	Events      int64                `json:"events"`
+	Fingerprint string               `json:"fingerprint,omitempty"` // of the events' ids
+	Records     int64                `json:"records"`
+	Deleted     int64                `json:"deleted_rows"`       // among the events
+	Uncompared  int64                `json:"uncompared_records"` // whose rows are deleted, and of another time
+	Replayed    int64                `json:"replayed_records"`
+	Settled     []reportSettled      `json:"settled"`
+	Counts      map[string]int64     `json:"counts"` // of findings, by kind
+	Findings    []reportFinding      `json:"findings"`
+	Replay      *string              `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
+	Gaps        []reportGap          `json:"gaps"`   // open gaps: with one, nothing is proven
+	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
+	Text        string               `json:"text"`
 }
 
 type reportSettled struct {
@@ -457,7 +469,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 	var err error
 	if a.json() {
 		out := verifiedJSON(r, refill, polls, text)
-		out.Gaps, out.Fingerprint = reportGaps(gaps), fingerprint(r)
+		out.Gaps, out.GivenUp, out.Fingerprint = reportGaps(gaps), r.GivenUp, fingerprint(r)
 		for i := range out.Findings {
 			out.Findings[i].Mend = a.way(out.Findings[i].Mend)
 		}

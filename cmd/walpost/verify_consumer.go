@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -26,7 +27,9 @@ which package outbox and receive_event keep what a consumer has applied. --dsn l
 the consumer's database here. Nothing is changed, and the consumer may run meanwhile.
 
 It names the events that had no effect, and says why. Exit code 3 means that there are
-some. Events that an operator has discarded are counted, and are no finding.`,
+some. Events that an operator has discarded are counted, and are no finding.
+
+--from and --to mean the times of the records. After an outage these are later than the commits.`,
 		Example: `  walpost verify consumer --name billing --in-topic outbox.event.order --from 24h`,
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.verifyConsumer(cmd, f, opt) },
@@ -77,6 +80,9 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.Cons
 	opt.Kafka, opt.Limit, opt.Show = kafka, max(f.limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
 	report, err := verify.Consumer(ctx, opt)
 	progress.End()
+	if _, setup := errors.AsType[*verify.Error](err); setup {
+		return &cli.Exit{Code: cli.Usage, Err: err}
+	}
 	if err != nil {
 		return setupExit(err)
 	}
@@ -103,6 +109,9 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	}
 	if n := r.Records - r.Events; n > 0 {
 		others = append(others, thousands(n)+" more records are no events")
+	}
+	if r.Cut {
+		others = append(others, "Kafka has removed older records, which are not compared")
 	}
 	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."

@@ -82,6 +82,7 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 		}
 	}
 	for p, span := range spans {
+		report.Cut = report.Cut || span.Cut
 		if span.Larger > 0 {
 			return nil, &Error{Text: "topic " + p.Topic + " has records that become too large when they are unpacked", Way: "compare a later time with --from"}
 		}
@@ -105,10 +106,12 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 	var ids, types, aggregates []string
 	var versions []int64
 	var times []time.Time
+	var byID int64 // events with a version whose ids the consumer keeps
 	for i := range events {
 		m := &events[i]
 		ids, types, aggregates = append(ids, m.ID.String()), append(types, m.AggregateType), append(aggregates, m.AggregateID)
 		versions, times = append(versions, m.Version), append(times, m.Time)
+		byID += min(m.Version, 1)
 	}
 	schema := pg.QuoteIdent(opt.Schema) + "."
 	var n int
@@ -117,6 +120,7 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 	rows, _ := opt.Conn.Query(ctx, strings.ReplaceAll(notProcessedSQL, "{schema}", schema), opt.Name, ids, types, aggregates, versions, times) // rows has the error
 	_, err := pgx.ForEachRow(rows, []any{&n, &parked, &resolution, &by, &passed, &swept}, func() error {
 		m := &events[n-1]
+		byID -= min(m.Version, 1)
 		f := Finding{Kind: Unprocessed, ID: m.ID.String(), Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Key: m.AggregateID, Time: m.Time}
 		switch reason, discarded := strings.CutPrefix(resolution, "discarded"); {
 		case parked:
@@ -134,6 +138,9 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		report.add(f, opt.Limit)
 		return nil
 	})
+	if err == nil && opt.ByVersion && byID > 0 {
+		return &Error{Text: "consumer " + opt.Name + " keeps ids: --by-version would hide the events that it has passed over", Way: "leave --by-version out"}
+	}
 	if err == nil {
 		return nil
 	}

@@ -184,7 +184,7 @@ func (r *comparison) event(rows, records []entry) error {
 			take(original)
 		}
 	}
-	return r.left(records, taken, all-len(rows))
+	return r.left(records, taken, all-len(rows), slices.ContainsFunc(rows, func(e entry) bool { return e.flags&inside != 0 }))
 }
 
 // uncopied leaves rows out that are copies: an outbox table got a successor, and an operator has copied its
@@ -229,8 +229,9 @@ func (e *entry) standsFor(other *entry, first bool) bool {
 	return first && published && e.topic == other.topic
 }
 
-// left deals with the records that no row has taken. Of copied rows the relay may have published each.
-func (r *comparison) left(records []entry, taken []bool, copies int) error {
+// left deals with the records that no row has taken. Of copied rows the relay may have published each. With rowInside,
+// the event is of the window, and a second record counts whenever it was written.
+func (r *comparison) left(records []entry, taken []bool, copies int, rowInside bool) error {
 	for i := range records {
 		rec := &records[i]
 		if taken[i] {
@@ -252,13 +253,15 @@ func (r *comparison) left(records []entry, taken []bool, copies int) error {
 			if rec.flags&inside != 0 {
 				r.report.Replayed++
 			}
-		case rec.flags&inside == 0 && r.cleaned(rec) == nil:
+		case !rowInside && rec.flags&inside == 0 && r.cleaned(rec) == nil:
 		case copies > 0:
 			copies--
 			r.report.settle("repeated", "", "their rows were copied to another table")
 		default:
 			another := *rec
-			another.flags |= copied
+			if another.flags |= copied; rowInside {
+				another.flags |= inside
+			}
 			another.gap = cmp.Or(rec.gap, records[other].gap)
 			err = r.extra.add(another)
 		}
@@ -323,6 +326,9 @@ func (r *comparison) withoutRow(rec *entry) error {
 	case b != nil && b.part || r.Shared:
 		return nil
 	default:
+		if len(r.beyond) > 0 { // its row may be older than the window, and so may a first record of it
+			r.sought.add(rec.id, rec.topic)
+		}
 		return r.extra.add(*rec)
 	}
 	if rec.flags&ordered == 0 || rec.flags&keyed == 0 {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // Kind of a finding.
@@ -99,6 +101,10 @@ type Report struct {
 	Events, Records int64
 	// Fingerprint is the sum of the hashes of the events' ids. It stays the same when cleanup deletes their rows.
 	Fingerprint uint64
+	// GivenUp are gaps that an operator has closed since the window began. Their events may be in no table.
+	GivenUp []checkpoint.GivenUp
+	// Cut says of a consumer's topics that they have removed records which may be of the window.
+	Cut bool
 	// Deleted rows are among the events; they were compared by the ledger.
 	Deleted int64
 	// Uncompared are records in the window whose rows are deleted, and of another time.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
@@ -121,14 +122,38 @@ func TestVerifyConsumer(t *testing.T) {
 	}
 	process(events[4:])
 	must.OK(t, c.Discard(t.Context(), events[3].ID, "test data"))
+	if _, stderr, code := o.run(append([]string{"verify"}, append(flags, "--by-version", "--settle", "0s")...)...); code != 2 || !strings.Contains(stderr, "keeps ids") {
+		t.Errorf("--by-version of a consumer with ids: exit %d\n%s", code, stderr)
+	}
+	o.exec(`delete from processed_events`)
 	if v := o.verify(0, append(flags, "--by-version")...); !strings.Contains(v.Text, "1 were discarded by postgres: 'test data'") {
 		t.Error(v.Text)
 	}
-	o.exec(`delete from processed_events; insert into consumer_floors values ('billing', now())`)
+	o.exec(`insert into consumer_floors values ('billing', now())`)
 	if v := o.verify(3, flags...); v.Counts["unproven"] != 4 {
 		t.Errorf("after a sweep: %s", v.Text)
 	}
 	if _, stderr, code := o.run("verify", "consumer", "--name", "billing", "--in-topic", "mistyped"); code == 0 || !strings.Contains(stderr, "does not exist") {
 		t.Errorf("another topic: exit %d\n%s", code, stderr)
+	}
+}
+
+// TestVerifyCopyInAnotherWindow: an event and its second record lie on two sides of a window's edge. Neither window says "exactly once".
+// The sentence also names a gap that was given up.
+func TestVerifyCopyInAnotherWindow(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.publishTen().stop()
+	edge := time.Now().Truncate(time.Second).Add(2 * time.Second)
+	time.Sleep(time.Until(edge))
+	again := o.read("order")[0]
+	again.Time = time.Now()
+	o.produce(again.Partition, &again)
+	o.dropSlot()
+	o.must("recover", "--give-up", "test data")
+	for _, window := range [][]string{{"--to", edge.Format(time.RFC3339)}, {"--from", edge.Format(time.RFC3339), "--margin", "1ms"}} {
+		if v := o.verify(3, window...); v.Counts["doubled"] != 1 || len(v.Counts) != 1 || !strings.Contains(v.Text, "was given up by postgres: 'test data'") {
+			t.Errorf("%v: %s", window, v.Text)
+		}
 	}
 }
