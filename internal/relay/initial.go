@@ -92,6 +92,8 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	// slot that existed before. So the next session looks for them in Kafka.
 	if err != nil || again {
 		r.recovery.recoverAgain()
+	} else if !r.opt.InitialOnly {
+		r.resetPositions() // this process has confirmed nothing, and would take its new slot for one that was moved
 	}
 	if err != nil {
 		return false, err

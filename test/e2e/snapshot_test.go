@@ -33,6 +33,9 @@ func TestSnapshot(t *testing.T) {
 		o.awaitCount("order", 21_000)
 		o.awaitConfirmed()
 		r.kill()
+		if strings.Contains(r.logText(), "the database may lack events") {
+			t.Error("the relay warns of the slot that it has made itself")
+		}
 		r = o.start("--snapshot", "initial") // the slot says that it is done
 		r.awaitReady()
 		o.insertMany("order", 21_001, 10, 97)
