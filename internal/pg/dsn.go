@@ -88,8 +88,14 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	return cfg, nil
 }
 
+const fileWay = "put the file where walpost can read it, or correct its path: in the DSN, or in a connector's settings database.ssl*"
+
 func badDSN(reason string) error {
-	return &Error{Text: "the DSN cannot be read: " + reason, Way: dsnWay, permanent: true}
+	way := dsnWay
+	if strings.HasPrefix(reason, "the file") {
+		way = fileWay
+	}
+	return &Error{Text: "the DSN cannot be read: " + reason, Way: way, permanent: true}
 }
 
 func dsnFault(err error) string {

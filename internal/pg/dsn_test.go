@@ -45,7 +45,11 @@ func TestParseDSNRefusesWithoutQuoting(t *testing.T) {
 			if e.Error() != tc.want {
 				t.Errorf("got  %s\nwant %s", e.Error(), tc.want)
 			}
-			if e.Hint() != dsnWay {
+			way := dsnWay
+			if strings.Contains(tc.want, "sslrootcert") {
+				way = fileWay
+			}
+			if e.Hint() != way {
 				t.Errorf("hint %q", e.Hint())
 			}
 			if errors.Unwrap(err) != nil {

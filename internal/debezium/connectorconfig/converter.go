@@ -334,7 +334,7 @@ func missingConverter(kind string) decide {
 		}
 		way := "name the worker's file, or add " + name + " as the worker has it"
 		if r.worker.order != nil {
-			way = "add " + name + " to one of the files"
+			way = "add " + name + " to one of the files, with all its options; for a connector that is read from Kafka Connect, name the worker's file with --worker"
 		}
 		return refused("in neither file, and it decides about bytes and partitions, so it is not guessed", way)
 	}

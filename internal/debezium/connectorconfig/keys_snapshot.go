@@ -66,7 +66,7 @@ func snapshotRules() []rule {
 
 // noSignals: what they ask for are mostly incremental snapshots.
 var noSignals = differs(Honoured, "a signal has no effect", "Debezium takes an incremental snapshot when a signal asks for one",
-	"to publish rows again, let the application write them again, with new ids")
+	`"walpost replay" publishes rows again`)
 
 // decideSnapshotSelects reads the list of the tables that have a query of their own.
 func decideSnapshotSelects(r *reading, s *setting) verdict {
