@@ -54,3 +54,15 @@ func TestGapWaitsForATransaction(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 30)
 }
+
+// TestPlanCountsARenamedTable: a plan of no rows would invite the operator to give the gap up.
+func TestPlanCountsARenamedTable(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.exec(`alter table outbox_events rename to archive; create table outbox_events (like archive including all)`)
+	o.dropSlot()
+	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`all rows \(10\).* in public.archive, which had its name`).MatchString(plan) {
+		t.Errorf("plan:\n%s", plan)
+	}
+}

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+func (r *recovering) steps(ctx context.Context) (steps []string) {
+	if way := r.grants(); way != "" {
+		steps = append(steps, "first, "+way)
+	}
+	if r.slotErr != nil {
+		steps = append(steps, r.making())
+	}
+	if r.cfg.Messages() {
+		steps = append(steps, "leave the gap open: "+checkpoint.Gap{Messages: true}.Hint())
+	}
+	var here []checkpoint.Gap // whose events this server has
+	for _, g := range r.gaps {
+		if g.Reason == checkpoint.OldPrimary {
+			steps = append(steps, fmt.Sprintf("leave gap %d open: %s", g.ID, g.Hint()))
+		} else {
+			here = append(here, g)
+		}
+	}
+	var rows []string
+	for _, t := range r.cfg.Postgres.Tables {
+		since, some := checkpoint.MissingOf(here, slot.Table{Schema: t.Schema, Name: t.Name}.String())
+		if !some && len(r.gaps) > 0 {
+			continue
+		}
+		n, written := writtenSince(ctx, r.conn, t, r.cfg.Retention.TimeColumn, since)
+		r.rows += n
+		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
+		for _, was := range r.renamed(ctx, t) {
+			n, written := writtenSince(ctx, r.conn, config.Table{Schema: was.Schema, Name: was.Name}, r.cfg.Retention.TimeColumn, since)
+			r.rows += n
+			rows[len(rows)-1] += fmt.Sprintf(", and of %s in %s, which had its name", written, was)
+		}
+	}
+	return append(steps, publishing(rows)...)
+}
+
+// renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
+func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
+	idColumn, err := r.app.idColumn(r.cfg)
+	if err != nil {
+		return nil
+	}
+	def, err := slot.FindTable(ctx, r.conn, slot.Table{Schema: t.Schema, Name: t.Name})
+	if err != nil || def == nil {
+		return nil
+	}
+	older, _, _ := wire.Renamed(ctx, r.conn, r.cfg.Postgres.Slot, []*slot.Definition{def}, idColumn)
+	return older
+}
+
+// publishing are the steps for the rows of each table.
+func publishing(rows []string) (steps []string) {
+	for _, r := range rows {
+		steps = append(steps, fmt.Sprintf("publish what Kafka lacks of %s, before the stream goes on", r))
+	}
+	if len(rows) > 1 {
+		steps[len(steps)-1] += "; where an aggregate has events in several tables, they come one table after the other, and not in the order of the commits"
+	}
+	return steps
+}
+
+func (r *recovering) making() string {
+	return "make slot " + strconv.Quote(r.cfg.Postgres.Slot) + " anew: " + r.slotErr.Error()
+}
+
+// lacking says how much of the tables Kafka lacks, where transaction ids do not tell what was
+// published. Empty: they do, or it cannot be found out now.
+func (r *recovering) lacking(ctx context.Context) string {
+	if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool {
+		return g.Reason != checkpoint.OldPrimary && (g.Copied || g.PublishedBefore == "" || g.Problem != "")
+	}) {
+		return ""
+	}
+	cfg, err := r.app.load(r.cmd, config.NeedPostgres|config.NeedSink)
+	if err != nil || len(cfg.Kafka.Brokers) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, compareTime)
+	defer cancel()
+	conn, err := connectTo(ctx, cfg, "recover", pg.Newest)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	opt := verify.Options{Slot: cfg.Postgres.Slot, TimeColumn: cfg.Retention.TimeColumn, To: time.Now(), Margin: 10 * time.Minute, Shared: true, Whole: true}
+	if err := conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
+		return ""
+	}
+	report, err := r.app.compared(ctx, cfg, conn, opt)
+	if err != nil {
+		return ""
+	}
+	lacks, expired := report.Counts[verify.Missing], int64(0)
+	for _, s := range report.Settled {
+		if s.What == "expired" || s.What == "compacted" {
+			expired += s.Events
+		}
+	}
+	text := fmt.Sprintf("Kafka lacks %d of %d events; %d of these are older than what it keeps, and may have been published", lacks+expired, report.Events, expired)
+	for i := range report.Findings {
+		if f := &report.Findings[i]; f.Why == verify.WhyUntimed {
+			text += fmt.Sprintf("; it may lack %d more: these rows have no time, which would tell whether their records were removed", f.Deleted)
+		}
+	}
+	return text
+}
+
+// compareTime bounds how long a plan may read the topics.
+const compareTime = time.Minute
+
+// print is the plan.
+func (r *recovering) print(ctx context.Context) error {
+	steps := r.steps(ctx)
+	for i := range steps {
+		steps[i] = r.app.way(steps[i])
+	}
+	lacking := r.lacking(ctx)
+	if r.app.json() {
+		return cli.WriteJSON(r.app.stdout, struct {
+			Gaps    []reportGap `json:"gaps"`
+			Lacking string      `json:"lacking,omitempty"`
+			Steps   []string    `json:"steps"`
+		}{reportGaps(r.gaps), lacking, steps})
+	}
+	for _, g := range r.gaps {
+		fmt.Fprintf(r.app.stdout, "gap %d, noted %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), g)
+		if g.Problem != "" {
+			fmt.Fprintf(r.app.stdout, "  it could not be refilled: %s\n", g.Problem)
+		}
+	}
+	if lacking != "" {
+		fmt.Fprintln(r.app.stdout, lacking)
+	}
+	for i, step := range steps {
+		fmt.Fprintf(r.app.stdout, "%d. %s\n", i+1, step)
+	}
+	return nil
+}
+
+// countTime bounds how long a plan may read a large table.
+const countTime = 10 * time.Second
+
+// writtenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
+func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+	at := "null::timestamptz"
+	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
+		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
+			at = slot.Finite(written)
+		}
+	}
+	var first, last *time.Time
+	count, since := "select count(*), min("+at+"), max("+at+") from "+pg.QuoteQualified(t.Schema, t.Name), []any(nil)
+	if xid != "" {
+		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
+	}
+	err := pg.WithTimeout(ctx, conn, countTime, func() error {
+		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
+			return err
+		}
+		return conn.QueryRow(ctx, count, since...).Scan(&n, &first, &last)
+	})
+	times := ""
+	if first != nil && last != nil {
+		times = fmt.Sprintf(", from %s to %s,", first.UTC().Format(time.RFC3339), last.UTC().Format(time.RFC3339))
+	}
+	switch {
+	case err != nil && xid == "":
+		return 0, "all rows"
+	case xid == "":
+		return n, fmt.Sprintf("all rows (%d)%s", n, times)
+	case err != nil:
+		return 0, "the rows written since transaction " + xid
+	}
+	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times)
+}
