@@ -1,6 +1,8 @@
 package pg
 
 import (
+	"context"
+	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -18,6 +20,27 @@ func (h *Hosts) OldPrimaries() []OldPrimary {
 	h.oldPrimaries.mu.Lock()
 	defer h.oldPrimaries.mu.Unlock()
 	return h.oldPrimaries.list
+}
+
+// Rivals are the primaries of one cluster that have the highest timeline, as when two standbys were promoted. All but one
+// will be old primaries.
+func (h *Hosts) Rivals(ctx context.Context) (list []OldPrimary) {
+	all := survey(ctx, targets(ctx, h.dsn), h.application, "", func(*Server) bool { return false })
+	newest := newestPrimary(all, Server{})
+	for i := range all {
+		s := all[i].server
+		if newest != nil && s != nil && !s.InRecovery && s.Timeline == newest.server.Timeline && s.sameCluster(newest.server.SystemID) &&
+			!slices.ContainsFunc(list, func(known OldPrimary) bool { return known.same(s) }) {
+			list = append(list, all[i].asOld())
+		}
+	}
+	return list
+}
+
+func (f *found) asOld() OldPrimary {
+	config := f.target.config.Copy()
+	config.ValidateConnect = nil
+	return OldPrimary{*f.server, config}
 }
 
 // oldPrimaries are primaries of an older timeline that answer beside the server of the session.
@@ -42,9 +65,7 @@ func (o *oldPrimaries) look(ours *Server, all []found) {
 		if s == nil || s.Timeline == 0 || s.same(ours) || !s.sameCluster(ours.SystemID) || s.Timeline >= ours.Timeline {
 			continue
 		}
-		config := all[i].target.config.Copy()
-		config.ValidateConnect = nil
-		o.list = append(o.list, OldPrimary{*s, config})
+		o.list = append(o.list, all[i].asOld())
 		name := s.Address + " " + s.Started
 		snapshot, known := o.first[name]
 		if !known {

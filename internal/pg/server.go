@@ -130,7 +130,7 @@ func twoPrimaries(a, b *Server) error {
 	return &Error{
 		Err:  ErrTwoPrimaries,
 		Text: text + ": nothing tells which of them is meant",
-		Way:  "stop the one that is not in use, or take it out of --dsn",
+		Way:  "stop the one that is not in use, or take it out of --dsn; keep its data until you know that no application has written there",
 	}
 }
 

@@ -18,7 +18,11 @@ import (
 // relay follows it there.
 func (w *wiring) locate(ctx context.Context) error {
 	before := w.hosts.Config()
-	if err := w.hosts.Locate(ctx); err != nil {
+	err := w.hosts.Locate(ctx)
+	if two := errors.Is(err, pg.ErrTwoPrimaries); !w.undecided.Swap(two) && two {
+		w.lookNow()
+	}
+	if err != nil {
 		return err
 	}
 	if now := w.hosts.Config(); now != before {
@@ -75,6 +79,7 @@ func (w *wiring) watch(ctx context.Context) {
 		case <-tick.C:
 		case <-w.look:
 		}
+		w.compareRivals(ctx)
 		at := w.hosts.Config()
 		known := w.commitsElsewhere() != nil
 		err := w.hosts.Newer(ctx)

@@ -32,7 +32,7 @@ func (w *wiring) compareOldPrimaries(ctx context.Context) {
 	for _, old := range w.hosts.OldPrimaries() {
 		hasEvents, known := w.compared[old.Server]
 		if !known {
-			gap, err := w.onlyOn(ctx, old)
+			gap, err := w.onlyOn(ctx, old, w.hosts.Config(), false)
 			if err != nil {
 				w.opt.Log.Warn("a server of an older timeline is not compared yet", zap.String("server", old.Address), zap.Error(err))
 				written = true
@@ -46,6 +46,30 @@ func (w *wiring) compareOldPrimaries(ctx context.Context) {
 	}
 	w.compared = compared
 	w.oldHasEvents.Store(written)
+}
+
+// compareRivals is for two primaries of one timeline. The relay streams from neither, and does not know which one will stay. So
+// each gets the gap of the events that wait on the other.
+func (w *wiring) compareRivals(ctx context.Context) {
+	if !w.undecided.Load() || w.confirmsNothing() {
+		return
+	}
+	rivals := w.hosts.Rivals(ctx)
+	for i, stays := range rivals {
+		for _, other := range slices.Concat(rivals[:i], rivals[i+1:]) {
+			gap, err := w.onlyOn(ctx, other, stays.Config, true)
+			if err == nil && gap.To > 0 {
+				limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
+				store := checkpoint.NewStore(stays.Config, w.opt.Config.Postgres.Slot, w.name)
+				err = store.NoteGap(limited, gap)
+				store.Close(limited)
+				cancel()
+			}
+			if err != nil && ctx.Err() == nil {
+				w.opt.Log.Warn("two primaries are not compared yet", zap.String("server", other.Address), zap.Error(err))
+			}
+		}
+	}
 }
 
 // commitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events do no harm on an old primary: autovacuum makes some.
@@ -65,8 +89,9 @@ func (w *wiring) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 	}
 }
 
-// onlyOn gives the gap of the events that only this server has. Its To is zero where there are none. An error passes.
-func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary) (gap checkpoint.Gap, err error) {
+// onlyOn gives the gap of the events that old has, and ours lacks. Its To is zero where there are none. An error passes.
+// With rival, both have one timeline: nothing tells where they part, so all that waits in its slot counts.
+func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnConfig, rival bool) (gap checkpoint.Gap, err error) {
 	gap.Reason, gap.From = checkpoint.OldPrimary, pglogrepl.LSN(old.Timeline) // without a position, this tells the gaps of two failovers apart
 	limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
@@ -83,14 +108,18 @@ func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary) (gap checkpoint.
 	var events int
 	diverged := !old.InRecovery
 	if w.opt.Config.Source == config.SourcePoll {
-		events, err = w.countInTable(limited, conn, &gap)
-	} else if from, is, failed := slot.Diverged(limited, w.hosts.Config(), old.Config, w.name); is {
+		events, err = w.countInTable(limited, conn, ours, &gap)
+	} else if rival {
+		events, err = w.countInSlot(limited, old, conn, &gap)
+	} else if from, is, failed := slot.Diverged(limited, ours, old.Config, w.name); is {
 		gap.From, diverged = max(gap.From, from), true
 		events, err = w.countInSlot(limited, old, conn, &gap)
 	} else {
 		err = failed
 	}
 	switch {
+	case events > 0 && rival:
+		gap.Detail = fmt.Sprintf("a second primary at %s (timeline %d) has at least %d unpublished events that this server may lack", old.Address, old.Timeline, events)
 	case events > 0:
 		gap.Detail = fmt.Sprintf("%s has at least %d events that this server lacks", server, events)
 	case err == nil:
@@ -137,9 +166,9 @@ func (w *wiring) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.C
 }
 
 // countInTable is countInSlot for a relay that polls. There the end of the gap is no position: it only grows with each event.
-func (w *wiring) countInTable(ctx context.Context, conn *pgx.Conn, gap *checkpoint.Gap) (int, error) {
+func (w *wiring) countInTable(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, gap *checkpoint.Gap) (int, error) {
 	name, t := w.opt.Config.Postgres.Slot, w.translation
-	ours, err := pg.Connect(ctx, w.hosts.Config(), w.name)
+	ours, err := pg.Connect(ctx, at, w.name)
 	if err != nil {
 		return 0, err
 	}

@@ -289,6 +289,7 @@ type wiring struct {
 	partitionsBlocked atomic.Pointer[kept]
 	noteGap           func(checkpoint.Gap)
 	compared          map[pg.Server]bool // old primaries as they were then, and whether they had events; for watch alone
+	undecided         atomic.Bool        // the last Locate has found two primaries
 	oldHasEvents      atomic.Bool        // one of them has, or is not compared yet
 	topicNoted        bool               // the topic template
 	// delivered is found out before the first session.

@@ -116,3 +116,18 @@ func TestI9OldPrimaryAsAStandby(t *testing.T) {
 		c.start().awaitOldPrimary(c.old.Addr())
 	})
 }
+
+// TestI9TwoStandbysPromoted: both have one timeline. The one that stays knows of the events of the other.
+func TestI9TwoStandbysPromoted(t *testing.T) {
+	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
+		c.old = failOver(t, c.old)
+		c.onOld.at(c.old).insertMany("order", 101, 7, 1)
+		r := c.start()
+		r.awaitReason("two_primaries")
+		testkit.Await(t, "a gap", func() bool { return query[bool](c.onNew, `select count(*) > 0 from walpost.gap`) })
+		must.OK(t, c.old.Stop(t.Context(), pgserver.Fast))
+		r.awaitOldPrimary("a second primary at " + c.old.Addr())
+		c.giveUp(r)
+		c.onNew.awaitCount("order", 10)
+	})
+}
