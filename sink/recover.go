@@ -466,7 +466,8 @@ func (e *FencedError) Error() string {
 
 // Hint says what to do.
 func (e *FencedError) Hint() string {
-	return "the other instance relays now; if it should not, stop it and start this one again"
+	return "the other instance relays now; if it should not, stop it and start this one again. " +
+		`If it relays another database, the two servers were made from one disk image, and their slots have one name: "walpost init --copy" gives this one an id of its own`
 }
 
 // Unwrap gives the cause.

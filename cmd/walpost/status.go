@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
@@ -109,6 +110,7 @@ type statusView struct {
 	slotErr        error // the slot is not what the relay needs
 	published      *slot.Published
 	publicationErr error
+	inDoubt        error // the database may be a copy
 	gaps           []checkpoint.Gap
 	gapsDenied     error                         // see openGaps; nil: they are known
 	quarantine     *checkpoint.QuarantineSummary // nil: there is none
@@ -185,6 +187,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		if _, definite := errors.AsType[*slot.Error](s.reused); s.reused != nil && !definite {
 			return nil, s.reused
 		}
+	}
+	if left, err := checkpoint.Read(ctx, conn, c.Postgres.Slot); err == nil {
+		s.inDoubt = relay.InDoubt(left)
 	}
 	var began bool
 	if s.late, began, err = checkpoint.Late(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -295,6 +300,9 @@ func (s *statusView) problems() problems {
 	}
 	if s.reused != nil {
 		list = append(list, s.reused)
+	}
+	if s.inDoubt != nil {
+		list = append(list, s.inDoubt)
 	}
 	if s.slotErr == nil && !s.info.Active {
 		way := `start "walpost run"; if it runs, its log says why it does not stream`

@@ -43,6 +43,14 @@ type CopyDetector interface {
 // server was promoted, and the old one is stopped a moment later.
 const patience = 45 * time.Second
 
+// InDoubt says why no relay starts on a database that may be a copy; nil: that is not so. c may be nil.
+func InDoubt(c *checkpoint.Checkpoint) error {
+	if c == nil || c.InDoubt == "" {
+		return nil
+	}
+	return &elsewhereError{c.InDoubt, true}
+}
+
 // transactionalID is the same for all relays of one slot. A copy that is an installation
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
@@ -59,13 +67,13 @@ func (r *recovery) transactionalID(h slot.History, c *checkpoint.Checkpoint) str
 
 // checkForCopy is called at the beginning of each session, before the relay fences others off.
 func (r *Relay) checkForCopy(ctx context.Context, h slot.History, c *checkpoint.Checkpoint) error {
-	if c != nil && c.InDoubt != "" {
-		return &elsewhereError{c.InDoubt, true}
+	if err := InDoubt(c); err != nil {
+		return err
 	}
 	if r.opt.CopyDetector == nil {
 		return nil
 	}
-	promoted := c == nil || c.SystemID != "" && (c.SystemID != h.SystemID || c.Timeline != h.Timeline)
+	promoted := c == nil || c.SystemID != "" && (c.SystemID != h.SystemID || c.Timeline != 0 && c.Timeline != h.Timeline) // 0: no relay has used this slot
 	if c == nil {
 		c = &checkpoint.Checkpoint{}
 	}

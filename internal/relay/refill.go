@@ -487,7 +487,7 @@ func (r *Relay) requestAutoRefill(ctx context.Context) (requested bool) {
 	}
 	next(askInterval)
 	small, err := r.opt.TablesSmall(ctx)
-	ended := r.now() // TablesSmall has waited for older transactions
+	ended := r.now()                                                                                                // TablesSmall has waited for older transactions
 	if errors.Is(err, ErrOlder) && r.recovery.gaps.update(ctx, r.recovery.store, r.now()) == nil && r.waitsLong() { // at a start the gaps are not read yet
 		ended, err = time.Time{}, nil // the refill waits on
 	}
