@@ -254,7 +254,14 @@ func TestCopyOnTheSameServer(t *testing.T) {
 	clone.must("init")
 	production := o.start()
 	production.awaitReady()
-	clone.start().wantExit(4, "one of the two databases is a copy", "walpost init --copy")
+	staging := clone.start()
+	staging.wantExit(4, "one of the two databases is a copy", "walpost init --copy")
+	if strings.Count(staging.logText(), `"reason":"copy"`) > 5 { // production may be late with an answer or two
+		t.Error("the copy has waited for production's relay to end")
+	}
+	if _, stderr, _ := clone.run("status"); !strings.Contains(stderr, "walpost init --copy") {
+		t.Errorf("status:\n%s", stderr)
+	}
 	production.stop()
 	clone.dropSlot()
 }
