@@ -79,7 +79,7 @@ func judge(c *corpus, r *run) verdict {
 	default:
 		v.how = equal
 	}
-	if len(diffs) > 0 && (v.pass || !strings.Contains(v.how, "walpost")) {
+	if len(diffs) > 0 && (v.pass || r.refused && fails || !strings.Contains(v.how, "walpost")) {
 		v.pass = false
 		v.how = fmt.Sprintf("%d differences in %d records, first: %s", len(diffs), max(len(c.records), len(r.records)), diffs[0].what)
 		if r.held {

@@ -104,6 +104,11 @@ func (l *lane) clear(ctx context.Context) error {
 		for _, name := range names {
 			err = errors.Join(err, topic.Delete(ctx, l.brokers(), name))
 		}
+		// The broker deletes them a moment later. A configuration that is refused at once would find their records.
+		for try := 0; err == nil && len(names) > 0 && try < 100; try++ {
+			time.Sleep(20 * time.Millisecond)
+			names, err = topic.List(ctx, l.brokers())
+		}
 		return nil, err
 	})
 	return err
