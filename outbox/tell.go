@@ -5,6 +5,9 @@ import "errors"
 // tell logs what an operator has to know: events that are parked, and events that have no
 // effect because another event had their version.
 func (c *Consumer) tell(r *Result) {
+	if r.Outcome == Applied && !r.Released || r.Outcome == Duplicate {
+		return // nearly all events: to make their logger would cost microseconds
+	}
 	m := &r.Message
 	log := c.opt.Log.With("consumer", c.opt.Name, "event_id", m.ID.String(), "event_type", m.Type,
 		"aggregate", m.AggregateType+" "+m.AggregateID, "version", m.Version)
