@@ -14,14 +14,14 @@ import (
 
 var (
 	lifeEvents = flag.Int("life-events", 0, "events of TestLifeOfTheTable; 0 leaves it out")
-	lifeRate   = flag.Int("life-rate", 20_000, "and how many are committed in a second")
+	lifeRate   = flag.Int("life-rate", 5000, "and how many are committed in a second; cleanup has to keep up with that")
 )
 
 // TestLifeOfTheTable: rows are written and deleted all the time, the slot is dropped in the
 // middle of it, and one command mends that. Afterwards it is proven that nothing is missing,
-// and the table is as small as before. It takes minutes, and is run by hand:
+// and the table has grown only while no slot was there. It takes 13 minutes, and is run by hand:
 //
-//	go test ./test/e2e -run TestLifeOfTheTable -v -life-events 3600000
+//	go test ./test/e2e -run TestLifeOfTheTable -v -timeout 30m -life-events 3600000
 func TestLifeOfTheTable(t *testing.T) {
 	t.Parallel()
 	const aggregates = 1000
@@ -59,6 +59,7 @@ func TestLifeOfTheTable(t *testing.T) {
 	size := func() (text string) {
 		return query[string](o, `select pg_size_pretty(pg_table_size('`+o.table+`'))`)
 	}
+	var sizes [11]int64 // after each tenth of the events
 	await := func(share int) {
 		t.Helper()
 		for written.Load() < int64(events*share/10) {
@@ -69,6 +70,7 @@ func TestLifeOfTheTable(t *testing.T) {
 			case <-time.After(20 * time.Millisecond):
 			}
 		}
+		sizes[share] = query[int64](o, `select pg_table_size($1::text)`, o.table)
 		say("%d events are committed, the table has %s", written.Load(), size())
 	}
 	for share := 1; share <= 5; share++ {
@@ -87,6 +89,10 @@ func TestLifeOfTheTable(t *testing.T) {
 		await(share)
 	}
 	must.OK(t, <-done)
+	// Without cleanup, three tenths would add more than 200 bytes for each of their events.
+	if most := int64(events) * 3 / 10 * 20; sizes[5]-sizes[2] > most || sizes[10]-sizes[7] > most {
+		t.Errorf("the table's size is not flat: %v", sizes[1:])
+	}
 	more := 0
 	testkit.AwaitWithin(t, 10*time.Minute, "a small table", func() bool {
 		// The newest rows are known to be published when others are.
