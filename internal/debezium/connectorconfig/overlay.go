@@ -43,9 +43,11 @@ func (d *Database) dsn(password bool) string {
 		}
 	}
 	add("sslmode", d.SSLMode)
-	add("sslrootcert", d.SSLRootCert)
-	add("sslcert", d.SSLCert)
-	add("sslkey", d.SSLKey)
+	if d.SSLMode != "disable" { // else the Java driver does not read these files, and they may not be there
+		add("sslrootcert", d.SSLRootCert)
+		add("sslcert", d.SSLCert)
+		add("sslkey", d.SSLKey)
+	}
 	if password {
 		add("sslpassword", d.SSLPassword)
 	}

@@ -185,7 +185,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		}
 		return found, &slot.Error{
 			Kind: slot.ErrTable, Text: text,
-			Way: "Debezium stops at the first row that is inserted there: take them out of table.include.list, or give the router a predicate, and they go out as they are",
+			Way: "Debezium stops at the first row that is inserted there, unless errors.tolerance is all: take them out of table.include.list, or give the router a predicate, and they go out as they are",
 		}
 	case len(found.Outbox) == 0 && len(left) > 0:
 		found.Outbox = left
