@@ -12,14 +12,15 @@ import (
 )
 
 // otherSlots finds the slots that have published the tables last, oldest position first. A slot that
-// exists is preferred to one that is gone. A slot that is in use is not taken: its relay goes on.
+// exists is preferred to one that is gone. A slot that is in use is not taken: its relay goes on. But that of another
+// database, of which this one is a copy, publishes nothing from here.
 const otherSlots = `
 select array_agg(slot order by lsn, slot) from (select distinct slot, lsn from (
   select distinct on (ours.name) c.slot, c.lsn, not coalesce(s.active, false) as idle
     from unnest($2::bigint[], $3::text[]) as ours (oid, name)
     join walpost.checkpoint c on exists (
       select from unnest(c.tables) t where t like ours.oid || ' %' or regexp_replace(t, '^[0-9]+ ', '') = ours.name)
-    left join pg_replication_slots s on s.slot_name = c.slot
+    left join (select slot_name, active and database = current_database() as active from pg_replication_slots) s on s.slot_name = c.slot
    where c.slot <> $1 and c.lsn > '0/0' and $4 in ('', c.system_identifier)
    order by ours.name, case when s.active then 1 when s.active is null then 2 else 0 end, c.lsn desc) latest
  where idle) others`

@@ -43,10 +43,10 @@ type User struct {
 }
 
 // The relay's connections have the slot and the instance in their names; those of commands
-// have a word in its place.
+// have a word in its place. A name with a dot is that of a cursor, and each database has its own.
 const usersSQL = `
 select min(pid), application_name, coalesce(host(min(client_addr)), '') from pg_stat_activity
- where application_name ~ ('^walpost/' || $1 || '/[0-9a-f]{12}$') group by application_name order by 1`
+ where application_name ~ ('^walpost/' || $1 || '/[0-9a-f]{12}$') and ($1 not like '%.%' or datname = current_database()) group by application_name order by 1`
 
 // Users are the relays of a slot that are connected to this server.
 func Users(ctx context.Context, conn *pgx.Conn, name string) ([]User, error) {

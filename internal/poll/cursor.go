@@ -160,7 +160,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 		return &slot.Error{
 			Kind: slot.ErrForeign,
 			Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", c.name, systemID, c.systemID),
-			Way: fmt.Sprintf("after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
+			Way: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
 				"update walpost.checkpoint set system_identifier = %[1]s, written_by = pg_current_xact_id() where slot = %[2]s; "+
 				"after a dump they do not: see \"Another database\" in docs/polling.md", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(c.name)),
 		}

@@ -251,9 +251,12 @@ func TestCopyOnTheSameServer(t *testing.T) {
 	clone.dsn = strings.Replace(o.dsn, from, name, 1)
 	clone.reconnect()
 	clone.slot = testkit.Unique("staging")
-	clone.must("init")
 	production := o.start()
 	production.awaitReady()
+	// The copy may take production's place. No slot has what was written to it before its own.
+	if _, stderr, code := clone.run("init"); code != 0 || !strings.Contains(stderr, "may be missing in Kafka") {
+		t.Errorf("init: exit %d\n%s", code, stderr)
+	}
 	staging := clone.start()
 	staging.wantExit(4, "one of the two databases is a copy", "walpost init --copy")
 	if strings.Count(staging.logText(), `"reason":"copy"`) > 5 { // production may be late with an answer or two
