@@ -64,12 +64,13 @@ select slot_name, greatest(pg_wal_lsn_diff($2::pg_lsn, restart_lsn), 0)::bigint
 const systemIDSQL = `select system_identifier::text from pg_control_system()`
 
 // Every transaction with an xid, in any database, holds back the point from
-// which a slot must be able to decode again.
+// which a slot must be able to decode again. One that waits for a synchronous standby is not named: to end it
+// would show a commit that no standby has.
 const pinnerSQL = `
 select pid, application, extract(epoch from age)::float8, gid, database from (
   select pid, coalesce(application_name, '') as application, clock_timestamp() - xact_start as age, '' as gid, coalesce(datname, '') as database
     from pg_stat_activity
-   where backend_xid is not null and xact_start is not null and pid <> pg_backend_pid()
+   where backend_xid is not null and xact_start is not null and pid <> pg_backend_pid() and wait_event is distinct from 'SyncRep'
    union all
   select 0, '', clock_timestamp() - prepared, gid, database from pg_prepared_xacts
 ) holders order by age desc limit 1`
