@@ -27,19 +27,36 @@ type History struct {
 // Diverged says whether a server has WAL that ours lacks. from is where their timelines part.
 // It is zero where ours does not come from the other's timeline.
 func Diverged(ctx context.Context, ours, other *pgx.ConnConfig, application string) (from pglogrepl.LSN, diverged bool, err error) {
-	var conn *pgconn.PgConn
-	var ids [2]pglogrepl.IdentifySystemResult
-	for i, config := range []*pgx.ConnConfig{other, ours} {
-		if conn, err = pg.ConnectReplication(ctx, pg.ReplicationConfig(config, application)); err != nil {
-			return 0, false, err
-		}
-		defer conn.Close(context.WithoutCancel(ctx))
-		if ids[i], err = pglogrepl.IdentifySystem(ctx, conn); err != nil {
-			return 0, false, describe("ask for the timeline", err)
-		}
+	conn, id, err := identified(ctx, other, application)
+	if err != nil {
+		return 0, false, err
 	}
-	from, _, err = timelineEnd(ctx, conn, ids[1], ids[0].Timeline)
-	return from, err == nil && ids[0].Timeline < ids[1].Timeline && ids[0].XLogPos > from, err
+	_ = conn.Close(context.WithoutCancel(ctx))
+	from, err = TimelineEnd(ctx, ours, application, id.Timeline)
+	return from, err == nil && id.XLogPos > from, err
+}
+
+// TimelineEnd says up to where a server has the WAL of a timeline; zero: it does not come from that one.
+func TimelineEnd(ctx context.Context, config *pgx.ConnConfig, application string, timeline int32) (pglogrepl.LSN, error) {
+	conn, id, err := identified(ctx, config, application)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	end, _, err := timelineEnd(ctx, conn, id, timeline)
+	return end, err
+}
+
+// identified makes a replication connection, and asks where the server is.
+func identified(ctx context.Context, config *pgx.ConnConfig, application string) (conn *pgconn.PgConn, id pglogrepl.IdentifySystemResult, err error) {
+	if conn, err = pg.ConnectReplication(ctx, pg.ReplicationConfig(config, application)); err != nil {
+		return nil, id, err
+	}
+	if id, err = pglogrepl.IdentifySystem(ctx, conn); err != nil {
+		_ = conn.Close(context.WithoutCancel(ctx))
+		return nil, id, describe("ask for the timeline", err)
+	}
+	return conn, id, nil
 }
 
 // timelineEnd says up to where the server has the WAL of a timeline, and whether it has any.

@@ -263,7 +263,11 @@ func (s *statusView) print(w io.Writer) error {
 		if g.To > 0 {
 			to = g.To.String()
 		}
-		t.Row("gap", g.From.String()+" to "+to, g.Detail)
+		between := g.From.String() + " to " + to
+		if g.Reason == checkpoint.OldPrimary { // its positions are none of this server
+			between = ""
+		}
+		t.Row("gap", between, g.Detail)
 	}
 	if s.kafkaOnly.Events > 0 {
 		t.Row("kafka only", fmt.Sprintf("%d events", s.kafkaOnly.Events), "the database has lost them; they are in Kafka")

@@ -22,9 +22,9 @@ func (h *Hosts) OldPrimaries() []OldPrimary {
 	return h.oldPrimaries.list
 }
 
-// Rivals are the primaries of one cluster that have the highest timeline, as when two standbys were promoted. All but one
-// will be old primaries.
-func (h *Hosts) Rivals(ctx context.Context) (list []OldPrimary) {
+// Primaries are those that have the highest timeline among the primaries that answer. It is for a time without a session: there are
+// several, as when two standbys were promoted, or only a stale one answers.
+func (h *Hosts) Primaries(ctx context.Context) (list []OldPrimary) {
 	all := survey(ctx, targets(ctx, h.dsn), h.application, "", func(*Server) bool { return false })
 	newest := newestPrimary(all, Server{})
 	for i := range all {

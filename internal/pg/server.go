@@ -118,7 +118,7 @@ func stale(old *Server, newest int32, why string) error {
 	return &Error{
 		Err:  ErrStalePrimary,
 		Text: fmt.Sprintf("the primary at %s is on timeline %d, and %s timeline %d: it is an old primary that came back", old.Address, old.Timeline, why, newest),
-		Way:  "stop it, or let the DSN lead to the newest primary; if an older state was restored on purpose, restart walpost",
+		Way:  "stop it, or let the DSN lead to the newest primary; before you rewind it, save what applications have written there; if an older state was restored on purpose, restart walpost",
 	}
 }
 

@@ -62,7 +62,7 @@ type page struct {
 	last     int64  // number of the newest row
 	behind   int64  // rows below it were handed over before
 	server   string // that of the answer, see serverSQL
-	replaced bool   // the table has another OID now
+	replaced bool   // the table has another OID now, or is unlogged
 
 	patience time.Duration // how long the server keeps an answer that nobody reads on
 	leaving  *time.Timer   // nil: there is none

@@ -3,6 +3,7 @@ package poll
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,8 +60,9 @@ func (o *outbox) settings(within time.Duration) string {
 	if o.writes {
 		mode = pg.Writing
 	}
-	return mode + "; " + patient + ", set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + ", coalesce(to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) +
-		")::oid::text, ''), (extract(epoch from clock_timestamp()) * 1000000)::bigint as now"
+	return mode + "; " + patient + ", set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + "," +
+		" coalesce((select oid::text from pg_class where relpersistence = 'p' and oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) +
+		")), ''), (extract(epoch from clock_timestamp()) * 1000000)::bigint as now"
 }
 
 // startedSQL gives the start of a row's transaction in microseconds, or null.
@@ -230,7 +232,7 @@ func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Ta
 }
 
 // OnlyThere counts the rows that wait on an old primary, and that this server lacks. It looks at the newest ones, and gives their
-// highest number. Both servers give out the same numbers and transaction ids, so it compares the content.
+// highest number. Both servers give out the same numbers and transaction ids, so it compares the content. Where here is nil, all count.
 func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table) (rows int, highest int64, err error) {
 	o, from, _, err := unpublished(ctx, there, name, table)
 	if err != nil {
@@ -242,6 +244,9 @@ func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table sl
 	var sums []string
 	err = there.QueryRow(ctx, "select array_agg("+number+"::bigint), array_agg("+sum+") from (select * from "+from+" order by "+number+" desc limit "+strconv.Itoa(fewRows)+") w").Scan(&numbers, &sums)
 	if err == nil && len(numbers) > 0 {
+		if here == nil {
+			return len(numbers), slices.Max(numbers), nil
+		}
 		err = here.QueryRow(ctx, "select count(*), coalesce(max(n), 0) from (select * from unnest($1::bigint[], $2::text[]) except select "+number+", "+sum+
 			" from "+pg.QuoteQualified(table.Schema, table.Name)+" w where "+number+" = any ($1::bigint[])) lacking (n)", numbers, sums).Scan(&rows, &highest)
 	}

@@ -23,6 +23,7 @@ func (w *wiring) locate(ctx context.Context) error {
 		w.lookNow()
 	}
 	if err != nil {
+		w.foundStale(err)
 		return err
 	}
 	if now := w.hosts.Config(); now != before {
@@ -37,8 +38,17 @@ func (w *wiring) locate(ctx context.Context) error {
 // failed ends a session that did not come to stream. One that waits for a slot that
 // is in use goes on.
 func (w *wiring) failed(at *pgx.ConnConfig, err error) {
+	w.foundStale(err)
 	if err != nil && !errors.Is(err, slot.ErrInUse) {
 		w.hosts.Ended(at)
+	}
+}
+
+// foundStale takes the outcome of an attempt at a session. After each one that has found only an old primary, watch looks at it.
+func (w *wiring) foundStale(err error) {
+	stale := errors.Is(err, pg.ErrStalePrimary)
+	if w.onlyStale.Store(stale); stale {
+		w.lookNow()
 	}
 }
 
@@ -54,6 +64,7 @@ func (w *wiring) streams(at *pgx.ConnConfig, s session) {
 	h := s.History()
 	w.hosts.Streamed(h.SystemID, h.Timeline)
 	w.stream.Store(&s)
+	w.foundStale(nil)
 	if h.Timeline > 1 {
 		w.lookNow() // an old primary may be there
 	}
@@ -80,6 +91,7 @@ func (w *wiring) watch(ctx context.Context) {
 		case <-w.look:
 		}
 		w.compareRivals(ctx)
+		w.lookAtStale(ctx)
 		at := w.hosts.Config()
 		known := w.commitsElsewhere() != nil
 		err := w.hosts.Newer(ctx)

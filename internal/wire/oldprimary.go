@@ -28,6 +28,7 @@ func (w *wiring) compareOldPrimaries(ctx context.Context) {
 	if s := w.stream.Load(); s == nil || ended(s) || w.confirmsNothing() {
 		return // only the relay that publishes notes gaps
 	}
+	w.noteStale(ctx)
 	compared, written := make(map[pg.Server]bool), false
 	for _, old := range w.hosts.OldPrimaries() {
 		hasEvents, known := w.compared[old.Server]
@@ -54,7 +55,7 @@ func (w *wiring) compareRivals(ctx context.Context) {
 	if !w.undecided.Load() || w.confirmsNothing() {
 		return
 	}
-	rivals := w.hosts.Rivals(ctx)
+	rivals := w.hosts.Primaries(ctx)
 	for i, stays := range rivals {
 		for _, other := range slices.Concat(rivals[:i], rivals[i+1:]) {
 			gap, err := w.onlyOn(ctx, other, stays.Config, true)
@@ -70,6 +71,38 @@ func (w *wiring) compareRivals(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// lookAtStale is for a time in which only an old primary answers. Applications may reach it as the relay does. What waits there is
+// kept in memory, because the server for the gap does not answer.
+func (w *wiring) lookAtStale(ctx context.Context) {
+	if !w.onlyStale.Load() || w.confirmsNothing() {
+		return
+	}
+	for _, old := range w.hosts.Primaries(ctx) {
+		if gap, err := w.onlyOn(ctx, old, nil, true); err == nil && gap.To > 0 {
+			if gap.Detail != w.staleGaps[old.Timeline].Detail {
+				w.opt.Log.Error("events wait on an old primary", zap.String("detail", gap.Detail))
+			}
+			w.staleGaps[old.Timeline] = gap
+		}
+	}
+}
+
+// noteStale notes these gaps when a session runs again. What was committed before the timelines part is here, too.
+func (w *wiring) noteStale(ctx context.Context) {
+	for timeline, gap := range w.staleGaps {
+		if w.opt.Config.Source != config.SourcePoll {
+			limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
+			end, _ := slot.TimelineEnd(limited, w.hosts.Config(), w.name, timeline) // without an answer, all counts
+			cancel()
+			gap.From = max(gap.From, end)
+		}
+		if gap.To > gap.From && timeline != w.timeline() { // else the newest primary had come back before the look
+			w.noteOldPrimary(ctx, gap)
+		}
+	}
+	clear(w.staleGaps)
 }
 
 // commitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events do no harm on an old primary: autovacuum makes some.
@@ -90,8 +123,8 @@ func (w *wiring) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 }
 
 // onlyOn gives the gap of the events that old has, and ours lacks. Its To is zero where there are none. An error passes.
-// With rival, both have one timeline: nothing tells where they part, so all that waits in its slot counts.
-func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnConfig, rival bool) (gap checkpoint.Gap, err error) {
+// With allWaiting, nothing tells where they part, so all that waits in its slot counts. Then ours may be nil.
+func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnConfig, allWaiting bool) (gap checkpoint.Gap, err error) {
 	gap.Reason, gap.From = checkpoint.OldPrimary, pglogrepl.LSN(old.Timeline) // without a position, this tells the gaps of two failovers apart
 	limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
@@ -109,7 +142,7 @@ func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnCo
 	diverged := !old.InRecovery
 	if w.opt.Config.Source == config.SourcePoll {
 		events, err = w.countInTable(limited, conn, ours, &gap)
-	} else if rival {
+	} else if allWaiting {
 		events, err = w.countInSlot(limited, old, conn, &gap)
 	} else if from, is, failed := slot.Diverged(limited, ours, old.Config, w.name); is {
 		gap.From, diverged = max(gap.From, from), true
@@ -118,7 +151,7 @@ func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnCo
 		err = failed
 	}
 	switch {
-	case events > 0 && rival:
+	case events > 0 && allWaiting:
 		gap.Detail = fmt.Sprintf("a second primary at %s (timeline %d) has at least %d unpublished events that this server may lack", old.Address, old.Timeline, events)
 	case events > 0:
 		gap.Detail = fmt.Sprintf("%s has at least %d events that this server lacks", server, events)
@@ -168,16 +201,19 @@ func (w *wiring) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.C
 // countInTable is countInSlot for a relay that polls. There the end of the gap is no position: it only grows with each event.
 func (w *wiring) countInTable(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, gap *checkpoint.Gap) (int, error) {
 	name, t := w.opt.Config.Postgres.Slot, w.translation
-	ours, err := pg.Connect(ctx, at, w.name)
-	if err != nil {
-		return 0, err
+	var ours *pgx.Conn // nil: all that waits counts
+	if at != nil {
+		var err error
+		if ours, err = pg.Connect(ctx, at, w.name); err != nil {
+			return 0, err
+		}
+		defer func() { _ = ours.Close(context.WithoutCancel(ctx)) }()
 	}
-	defer func() { _ = ours.Close(context.WithoutCancel(ctx)) }()
 	aside, _, err := checkpoint.AsideSince(ctx, conn, name, 0)
 	if err != nil {
 		return 0, err
 	}
-	if len(aside) > 0 {
+	if len(aside) > 0 && ours != nil {
 		here, _, err := Rows(ctx, ours, name, t.Tables, t.IDColumn, aside)
 		if err != nil {
 			return 0, err

@@ -177,7 +177,7 @@ func New(opt Options) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.noteGap = r.NoteGap
+	w.noteGap, w.staleGaps = r.NoteGap, make(map[int32]checkpoint.Gap)
 	i := &Instance{relay: r, watch: w.watch, guard: guard, standbys: standbys}
 	if translation.Heartbeat != nil && translation.HeartbeatQuery != "" {
 		i.beside = w.heartbeatQuery
@@ -288,10 +288,12 @@ type wiring struct {
 	// partitionsBlocked is nil where there are all partitions for times to come.
 	partitionsBlocked atomic.Pointer[kept]
 	noteGap           func(checkpoint.Gap)
-	compared          map[pg.Server]bool // old primaries as they were then, and whether they had events; for watch alone
-	undecided         atomic.Bool        // the last Locate has found two primaries
-	oldHasEvents      atomic.Bool        // one of them has, or is not compared yet
-	topicNoted        bool               // the topic template
+	compared          map[pg.Server]bool       // old primaries as they were then, and whether they had events; for watch alone
+	undecided         atomic.Bool              // the last Locate has found two primaries
+	onlyStale         atomic.Bool              // the last attempt at a session has found only an old primary
+	staleGaps         map[int32]checkpoint.Gap // by timeline; for watch alone
+	oldHasEvents      atomic.Bool              // one of them has, or is not compared yet
+	topicNoted        bool                     // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since
 	named     map[string]bool // the topics of the rows that a snapshot reads; nil: not known

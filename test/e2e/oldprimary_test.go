@@ -131,3 +131,20 @@ func TestI9TwoStandbysPromoted(t *testing.T) {
 		c.onNew.awaitCount("order", 10)
 	})
 }
+
+// TestI9OnlyTheOldPrimaryAnswers: a proxy leads relay and application to the old primary for a while. The relay never sees both at once.
+func TestI9OnlyTheOldPrimaryAnswers(t *testing.T) {
+	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
+		behind, line := c.onNew.viaProxy()
+		r := behind.start("--source", c.source, "--poll-interval", "200ms")
+		r.awaitPublished(10)
+		c.onOld.insertMany("order", 101, 6, 1)
+		line.Route(func(int) string { return c.old.Addr() })
+		line.Cut()
+		r.awaitSaid("events wait on an old primary")
+		line.Route(func(int) string { return c.newer.Addr() })
+		line.Cut()
+		r.awaitOldPrimary("unpublished events")
+		c.giveUp(r)
+	})
+}
