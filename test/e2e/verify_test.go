@@ -65,8 +65,8 @@ func TestVerify(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, 0)
 	const partitions = 3
-	for _, name := range []string{"order", "user"} {
-		testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic(name), Partitions: partitions, Config: map[string]string{"max.message.bytes": "3000"}})
+	for name, most := range map[string]string{"order": "3000", "user": "1000000"} {
+		testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic(name), Partitions: partitions, Config: map[string]string{"max.message.bytes": most}})
 	}
 	r := o.start("--quarantine-in-a-row", "0")
 	o.insertMany("user", 1, 50, 5)
