@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit/topic"
@@ -42,17 +42,36 @@ const (
 )
 
 // product runs a command of the relay's binary to its end.
-func (r *rig) product(ctx context.Context, name string, args ...string) (*exec.Cmd, []byte, error) {
+func (r *rig) product(ctx context.Context, name string, args ...string) (*ended, error) {
 	cmd := exec.CommandContext(ctx, r.walpost, append(args, "--dsn", r.pg.DSN(database), "--brokers", strings.Join(r.cluster.Addr(), ","),
 		"--slot", name, "--publication", publication, "--topic", name)...)
 	cmd.Dir = r.dir.Path
 	var log strings.Builder
-	cmd.Stderr = &log
-	out, err := cmd.Output()
-	if err != nil {
-		return cmd, out, fmt.Errorf("walpost %s: %w\n%s%s", args[0], err, out, log.String())
+	e := &ended{}
+	cmd.Stdout, cmd.Stderr = &e.out, &log
+	if err := cmd.Start(); err != nil {
+		return nil, err
 	}
-	return cmd, out, nil
+	for { // a process that has ended has no memory to tell of
+		peak, err := peakRSS(cmd.Process.Pid)
+		if err != nil {
+			break
+		}
+		e.peak = peak
+		time.Sleep(10 * time.Millisecond)
+	}
+	if err := cmd.Wait(); err != nil {
+		return nil, fmt.Errorf("walpost %s: %w\n%s%s", args[0], err, &e.out, log.String())
+	}
+	e.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return e, nil
+}
+
+// ended is what a command has printed and taken.
+type ended struct {
+	out  bytes.Buffer
+	cpu  time.Duration
+	peak float64 // bytes of memory
 }
 
 // begin makes an empty table, a slot and a topic.
@@ -124,7 +143,7 @@ func (r *rig) cleanup(ctx context.Context) (*Cleanup, error) {
 		}
 		r.say("cleanup %t: insert p99 %.2f ms", with, percentile(load.inserts, 99))
 		// What is left is not the next round's.
-		if _, _, err := r.product(ctx, name, append([]string{"cleanup"}, retention...)...); err != nil {
+		if _, err := r.product(ctx, name, append([]string{"cleanup"}, retention...)...); err != nil {
 			return nil, err
 		}
 	}
@@ -157,19 +176,16 @@ func (r *rig) verify(ctx context.Context, rows int) (*Verified, error) {
 		return nil, err
 	}
 	start := time.Now()
-	cmd, out, err := r.product(ctx, name, "verify", "--settle", "0s", "-o", "json")
+	e, err := r.product(ctx, name, "verify", "--settle", "0s", "-o", "json")
 	if err != nil {
 		return nil, err
 	}
 	seconds := time.Since(start).Seconds()
 	var said struct{ Events int }
-	if err := json.Unmarshal(out, &said); err != nil || said.Events != rows {
+	if err := json.Unmarshal(e.out.Bytes(), &said); err != nil || said.Events != rows {
 		return nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
 	}
-	v := &Verified{Events: rows, Seconds: seconds, Rate: float64(rows) / (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()}
-	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		v.RSSMB = float64(usage.Maxrss) * 1024 / 1e6
-	}
+	v := &Verified{Events: rows, Seconds: seconds, Rate: float64(rows) / e.cpu.Seconds(), RSSMB: e.peak / 1e6}
 	r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, seconds, v.Rate, v.RSSMB)
 	return v, r.dropSlots(ctx, name)
 }
