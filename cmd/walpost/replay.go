@@ -179,6 +179,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	defer r.close(ctx)
+	if left, err := checkpoint.Read(ctx, r.conn, cfg.Postgres.Slot); err == nil && relay.InDoubt(left) != nil {
+		return &cli.Exit{Code: cli.Decision, Err: relay.InDoubt(left)}
+	}
 	if f.resume != "" {
 		err = r.resumed(ctx)
 	} else {

@@ -265,6 +265,9 @@ func TestCopyOnTheSameServer(t *testing.T) {
 	if _, stderr, _ := clone.run("status"); !strings.Contains(stderr, "walpost init --copy") {
 		t.Errorf("status:\n%s", stderr)
 	}
+	if _, stderr, code := clone.run("replay", "--from", "1h"); code != 4 || !strings.Contains(stderr, "walpost init --copy") {
+		t.Errorf("replay: exit %d\n%s", code, stderr)
+	}
 	production.stop()
 	clone.dropSlot()
 }
