@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -22,6 +23,7 @@ const oneDay = 24 * time.Hour
 // dayLine is a line of the file of --daily. The last line of a day counts.
 type dayLine struct {
 	Database    string    `json:"database"`
+	DatabaseID  string    `json:"database_id"` // of the checkpoint: it tells databases of one name apart
 	Slot        string    `json:"slot"`
 	Day         string    `json:"day"` // in UTC
 	Proven      bool      `json:"proven"`
@@ -35,16 +37,15 @@ type dayLine struct {
 // --from, the first day is the oldest one of the file, or else the last whole day.
 func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) error {
 	const way = "name a file that this user may write, and that only --daily has written"
-	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	ours, err := whoseDays(ctx, cfg)
 	if err != nil {
-		return setupExit(err)
+		return err
 	}
 	file, err := os.OpenFile(f.daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
 	if err != nil {
 		return cli.UsageError("--daily: "+err.Error(), way)
 	}
 	defer file.Close() // each line was synced
-	ours := dayLine{Database: at.Database, Slot: cfg.Postgres.Slot}
 	proven, err := readDays(file, &ours)
 	if err != nil {
 		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), way)
@@ -98,6 +99,24 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	return nil
 }
 
+// whoseDays gives the beginning of a line.
+func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
+	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	if err != nil {
+		return dayLine{}, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	line := dayLine{Database: conn.Config().Database, Slot: cfg.Postgres.Slot}
+	left, err := checkpoint.Read(ctx, conn, line.Slot)
+	if err != nil {
+		return line, verifyExit(err, conn)
+	}
+	if left != nil {
+		line.DatabaseID = left.DatabaseID + left.Installation
+	}
+	return line, nil
+}
+
 // olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
 // only when its own have begun.
 const olderSQL = `
@@ -133,7 +152,7 @@ func readDays(file io.Reader, ours *dayLine) (map[time.Time]bool, error) {
 		if err != nil {
 			return nil, err
 		}
-		if line.Database == ours.Database && line.Slot == ours.Slot {
+		if line.Database == ours.Database && line.DatabaseID == ours.DatabaseID && line.Slot == ours.Slot {
 			proven[day] = line.Proven
 		}
 	}
