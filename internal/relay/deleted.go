@@ -191,7 +191,7 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 	if lacking, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrTable) {
 		return "", lacking, nil
 	}
-	return "the rows that were published last before the gap are there, and the numbers that a sequence has given to the rows since have no hole but what it skips in a crash or a promotion", nil, err
+	return "the rows that were published last before the gap are there, and the numbers that a sequence has given to the rows since have no hole but what it skips in a crash or a promotion (up to 32 rows that were deleted right before that would not show)", nil, err
 }
 
 // unconfigured names a table of the gaps that may have rows from since they began, and is not read: another configuration has named it.
