@@ -228,11 +228,27 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		if err != nil {
 			return "", setupExit(err)
 		}
-		if now, err := slot.Inspect(ctx, r.conn, r.info.Name); err == nil {
-			if v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.cfg.Guard.WALBudget)}); v.Stage >= guard.Urgent && v.Fault == guard.Transaction && now.RestartPinner != nil {
-				return "", &cli.Exit{Code: cli.Findings, Err: errors.New("the slot is advanced, but " + walText(now, &v) + "; " + pinner(now.RestartPinner)), Way: now.RestartPinner.End()}
-			}
+		if err := r.stillHeld(ctx); err != nil {
+			return "", err
 		}
 		return fmt.Sprintf("slot %q is at %s; the next relay publishes from the table what it had", r.info.Name, end), nil
 	})
+}
+
+// stillHeld is an error where a release has made no room. The server keeps the WAL from the last moment on of which it has
+// noted which transactions ran.
+func (r *slotRun) stillHeld(ctx context.Context) error {
+	now, err := slot.Inspect(ctx, r.conn, r.info.Name)
+	if err != nil {
+		return setupExit(err)
+	}
+	v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
+	if v.Stage < guard.Release || v.Fault != guard.Transaction {
+		return nil
+	}
+	text, way := "the slot is advanced, but "+walText(now, &v), "run this again in a minute"
+	if p := now.RestartPinner; p != nil {
+		text, way = text+"; "+pinner(p), p.End()+"; then "+way
+	}
+	return &cli.Exit{Code: cli.Findings, Err: errors.New(text), Way: way}
 }

@@ -79,6 +79,9 @@ type Verdict struct {
 	// Helps says that a release saves the slot, or is needed for the WAL to go. Another slot that holds the same WAL does not count
 	// against it: that may be the slot of another relay, and each would wait for the other.
 	Helps bool
+	// unread says that no relay reads the slot, and no old transaction is known. The server lets the WAL of one that has
+	// ended go only when the slot is moved again.
+	unread bool
 }
 
 // Holder keeps WAL on the disk.
@@ -88,7 +91,9 @@ type Holder struct {
 }
 
 // Releases says that guard.on_critical: release lets the WAL go now.
-func (v *Verdict) Releases() bool { return v.Stage == Release && v.Fault == Ours && v.Helps }
+func (v *Verdict) Releases() bool {
+	return v.Stage == Release && (v.Fault == Ours || v.Fault == Transaction && v.unread) && v.Helps
+}
 
 // ByOther says that the limit is near because of another slot, the archiver or wal_keep_size.
 func (v *Verdict) ByOther() bool {
@@ -99,7 +104,7 @@ func (v *Verdict) ByOther() bool {
 // reached at the last look is left only when there is clearly more room.
 func Judge(in Input) Verdict {
 	i := in.Slot
-	v := Verdict{Left: -1}
+	v := Verdict{Left: -1, unread: !i.Active && i.RestartPinner == nil}
 	v.Lost = i.Exists && (i.WALStatus == "lost" || i.RetainedBytes == nil)
 	retained := int64(0)
 	if i.Exists && !v.Lost {

@@ -174,3 +174,19 @@ func TestSince(t *testing.T) {
 		t.Errorf("a slot that is up to date: %f", rate)
 	}
 }
+
+// TestReleasesAgain: a transaction was open at a release, so that the WAL stayed. When it has ended, nothing else moves the slot.
+func TestReleasesAgain(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		active bool
+		pinner *slot.Pinner
+		want   bool
+	}{{false, nil, true}, {false, &slot.Pinner{}, false}, {true, nil, false}} {
+		i := info(10*gb, mb, 10*gb)
+		i.Active, i.RestartPinner = test.active, test.pinner
+		if v := Judge(Input{Slot: i}); v.Releases() != test.want {
+			t.Errorf("%+v: %+v", test, v)
+		}
+	}
+}

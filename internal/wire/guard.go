@@ -37,6 +37,8 @@ func (w *wiring) guard(ctx context.Context) {
 		case v.Stage > before:
 			w.opt.Log.Warn("more and more WAL is held back", zap.Stringer("stage", v.Stage), zap.String("detail", v.String()),
 				zap.String("held_by", string(v.Fault)), zap.String("hint", v.Hint(&own)))
+		case v.Stage < before && v.Lost:
+			w.opt.Log.Error("the server has given the slot up", zap.String("hint", `"walpost recover" makes it anew`))
 		case v.Stage < before && v.Stage == guard.Calm:
 			w.opt.Log.Info("there is room for the WAL again")
 		}

@@ -118,7 +118,7 @@ func (w *wiring) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 	ctx, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
 	if known, err := w.store.Covered(ctx, gap); err != nil || !known {
-		w.noteGap(gap)
+		w.relay.NoteGap(gap)
 	}
 }
 

@@ -133,7 +133,8 @@ func (w *wiring) keeps(blocked *atomic.Pointer[kept], warning string, began time
 	}
 }
 
-// cleanup makes partitions and deletes published rows again and again, as long as this instance streams.
+// cleanup makes partitions and deletes published rows again and again, as long as this instance streams. It also makes partitions
+// while it waits to fill a gap: that can take days, and without a partition the application cannot write.
 func (w *wiring) cleanup(ctx context.Context) {
 	tick := time.NewTicker(w.opt.Config.Retention.Interval)
 	defer tick.Stop()
@@ -144,8 +145,10 @@ func (w *wiring) cleanup(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if s := w.stream.Load(); s == nil || ended(s) {
-			continue // another instance does, or nothing is confirmed
+		s := w.stream.Load()
+		streams := s != nil && !ended(s)
+		if !streams && len(w.relay.Snapshot().Gaps) == 0 {
+			continue // another instance does, or the server is away
 		}
 		began := time.Now()
 		err := w.makePartitions(ctx)
@@ -153,7 +156,7 @@ func (w *wiring) cleanup(ctx context.Context) {
 			return
 		}
 		w.keeps(&w.partitionsBlocked, "partitions for times to come are not made", began, err)
-		if w.opt.Config.Retention.Published == 0 {
+		if w.opt.Config.Retention.Published == 0 || !streams {
 			continue
 		}
 		if began = time.Now(); first {

@@ -177,7 +177,7 @@ func New(opt Options) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.noteGap, w.staleGaps = r.NoteGap, make(map[int32]checkpoint.Gap)
+	w.relay, w.staleGaps = r, make(map[int32]checkpoint.Gap)
 	i := &Instance{relay: r, watch: w.watch, guard: guard, standbys: standbys}
 	if translation.Heartbeat != nil && translation.HeartbeatQuery != "" {
 		i.beside = w.heartbeatQuery
@@ -287,7 +287,7 @@ type wiring struct {
 	stays          atomic.Pointer[pg.Error]
 	// partitionsBlocked is nil where there are all partitions for times to come.
 	partitionsBlocked atomic.Pointer[kept]
-	noteGap           func(checkpoint.Gap)
+	relay             *relay.Relay
 	compared          map[pg.Server]bool       // old primaries as they were then, and whether they had events; for watch alone
 	undecided         atomic.Bool              // the last Locate has found two primaries
 	onlyStale         atomic.Bool              // the last attempt at a session has found only an old primary

@@ -74,3 +74,18 @@ func TestGuardDrill(t *testing.T) {
 	o.noRepeats("order", written+10)
 	t.Log(o.must("verify", "--settle", "0s"))
 }
+
+// TestPartitionsWhileAGapWaits: the relay has no stream until Kafka is back. The application needs its partitions all the same.
+func TestPartitionsWhileAGapWaits(t *testing.T) {
+	t.Parallel()
+	o, r := partitioned(t, 0)
+	r.stop()
+	o.dropSlot()
+	o.must("init")
+	r = o.startAt([]string{"127.0.0.1:1"}, "--retention-interval", "1s", "--retention-partitions-ahead", "1")
+	r.awaitSaid("partitions made for times to come")
+	r.awaitReason("kafka_unreachable")
+	if strings.Contains(r.logText(), `"msg":"streaming"`) {
+		t.Error("the relay has streamed before the gap was filled")
+	}
+}
