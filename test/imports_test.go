@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry"},
 	"internal/verify":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "outbox"},
 	"internal/metrics":       {"slot", "sink", "internal/singleflight"},
-	"internal/admin":         {"internal/cli", "internal/relay", "internal/metrics", "internal/singleflight", "slot", "sink"},
+	"internal/admin":         {"internal/cli", "internal/relay", "internal/metrics", "internal/singleflight", "slot", "sink", "checkpoint"},
 	"outbox":                 {},
 	"outbox/outboxkafka":     {"outbox"},
 	"outbox/outboxotel":      {"outbox"},

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -250,10 +251,10 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		return cli.WriteJSON(a.stdout, struct {
 			Steps    []setup.Step `json:"steps"`
 			StartLSN *string      `json:"start_lsn"` // null when the slot was there
-			Gaps     []reportGap  `json:"gaps"`
+			Gaps     []admin.Gap  `json:"gaps"`
 			Older    int          `json:"older_rows"` // 1001: more than 1000
 			Next     string       `json:"next"`
-		}{result.Steps, start, reportGaps(result.Gaps), result.Older, next})
+		}{result.Steps, start, admin.GapsFrom(result.Gaps), result.Older, next})
 	}
 	table := cli.NewTable(a.stdout)
 	for _, s := range result.Steps {

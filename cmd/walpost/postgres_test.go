@@ -178,7 +178,7 @@ func TestInitAndStatus(t *testing.T) {
 				3, "relay  unknown  from PostgreSQL only: admin.listen is off\n" +
 					"slot  walpost  not active\n" +
 					"  wal_status reserved, retained N of unlimited\n" +
-					"watermark  0/N  lag N, seconds unknown\n" +
+					"confirmed  0/N  lag N, seconds unknown\n" +
 					"publication  walpost  publishes public.outbox_events\n",
 				"error: slot \"walpost\" is not active: nothing is relayed, and the WAL it holds grows\n" +
 					"hint: start \"walpost run\"; if it runs, its log says why it does not stream\n",

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -137,10 +138,10 @@ func (r *recovering) print(ctx context.Context) error {
 	lacking := r.lacking(ctx)
 	if r.app.json() {
 		return cli.WriteJSON(r.app.stdout, struct {
-			Gaps    []reportGap `json:"gaps"`
+			Gaps    []admin.Gap `json:"gaps"`
 			Lacking string      `json:"lacking,omitempty"`
 			Steps   []string    `json:"steps"`
-		}{reportGaps(r.gaps), lacking, steps})
+		}{admin.GapsFrom(r.gaps), lacking, steps})
 	}
 	for _, g := range r.gaps {
 		fmt.Fprintf(r.app.stdout, "gap %d, noted %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), g)

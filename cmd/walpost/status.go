@@ -33,7 +33,7 @@ instance knows is unknown without it, and the output says so.
   slot         who streams from it, and how much WAL it holds back
   standby      whether the servers that the DSN names beside the primary have the slot, too
   WAL          who else holds much WAL back: another slot, an archiver that fails, wal_keep_size
-  watermark    everything before it is delivered; lag is what has been written since
+  confirmed    everything before it is delivered; lag is what has been written since
   publication  whether it publishes the outbox tables
   topics       whether the relay publishes to other topics than the one before, for a week
   quarantine   events that Kafka refuses, and those of their aggregates

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -78,9 +79,9 @@ type cursorReport struct {
 	Problems    []reportProblem    `json:"problems"`
 	Relay       *liveStatus        `json:"relay"`
 	Cursor      *reportCursor      `json:"cursor"` // null: there is none
-	Gaps        []reportGap        `json:"gaps"`
+	Gaps        []admin.Gap        `json:"gaps"`
 	Quarantine  *reportQuarantine  `json:"quarantine"`
-	Maintenance *reportMaintenance `json:"maintenance"`       // null: none is announced
+	Maintenance *admin.Maintenance `json:"maintenance"`       // null: none is announced
 	KafkaOnly   int64              `json:"kafka_only_events"` // published, and lost by the database
 }
 
@@ -185,13 +186,11 @@ func (v *cursorView) problems() (list problems) {
 }
 
 func (v *cursorView) report(found problems) cursorReport {
-	r := cursorReport{Healthy: len(found) == 0, Problems: []reportProblem{}, Relay: v.live, Gaps: reportGaps(v.gaps), KafkaOnly: v.kafkaOnly.Events}
+	r := cursorReport{Healthy: len(found) == 0, Problems: []reportProblem{}, Relay: v.live, Gaps: admin.GapsFrom(v.gaps), KafkaOnly: v.kafkaOnly.Events}
 	for _, err := range found {
 		r.Problems = append(r.Problems, reportProblem{Text: err.Error(), Hint: cli.Hint(err), Announced: v.maintenance != nil && explainedByMaintenance(err)})
 	}
-	if m := v.maintenance; m != nil {
-		r.Maintenance = &reportMaintenance{m.Since.UTC(), m.Until.UTC(), m.Reason, m.By}
-	}
+	r.Maintenance = admin.MaintenanceFrom(v.maintenance)
 	if c := v.cursor; c != nil {
 		r.Cursor = &reportCursor{Name: v.cfg.Postgres.Slot, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: moment(c.LeaseUntil), Windows: c.Windows, Since: moment(v.since)}
 		if v.unreachable == nil {

@@ -92,11 +92,11 @@ func TestStatusAsksTheRightInstance(t *testing.T) {
 		s    admin.Status
 		want bool
 	}{
-		"it has the slot":               {admin.Status{Instance: "abc", Slot: admin.Slot{Name: "s", SystemID: &ours, Streaming: true}}, true},
-		"it waits":                      {admin.Status{Instance: "def", Slot: admin.Slot{Name: "s", SystemID: &ours}}, true},
-		"it has not begun":              {admin.Status{Instance: "def", Slot: admin.Slot{Name: "s"}}, true},
-		"of another server":             {admin.Status{Instance: "def", Slot: admin.Slot{Name: "s", SystemID: &theirs}}, false},
-		"another one has the slot here": {admin.Status{Instance: "def", Slot: admin.Slot{Name: "s", SystemID: &ours, Streaming: true}}, false},
+		"it has the slot":               {admin.Status{Instance: "abc", Slot: admin.OwnSlot{Slot: admin.Slot{Name: "s", SystemID: &ours}, Streaming: true}}, true},
+		"it waits":                      {admin.Status{Instance: "def", Slot: admin.OwnSlot{Slot: admin.Slot{Name: "s", SystemID: &ours}}}, true},
+		"it has not begun":              {admin.Status{Instance: "def", Slot: admin.OwnSlot{Slot: admin.Slot{Name: "s"}}}, true},
+		"of another server":             {admin.Status{Instance: "def", Slot: admin.OwnSlot{Slot: admin.Slot{Name: "s", SystemID: &theirs}}}, false},
+		"another one has the slot here": {admin.Status{Instance: "def", Slot: admin.OwnSlot{Slot: admin.Slot{Name: "s", SystemID: &ours}, Streaming: true}}, false},
 	} {
 		if got := relays(&c.s, here); got != c.want {
 			t.Errorf("%s: %t", name, got)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/wire"
@@ -27,10 +28,10 @@ type statusReport struct {
 	Slot        reportSlot         `json:"slot"`
 	WAL         reportGuard        `json:"wal_guard"`
 	Publication reportPublication  `json:"publication"`
-	Gaps        []reportGap        `json:"gaps"`
+	Gaps        []admin.Gap        `json:"gaps"`
 	Quarantine  *reportQuarantine  `json:"quarantine"` // null: there is none
 	Server      reportServer       `json:"server"`
-	Maintenance *reportMaintenance `json:"maintenance"`       // null: none is announced
+	Maintenance *admin.Maintenance `json:"maintenance"`       // null: none is announced
 	KafkaOnly   int64              `json:"kafka_only_events"` // published, and lost by the database
 	Standbys    []reportStandby    `json:"standbys"`          // standbys that the DSN names
 	Topics      *reportTopics      `json:"topics_changed"`    // null: not within a week
@@ -49,69 +50,15 @@ type reportTopics struct {
 	At   time.Time `json:"at"`
 }
 
-type reportMaintenance struct {
-	Since  time.Time `json:"since"`
-	Until  time.Time `json:"until"`
-	Reason string    `json:"reason"`
-	By     string    `json:"by"`
-}
-
 type reportSlot struct {
-	Name              string        `json:"name"`
-	Exists            bool          `json:"exists"`
-	Active            bool          `json:"active"`
-	ActivePID         *int32        `json:"active_pid"`
-	HolderApplication *string       `json:"holder_application"`
-	HolderAddress     *string       `json:"holder_address"`
-	WALStatus         *string       `json:"wal_status"`
-	InvalidationCause *string       `json:"invalidation_cause"`
-	RestartLSN        *string       `json:"restart_lsn"`
-	ConfirmedFlushLSN *string       `json:"confirmed_lsn"` // slot.confirmed_flush_lsn in /status.json; neither may be renamed
-	LagBytes          *int64        `json:"lag_bytes"`
-	LagSeconds        *float64      `json:"lag_seconds"`
-	RetainedBytes     *int64        `json:"retained_bytes"`
-	LimitBytes        *int64        `json:"limit_bytes"` // null when there is none
-	SafeWALBytes      *int64        `json:"safe_wal_bytes"`
-	Failover          *bool         `json:"failover"`
-	RestartPinner     *reportPinner `json:"restart_pinner"`
-	OtherSlotsMax     *int64        `json:"other_slots_max_retained_bytes"`
-	OtherSlot         *string       `json:"other_slots_max_name"`
-}
-
-type reportPinner struct {
-	PID         *int32  `json:"pid"`
-	Application *string `json:"application"`
-	Prepared    *string `json:"prepared"`
-	AgeSeconds  float64 `json:"age_seconds"`
+	admin.Slot
+	LagSeconds *float64 `json:"lag_seconds"`
 }
 
 type reportPublication struct {
 	Name   string   `json:"name"`
 	OK     bool     `json:"ok"`
 	Tables []string `json:"tables"`
-}
-
-// reportGap is a range of the WAL from which events may be missing in Kafka.
-type reportGap struct {
-	ID     int64     `json:"id"`
-	From   string    `json:"from_lsn"`
-	To     *string   `json:"to_lsn"` // null while the stream does not go on
-	Reason string    `json:"reason"`
-	Detail string    `json:"detail"`
-	Tables []string  `json:"tables"` // the outbox tables at that time
-	Since  time.Time `json:"since"`
-}
-
-func reportGaps(gaps []checkpoint.Gap) []reportGap {
-	list := []reportGap{}
-	for _, g := range gaps {
-		r := reportGap{ID: g.ID, From: g.From.String(), Reason: g.Reason, Detail: g.Detail, Tables: g.Tables, Since: g.NotedAt.UTC()}
-		if g.To > 0 {
-			r.To = lsn(&g.To)
-		}
-		list = append(list, r)
-	}
-	return list
 }
 
 type reportQuarantine struct {
@@ -137,26 +84,16 @@ func (s *statusView) report() statusReport {
 	i := s.info
 	r := statusReport{
 		At: s.at, Source: "postgres", Healthy: true, Problems: []reportProblem{}, Relay: s.live,
-		Slot: reportSlot{
-			Name: i.Name, Exists: i.Exists, Active: i.Active, ActivePID: i.ActivePID,
-			HolderApplication: known(i.HolderApplication), HolderAddress: known(i.HolderAddress),
-			WALStatus: known(i.WALStatus), InvalidationCause: known(i.InvalidationCause),
-			RestartLSN: lsn(i.RestartLSN), ConfirmedFlushLSN: lsn(i.ConfirmedFlushLSN),
-			LagBytes: i.LagBytes, RetainedBytes: i.RetainedBytes, LimitBytes: i.LimitBytes,
-			SafeWALBytes: i.SafeWALBytes, Failover: i.Failover, OtherSlotsMax: i.OtherSlotsMax, OtherSlot: known(i.OtherSlot),
-		},
+		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(s.maintenance),
 		WAL:         newReportGuard(&s.wal),
 		Publication: reportPublication{Name: s.cfg.Postgres.Publication, OK: s.publicationErr == nil && s.unreachable == nil, Tables: []string{}},
 		Server: reportServer{
 			Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: known(i.SystemID),
 		},
 	}
-	r.Gaps, r.KafkaOnly, r.Standbys = reportGaps(s.gaps), s.kafkaOnly.Events, []reportStandby{}
+	r.Gaps, r.KafkaOnly, r.Standbys = admin.GapsFrom(s.gaps), s.kafkaOnly.Events, []reportStandby{}
 	for i := range s.standbys {
 		r.Standbys = append(r.Standbys, newReportStandby(&s.standbys[i]))
-	}
-	if m := s.maintenance; m != nil {
-		r.Maintenance = &reportMaintenance{m.Since.UTC(), m.Until.UTC(), m.Reason, m.By}
 	}
 	if c := s.topics; c != nil {
 		r.Topics = &reportTopics{c.From, c.To, c.At}
@@ -166,12 +103,6 @@ func (s *statusView) report() statusReport {
 	}
 	for _, t := range s.cfg.Postgres.Tables {
 		r.Publication.Tables = append(r.Publication.Tables, t.String())
-	}
-	if p := i.RestartPinner; p != nil {
-		r.Slot.RestartPinner = &reportPinner{Application: known(p.Application), Prepared: known(p.Prepared), AgeSeconds: p.Age.Seconds()}
-		if p.Prepared == "" {
-			r.Slot.RestartPinner.PID = &p.PID
-		}
 	}
 	if s.live != nil {
 		r.Source, r.Slot.LagSeconds = "instance", s.live.LagSeconds
@@ -225,7 +156,7 @@ func (s *statusView) print(w io.Writer) error {
 		if s.live != nil && s.live.LagSeconds != nil {
 			lag = "lag " + size(i.LagBytes) + ", " + strconv.FormatFloat(*s.live.LagSeconds, 'f', 1, 64) + " s"
 		}
-		t.Row("watermark", confirmed, lag)
+		t.Row("confirmed", confirmed, lag)
 	}
 	if s.wal.ByOther() {
 		t.Row("WAL", s.wal.Stage.String(), walText(i, &s.wal))

@@ -48,7 +48,7 @@ func (a *app) withoutPostgres(ctx context.Context, cfg *config.Config, cause err
 		}
 		return a.verdictWithout(cause, found, m)
 	}
-	s := statusView{cfg: cfg, at: last.At, info: infoFrom(&last.Slot), live: liveFrom(last), unreachable: cause, gaps: gaps, kafkaOnly: only, maintenance: m}
+	s := statusView{cfg: cfg, at: last.At, info: infoFrom(&last.Slot.Slot), live: liveFrom(last), unreachable: cause, gaps: gaps, kafkaOnly: only, maintenance: m}
 	if err := a.printStatus(&s); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func infoFrom(s *admin.Slot) *slot.Info {
 	is := func(b *bool) bool { return b != nil && *b }
 	i := &slot.Info{
 		Name: s.Name, Exists: is(s.Exists), Active: is(s.Active), ActivePID: s.ActivePID, HolderApplication: text(s.HolderApplication), HolderAddress: text(s.HolderAddress),
-		WALStatus: text(s.WALStatus), InvalidationCause: text(s.InvalidationCause), RestartLSN: position(s.RestartLSN), ConfirmedFlushLSN: position(s.ConfirmedFlushLSN),
+		WALStatus: text(s.WALStatus), InvalidationCause: text(s.InvalidationCause), RestartLSN: position(s.RestartLSN), ConfirmedFlushLSN: position(s.ConfirmedLSN),
 		LagBytes: s.LagBytes, RetainedBytes: s.RetainedBytes, SafeWALBytes: s.SafeWALBytes, LimitBytes: s.LimitBytes, SystemID: text(s.SystemID),
 	}
 	if at := position(s.CurrentLSN); at != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 )
@@ -33,18 +34,7 @@ type planFinding struct {
 }
 
 type planSlot struct {
-	Name              string  `json:"name"`
-	Exists            bool    `json:"exists"`
-	Active            bool    `json:"active"`
-	ActivePID         *int32  `json:"active_pid"`
-	HolderApplication *string `json:"holder_application"`
-	HolderAddress     *string `json:"holder_address"`
-	WALStatus         *string `json:"wal_status"`
-	RestartLSN        *string `json:"restart_lsn"`
-	ConfirmedFlushLSN *string `json:"confirmed_lsn"`
-	CurrentLSN        string  `json:"current_lsn"`
-	BacklogBytes      *int64  `json:"backlog_bytes"`
-	RetainedBytes     *int64  `json:"retained_bytes"`
+	admin.Slot
 	// FirstUnconfirmed is when the first transaction was committed that will come.
 	FirstUnconfirmed *time.Time `json:"first_unconfirmed_at"`
 }
@@ -74,15 +64,9 @@ type planProtection struct {
 }
 
 func newPlanReport(file string, p *takeover.Plan) planReport {
-	i := p.Slot
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: p.Steps,
-		Slot: planSlot{
-			Name: i.Name, Exists: i.Exists, Active: i.Active, ActivePID: i.ActivePID,
-			HolderApplication: known(i.HolderApplication), HolderAddress: known(i.HolderAddress),
-			WALStatus: known(i.WALStatus), RestartLSN: lsn(i.RestartLSN), ConfirmedFlushLSN: lsn(i.ConfirmedFlushLSN),
-			CurrentLSN: i.CurrentLSN.String(), BacklogBytes: i.LagBytes, RetainedBytes: i.RetainedBytes,
-		},
+		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
 		Publication: planPublication{Name: p.Publication.Name, Others: tableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      tableNames(p.Tables),
 		Stored: planStored{

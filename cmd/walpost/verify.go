@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -435,7 +436,7 @@ type reportVerified struct {
 	Counts      map[string]int64     `json:"counts"` // of findings, by kind
 	Findings    []reportFinding      `json:"findings"`
 	Replay      *string              `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
-	Gaps        []reportGap          `json:"gaps"`   // open gaps: with one, nothing is proven
+	Gaps        []admin.Gap          `json:"gaps"`   // open gaps: with one, nothing is proven
 	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
 	Text        string               `json:"text"`
 }
@@ -469,7 +470,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 	var err error
 	if a.json() {
 		out := verifiedJSON(r, refill, polls, text)
-		out.Gaps, out.GivenUp, out.Fingerprint = reportGaps(gaps), r.GivenUp, fingerprint(r)
+		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, fingerprint(r)
 		for i := range out.Findings {
 			out.Findings[i].Mend = a.way(out.Findings[i].Mend)
 		}

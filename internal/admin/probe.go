@@ -81,7 +81,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 		body.Reason = text(string(snapshot.State))
 	}
 	if s.isLocal(r) {
-		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.Way(snapshot.Hint)), work(snapshot)
+		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.Way(snapshot.Hint)), MaintenanceFrom(snapshot.Maintenance)
 	}
 	if !body.Ready {
 		return http.StatusServiceUnavailable, body

@@ -6,9 +6,11 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
 
 // Status is the contract of /status.json: fields are added, never renamed or
@@ -27,7 +29,7 @@ type Status struct {
 	Hint          *string           `json:"hint"`
 	LagSeconds    *float64          `json:"lag_seconds"`
 	LagExact      bool              `json:"lag_exact"` // false: a bound
-	Slot          Slot              `json:"slot"`
+	Slot          OwnSlot           `json:"slot"`
 	Cursor        *Cursor           `json:"cursor"` // null where a slot is read
 	Positions     Positions         `json:"positions"`
 	InFlight      InFlight          `json:"in_flight"`
@@ -54,12 +56,11 @@ type Status struct {
 	KafkaCluster      *string    `json:"kafka_cluster"` // its id
 }
 
-// Slot as PostgreSQL showed it at polled_at.
+// Slot is a replication slot as PostgreSQL shows it. /status.json, "walpost status" and
+// "walpost debezium takeover --plan" all use it, so a position has one name in all of them.
 type Slot struct {
 	Name              string  `json:"name"`
 	SystemID          *string `json:"system_id"`
-	Timeline          *int32  `json:"timeline"`
-	Streaming         bool    `json:"streaming"` // this instance has the slot
 	Exists            *bool   `json:"exists"`
 	Active            *bool   `json:"active"`
 	ActivePID         *int32  `json:"active_pid"`
@@ -67,8 +68,9 @@ type Slot struct {
 	HolderAddress     *string `json:"holder_address"`
 	WALStatus         *string `json:"wal_status"`
 	InvalidationCause *string `json:"invalidation_cause"`
+	Failover          *bool   `json:"failover"`
 	RestartLSN        *string `json:"restart_lsn"`
-	ConfirmedFlushLSN *string `json:"confirmed_flush_lsn"`
+	ConfirmedLSN      *string `json:"confirmed_lsn"` // confirmed_flush_lsn of pg_replication_slots
 	CurrentLSN        *string `json:"current_lsn"`
 	LagBytes          *int64  `json:"lag_bytes"`
 	RetainedBytes     *int64  `json:"retained_bytes"`
@@ -76,6 +78,14 @@ type Slot struct {
 	LimitBytes        *int64  `json:"limit_bytes"` // null when there is none
 	RestartPinner     *Pinner `json:"restart_pinner"`
 	OtherSlotsMax     *int64  `json:"other_slots_max_retained_bytes"`
+	OtherSlot         *string `json:"other_slots_max_name"`
+}
+
+// OwnSlot is the slot of this instance, as PostgreSQL showed it at polled_at.
+type OwnSlot struct {
+	Slot
+	Timeline  *int32 `json:"timeline"`
+	Streaming bool   `json:"streaming"` // this instance has the slot
 }
 
 // Cursor of a relay that polls, as it has written it last.
@@ -162,7 +172,7 @@ type Gap struct {
 	To     *string   `json:"to_lsn"` // null while the stream does not go on
 	Reason string    `json:"reason"`
 	Detail string    `json:"detail"`
-	Tables []string  `json:"tables,omitempty"` // empty: all outbox tables
+	Tables []string  `json:"tables"` // the outbox tables at that time; null: all
 	Gone   []string  `json:"dropped_tables,omitempty"`
 	Since  time.Time `json:"since"`
 }
@@ -186,7 +196,7 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 		State: string(s.State), Since: s.Since.UTC(), Ready: s.Ready, StandbyReady: s.StandbyReady,
 		Reason: text(s.Reason), Detail: text(s.Detail), Hint: text(way(s.Hint)),
 		LagExact: s.AgeExact,
-		Slot:     slotStatus(s),
+		Slot:     ownSlot(s),
 		Positions: Positions{
 			Received: position(s.Received), LowWater: position(s.LowWater), Confirmed: position(s.Confirmed),
 		},
@@ -199,7 +209,7 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 			Events: s.EventsPublished, PerSecond: s.PublishedSec,
 			LastCommit: instant(s.LastEventCommit), LastAck: instant(s.Sink.LastAck),
 		},
-		Ignored: s.Ignored, Gaps: []Gap{}, KafkaOnly: s.KafkaOnly.Events, Holds: []Hold{}, HoldCount: s.Sink.HoldCount,
+		Ignored: s.Ignored, Gaps: GapsFrom(s.Gaps), KafkaOnly: s.KafkaOnly.Events, Holds: []Hold{}, HoldCount: s.Sink.HoldCount,
 		Protection: Protection{
 			Fence: text(s.Sink.Protection.Fence), Tail: text(s.Sink.Protection.Tail), Checkpoint: text(s.CheckpointOff), Copy: text(s.CopyOff),
 		},
@@ -232,10 +242,7 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 			Topic: text(p.Topic), Partition: partition(p.Partition), Reason: clip(p.Reason), Since: p.Since.UTC(),
 		}
 	}
-	for _, g := range s.Gaps {
-		out.Gaps = append(out.Gaps, Gap{g.ID, g.From.String(), position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC()})
-	}
-	out.Maintenance = work(s)
+	out.Maintenance = MaintenanceFrom(s.Maintenance)
 	if s.CleanupErr != nil {
 		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(way(cli.Hint(s.CleanupErr)))}
 	}
@@ -248,38 +255,33 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 	return out
 }
 
-func work(s relay.Snapshot) *Maintenance {
-	m := s.Maintenance
-	if m == nil {
-		return nil
+func ownSlot(s relay.Snapshot) OwnSlot {
+	out := OwnSlot{Streaming: s.SlotStreaming}
+	if s.Slot != nil {
+		out.Slot = SlotFrom(s.Slot)
 	}
-	return &Maintenance{m.Since.UTC(), m.Until.UTC(), clip(m.Reason), m.By}
-}
-
-func slotStatus(s relay.Snapshot) Slot {
-	out := Slot{Name: s.SlotName, SystemID: text(s.SystemID), Streaming: s.SlotStreaming}
+	out.Name, out.SystemID = s.SlotName, text(s.SystemID)
 	if s.Timeline != 0 {
 		out.Timeline = &s.Timeline
 	}
-	i := s.Slot
-	if i == nil {
-		return out
+	return out
+}
+
+// SlotFrom converts what PostgreSQL has said of a slot.
+func SlotFrom(i *slot.Info) Slot {
+	out := Slot{
+		Name: i.Name, SystemID: text(i.SystemID), Exists: &i.Exists, Active: &i.Active, ActivePID: i.ActivePID,
+		HolderApplication: text(i.HolderApplication), HolderAddress: text(i.HolderAddress),
+		WALStatus: text(i.WALStatus), InvalidationCause: text(i.InvalidationCause), Failover: i.Failover,
+		CurrentLSN: position(i.CurrentLSN), LagBytes: i.LagBytes, RetainedBytes: i.RetainedBytes,
+		SafeWALBytes: i.SafeWALBytes, LimitBytes: i.LimitBytes, OtherSlotsMax: i.OtherSlotsMax, OtherSlot: text(i.OtherSlot),
 	}
-	out.Exists, out.CurrentLSN = &i.Exists, position(i.CurrentLSN)
-	if !i.Exists {
-		return out
-	}
-	out.Active, out.ActivePID, out.HolderApplication = &i.Active, i.ActivePID, text(i.HolderApplication)
-	out.HolderAddress, out.InvalidationCause, out.OtherSlotsMax = text(i.HolderAddress), text(i.InvalidationCause), i.OtherSlotsMax
-	out.WALStatus = text(i.WALStatus)
 	if i.RestartLSN != nil {
 		out.RestartLSN = position(*i.RestartLSN)
 	}
 	if i.ConfirmedFlushLSN != nil {
-		out.ConfirmedFlushLSN = position(*i.ConfirmedFlushLSN)
+		out.ConfirmedLSN = position(*i.ConfirmedFlushLSN)
 	}
-	out.LagBytes, out.RetainedBytes = i.LagBytes, i.RetainedBytes
-	out.SafeWALBytes, out.LimitBytes = i.SafeWALBytes, i.LimitBytes
 	if p := i.RestartPinner; p != nil {
 		out.RestartPinner = &Pinner{Application: text(p.Application), Prepared: text(p.Prepared), AgeSeconds: p.Age.Seconds()}
 		if p.Prepared == "" {
@@ -287,6 +289,23 @@ func slotStatus(s relay.Snapshot) Slot {
 		}
 	}
 	return out
+}
+
+// GapsFrom converts gaps. The result is never nil, so that the JSON has a list.
+func GapsFrom(gaps []checkpoint.Gap) []Gap {
+	out := []Gap{}
+	for _, g := range gaps {
+		out = append(out, Gap{g.ID, g.From.String(), position(g.To), g.Reason, clip(g.Detail), g.Tables, g.Dropped, g.NotedAt.UTC()})
+	}
+	return out
+}
+
+// MaintenanceFrom converts an announcement, which may be nil.
+func MaintenanceFrom(m *checkpoint.Maintenance) *Maintenance {
+	if m == nil {
+		return nil
+	}
+	return &Maintenance{m.Since.UTC(), m.Until.UTC(), clip(m.Reason), m.By}
 }
 
 func hold(h *sink.Hold, way func(string) string) Hold {
