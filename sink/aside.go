@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -28,7 +29,7 @@ const NoLeader = "LEADER_NOT_AVAILABLE"
 // topicAtFault says whether a reason to hold a partition is one of the whole topic.
 func topicAtFault(reason string) bool {
 	switch reason {
-	case codes[17].reason, codes[29].reason, codes[76].reason: // name, rights, compression
+	case verdictOf(kafka.InvalidTopic).reason, verdictOf(kafka.TopicAuthorizationFailed).reason, verdictOf(kafka.UnsupportedCompressionType).reason:
 		return true
 	}
 	return false
@@ -41,7 +42,7 @@ func (t *topic) waits() bool {
 
 // setTopicsAside gives up for now what has taken nothing for too long. Where nothing shows that
 // the cluster and the configuration are right, neither topic nor partition is at fault. A topic
-// that was set aside before has had its time.
+// that was set aside before has had its time. The mutex is held.
 func (k *Kafka) setTopicsAside() {
 	q := &k.quarantine
 	if q.Keep == nil || q.TopicAfter == 0 {
@@ -148,13 +149,14 @@ func (k *Kafka) flush(ctx context.Context, r *Record) error {
 
 // goesAside says whether a topic takes nothing, and its events may be set aside at once because one of them is. Before we have
 // delivered anything, the configuration may give a wrong name, and they would be published under that one only.
+// The mutex is held.
 func (k *Kafka) goesAside(t *topic) bool {
 	return t.hold != nil && (k.quarantine.heldTopic(t.name) || k.acked > 0 && k.othersTake())
 }
 
 // late says whether a topic or partition has taken nothing for too long, while others did.
 // Where what waits has filled the memory, nothing else can be delivered, and it goes at once.
-// While events are released to it, time alone counts: all other releases wait for this one.
+// While events are released to it, time alone counts: all other releases wait for this one. The mutex is held.
 func (k *Kafka) late(h *Hold, full bool) bool {
 	refused := h.Class != Passing
 	switch {
@@ -167,12 +169,12 @@ func (k *Kafka) late(h *Hold, full bool) bool {
 }
 
 // refused says whether the cluster has refused a topic for too long, and not only failed to take
-// its records.
+// its records. The mutex is held.
 func (k *Kafka) refused(h *Hold) bool { return h.Class != Passing && k.waited(h) }
 
 // othersTake says whether the cluster and the configuration are right, though nothing was
 // delivered lately: there is a topic that has taken records, and that is not refused now.
-// Where we have delivered nothing yet, it is enough that our predecessors have, here.
+// Where we have delivered nothing yet, it is enough that our predecessors have, here. The mutex is held.
 func (k *Kafka) othersTake() bool {
 	if k.acked == 0 {
 		return k.predecessorsWrote
@@ -197,7 +199,7 @@ func (t *topic) takes() bool {
 	return taken && t.hold == nil
 }
 
-// flows says whether a partition has taken records, and nothing speaks against more.
+// flows says whether a partition has taken records, and nothing speaks against more. The mutex is held.
 func (k *Kafka) flows() bool {
 	for _, t := range k.topics {
 		if t.hold == nil && slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.hold == nil && !l.aside && l.leader >= 0 && l.endOffset > 0 }) {
@@ -207,13 +209,13 @@ func (k *Kafka) flows() bool {
 	return false
 }
 
-// atFault says whether it is the partition that takes nothing, and not the cluster.
+// atFault says whether it is the partition that takes nothing, and not the cluster. The mutex is held.
 func (k *Kafka) atFault(l *lane) bool {
 	return l.leader < 0 && k.leads() || k.lastAck.After(k.since(l.hold))
 }
 
 // lasts says whether a partition takes nothing for longer than an election, or the death of a
-// broker, explains.
+// broker, explains. The mutex is held.
 func (k *Kafka) lasts(l *lane) bool {
 	most := k.timing.failover
 	if l.leader < 0 {
@@ -226,11 +228,12 @@ func (k *Kafka) lasts(l *lane) bool {
 // shortly is how long a topic may be unknown that was made a moment ago.
 const shortly = time.Second
 
-// inTheWay says whether there is no more memory.
+// inTheWay says whether there is no more memory. The mutex is held.
 func (k *Kafka) inTheWay() bool {
 	return k.outage == nil && k.roomNeeded > 0 && k.pool.charged(k.roomNeeded, k.opt.LimitBytes) > k.opt.LimitBytes
 }
 
+// waited says whether a hold has lasted so long that its records are set aside. The mutex is held.
 func (k *Kafka) waited(h *Hold) bool {
 	after := k.quarantine.TopicAfter
 	switch {
@@ -243,7 +246,7 @@ func (k *Kafka) waited(h *Hold) bool {
 	return k.outage == nil && time.Since(k.since(h)) > after
 }
 
-// since is when it began. While the cluster was away, nothing took anything.
+// since is when it began. While the cluster was away, nothing took anything. The mutex is held.
 func (k *Kafka) since(h *Hold) time.Time {
 	if k.answersSince.After(h.Since) {
 		return k.answersSince
@@ -256,7 +259,7 @@ func (q *quarantine) heldTopic(topic string) bool {
 	return held
 }
 
-// leads says whether any partition has a leader.
+// leads says whether any partition has a leader. The mutex is held.
 func (k *Kafka) leads() bool {
 	for _, t := range k.topics {
 		if slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.leader >= 0 }) {
@@ -268,7 +271,7 @@ func (k *Kafka) leads() bool {
 
 // setLaneAside takes out what waits for a partition. From now on each of these keys has
 // records in quarantine, after which the later ones come; the partition's other keys are
-// tried, and follow as soon as that fails. It is false where they have to wait instead.
+// tried, and follow as soon as that fails. It is false where they have to wait instead. The mutex is held.
 func (k *Kafka) setLaneAside(l *lane) bool {
 	q := &k.quarantine
 	if q.Keep == nil {
@@ -308,7 +311,7 @@ func (k *Kafka) setLaneAside(l *lane) bool {
 		l.state = idle
 	}
 	l.hold.loggedReason = "" // it does not flow
-	k.release(l)
+	k.endHold(l)
 	return true
 }
 
@@ -319,7 +322,7 @@ func (l *lane) leaderless() verdict {
 	return v
 }
 
-// refusal says why records for a topic cannot be sent now.
+// refusal says why records for a topic cannot be sent now. The mutex is held.
 func (k *Kafka) refusal(t *topic, list []*Record) error {
 	switch {
 	case k.outage != nil:
@@ -327,7 +330,7 @@ func (k *Kafka) refusal(t *topic, list []*Record) error {
 	case t.hold != nil:
 		return t.hold.Err
 	case len(t.lanes) == 0 || t.repartitioning:
-		return failure(t.name, -1, codes[5], "its partitions are not known yet")
+		return failure(t.name, -1, verdictOf(kafka.LeaderNotAvailable), "its partitions are not known yet")
 	}
 	for _, r := range list {
 		if err := t.lane(r.Partition, r.Key).refusal(); err != nil {
@@ -374,7 +377,7 @@ type doubtful struct {
 	stored tally // what is there
 }
 
-// doubted notes what is set aside of a batch that may have been stored.
+// doubted notes what is set aside of a batch that may have been stored. The mutex is held.
 func (k *Kafka) doubted(l *lane, r *Record, h *hasher) {
 	if l.doubt == nil || l.doubt.read {
 		before := l.doubt
@@ -389,7 +392,7 @@ func (k *Kafka) doubted(l *lane, r *Record, h *hasher) {
 }
 
 // undoubted ends the doubt about records that are not in quarantine any more, as when an operator has
-// discarded them.
+// discarded them. The mutex is held.
 func (k *Kafka) undoubted(t *topic) {
 	if t == nil || k.quarantine.heldTopic(t.name) {
 		return
@@ -530,7 +533,7 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 		return why
 	}
 	if end, known := tail.ends[p]; known && end < all[p].at {
-		return failure(p.Topic, p.Number, codes[19], "Kafka has stored events that it does not show yet")
+		return failure(p.Topic, p.Number, verdictOf(kafka.NotEnoughReplicas), "Kafka has stored events that it does not show yet")
 	}
 	d.read, d.stored = true, tail.there
 	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.total > 0

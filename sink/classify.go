@@ -99,9 +99,12 @@ var codes = map[int16]verdict{
 	106: {class: Passing, reason: "FETCH_SESSION_TOPIC_ID_ERROR", refresh: true, way: "nothing: the topic was made anew"},
 }
 
+// verdictOf is the row of codes for an error that walpost names itself.
+func verdictOf(code kafka.Error) verdict { return codes[int16(code)] }
+
 // What holds records without an error of the cluster.
 var (
-	noLeader        = codes[5]
+	noLeader        = verdictOf(kafka.LeaderNotAvailable)
 	noAnswer        = verdict{class: Passing, reason: "no_answer", unknown: true, refresh: true, way: "look at the broker's log, and please report it"}
 	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", unknown: true, refresh: true, way: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
 	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", way: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}

@@ -42,7 +42,7 @@ func (c *clock) now(last time.Duration) (now time.Time, known bool) {
 var wrongClock = verdict{class: Passing, reason: "wrong_clock", way: `nothing: the records get the broker's time; "walpost status" names the clock that is wrong`}
 
 // retime gives the records of a refused batch the broker's time, where theirs is in its future. It is
-// false where there is none, or the application has chosen the time.
+// false where there is none, or the application has chosen the time. The mutex is held.
 func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
 	at := time.Now()
 	now, latest := readClock(detail, at.UnixMilli())

@@ -239,7 +239,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 // Moved is the reason when kafka.brokers leads to another cluster than the one that gets the events.
 const Moved = "kafka_moved"
 
-// moved says so, and is nil where that is not so, or not known.
+// moved says so, and is nil where that is not so, or not known. The mutex is held.
 func (k *Kafka) moved() *DeliveryError {
 	if k.cluster == "" || k.namedCluster == "" || k.namedCluster == k.cluster || k.outage != nil {
 		return nil

@@ -30,6 +30,8 @@
 // are those of a topic or partition that takes nothing for long (aside.go). Then they
 // hold only the later records of their key.
 //
+// One mutex guards the state of a Kafka; see Kafka.mu.
+//
 // Commands use the package, too: Scan, Find and LastValues read topics.
 //
 // Why not the client library's Writer: it has no producer id and no sequence,
@@ -38,6 +40,10 @@
 // library still does connections, TLS, SASL, metadata and the wire format of
 // requests. Not records: its decoder copies them, and trusts their lengths. Of the
 // relay's packages, only this one and responsecheck use the library.
+//
+// Why not the producer of franz-go, which the tests use: the fence needs one producer id
+// for a transaction and for the plain batches after it, and the checkpoint needs each id
+// before the first batch under it. A producer of a library decides both by itself.
 //
 // The package does not decide where a record goes (that is routing), and knows
 // nothing of PostgreSQL.

@@ -89,6 +89,8 @@ type Kafka struct {
 	refresh chan struct{} // a token asks for fresh metadata
 	wake    chan struct{} // a token tells the retry loop of a new due time
 
+	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
+	// A method that needs it, and does not take it, says "The mutex is held".
 	mu           sync.Mutex
 	pool         pool
 	full         bool  // Submit waits for room
@@ -276,6 +278,7 @@ func (k *Kafka) close() {
 	k.mu.Unlock()
 }
 
+// wakeSenders makes all senders look for work again. The mutex is held.
 func (k *Kafka) wakeSenders() {
 	for _, b := range k.brokers {
 		b.mayTake.Broadcast()
@@ -339,7 +342,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 }
 
 // queueFor finds the queue for a record: its lane's, or its topic's when the
-// topic's partitions are not known at the moment.
+// topic's partitions are not known at the moment. The mutex is held.
 func (k *Kafka) queueFor(r *Record) (*queue, *lane) {
 	t := k.topics[r.Topic]
 	if t == nil {
@@ -354,7 +357,7 @@ func (k *Kafka) queueFor(r *Record) (*queue, *lane) {
 	return &l.queue, l
 }
 
-// freed wakes Submit when it waits for memory.
+// freed wakes Submit when it waits for memory. The mutex is held.
 func (k *Kafka) freed() {
 	if k.full && k.pool.charged(0, k.opt.LimitBytes) < k.opt.LimitBytes {
 		k.full = false
@@ -440,7 +443,7 @@ func (k *Kafka) Status() Status {
 // a word.
 const youngBroker = 12
 
-// reached notes that the cluster answers.
+// reached notes that the cluster answers. The mutex is held.
 func (k *Kafka) reached() {
 	k.lastAnswer = time.Now()
 	if k.outage != nil || k.answersSince.IsZero() {

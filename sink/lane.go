@@ -40,11 +40,11 @@ type lane struct {
 	looked        written // the newest that was there at the last look, or the first since; see lookFor
 	shared        bool    // others write here, too
 	doubt         *doubtful
-	leaderChanged time.Time // when the leader changed, or there was none any more
-	toLeader      string    // what brings a leader back, while there is none
-	attempts      int       // failed ones in a row
-	runs          []Ack     // reused between batches
-	marks         []mark    // acked batches that Progress has not passed, oldest first
+	leaderChanged time.Time  // when the leader changed, or there was none any more
+	toLeader      string     // what brings a leader back, while there is none
+	attempts      int        // failed ones in a row
+	runs          []Ack      // reused between batches
+	batchEnds     []batchEnd // acked batches that Progress has not passed, oldest first
 	hold          *Hold
 }
 
@@ -83,7 +83,7 @@ type broker struct {
 // answer is what lets batches grow.
 func (b *broker) open() bool { return b.underWay == 0 || b.cut && b.underWay < 2 }
 
-// offer hands a lane to its broker's senders if it has something to send.
+// offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 || l.noPartition {
 		return
@@ -121,7 +121,7 @@ func (k *Kafka) offer(l *lane) {
 	}
 }
 
-// cannotBegin holds a lane of which nothing can be sent. It reports whether that was set aside.
+// cannotBegin holds a lane of which nothing can be sent. It reports whether that was set aside. The mutex is held.
 func (k *Kafka) cannotBegin(l *lane, v verdict, detail string) (aside bool) {
 	if l.attempts++; l.attempts == 1 && !l.aside {
 		return false // a topic just made has no leaders for a moment
@@ -130,7 +130,7 @@ func (k *Kafka) cannotBegin(l *lane, v verdict, detail string) (aside bool) {
 	return l.aside && k.setLaneAside(l)
 }
 
-// delay takes a lane out of service for d.
+// delay takes a lane out of service for d. The mutex is held.
 func (k *Kafka) delay(l *lane, d time.Duration) {
 	l.state = delayed
 	l.due = time.Now().Add(d)
@@ -181,7 +181,7 @@ func (k *Kafka) retryLoop(ctx context.Context) error {
 	}
 }
 
-// settled takes an acked batch off the lane.
+// settled takes an acked batch off the lane. The mutex is held.
 func (k *Kafka) settled(l *lane, b *batch, offset int64) {
 	p := Partition{l.topic.name, l.partition}
 	if offset >= 0 {
@@ -201,14 +201,14 @@ func (k *Kafka) settled(l *lane, b *batch, offset int64) {
 	if l.aside {
 		l.aside, l.topic.partitionsBack = false, true
 	}
-	l.queue.release(&k.pool, b.end, b.n, b.body)
+	l.queue.free(&k.pool, b.end, b.n, b.body)
 	l.seq = (l.seq + int32(b.n)) & math.MaxInt32 // wraps to 0 as the broker does
 	if l.headRefused {
 		l.topic.maxBatch = 0 // what was refused passes now: the limits have changed
 	}
 	l.maybeStored, l.limit, l.attempts = 0, 0, 0
 	l.headRefused, l.troubled = false, false
-	k.release(l)
+	k.endHold(l)
 	k.records -= b.n
 	if l.queue.count == 0 {
 		k.lanes--
@@ -224,7 +224,7 @@ func (k *Kafka) settled(l *lane, b *batch, offset int64) {
 	k.freed()
 }
 
-// failed decides what becomes of a batch that was not acked.
+// failed decides what becomes of a batch that was not acked. The mutex is held.
 func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord int) {
 	k.observer.BatchFailed(v.class, v.reason, b.n)
 	if v.refresh {
@@ -317,7 +317,7 @@ var renewedEpoch = verdict{class: Passing, reason: "renewed_epoch"}
 var disputed = verdict{class: Passing, reason: "disputed_epoch", way: "nothing: the cluster is asked whether another relay has taken over"}
 
 // renewed says whether we have taken a newer epoch than the lane writes with. Another relay
-// may have one that is newer still; the next session finds that out.
+// may have one that is newer still; the next session finds that out. The mutex is held.
 func (k *Kafka) renewed(l *lane) bool {
 	return k.owned.known && k.owned.id == l.producer.id && k.owned.epoch > l.producer.epoch
 }
@@ -328,7 +328,7 @@ func (k *Kafka) renewed(l *lane) bool {
 func (l *lane) begun() bool { return l.producer.known }
 
 // bumpEpoch starts a new epoch for a lane, at sequence 0. The other lanes go on with
-// the old one, which stays valid where the new one has not written.
+// the old one, which stays valid where the new one has not written. The mutex is held.
 func (k *Kafka) bumpEpoch(l *lane) {
 	k.suspect(l)
 	l.seq, l.maybeStored = 0, 0
@@ -339,6 +339,7 @@ func (k *Kafka) bumpEpoch(l *lane) {
 	l.producer.known = false // takes the newest when it is sent again
 }
 
+// holdLane notes why a lane does not move. The mutex is held.
 func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
 	if l.hold == nil {
 		l.hold = &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now()}
@@ -378,7 +379,7 @@ func (h *Hold) noteLogged(v verdict, attempts int) bool {
 	return true
 }
 
-// limitedLevel is level once in ten seconds for each kind of message, and debug in between.
+// limitedLevel is level once in ten seconds for each kind of message, and debug in between. The mutex is held.
 func (k *Kafka) limitedLevel(kind string, level zapcore.Level) zapcore.Level {
 	if now := time.Now(); now.Sub(k.loggedAt[kind]) > 10*time.Second {
 		k.loggedAt[kind] = now
@@ -387,8 +388,8 @@ func (k *Kafka) limitedLevel(kind string, level zapcore.Level) zapcore.Level {
 	return zapcore.DebugLevel
 }
 
-// release ends a hold.
-func (k *Kafka) release(l *lane) {
+// endHold lets a lane move again. The mutex is held.
+func (k *Kafka) endHold(l *lane) {
 	if l.hold == nil {
 		return
 	}

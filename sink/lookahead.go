@@ -39,6 +39,7 @@ func (k *Kafka) LookAhead(topics []string) {
 	k.askMetadata()
 }
 
+// topicsToLookUp are the topics that have records, or will soon have some. The mutex is held.
 func (k *Kafka) topicsToLookUp() []string {
 	names := make([]string, 0, len(k.topics)+len(k.lookahead.topics))
 	for name := range k.topics {
@@ -52,7 +53,7 @@ func (k *Kafka) topicsToLookUp() []string {
 	return names
 }
 
-// addLookedUp adds a topic that was looked up before there was a record for it.
+// addLookedUp adds a topic that was looked up before there was a record for it. The mutex is held.
 func (k *Kafka) addLookedUp(m *metadata.ResponseTopic, brokers []metadata.ResponseBroker) (incomplete bool) {
 	delete(k.lookahead.topics, m.Name)
 	if m.ErrorCode != 0 {

@@ -15,7 +15,7 @@ import (
 // went by retention leaves the end where it was.
 
 // forgetCluster forgets what counts records of a cluster that another one has taken the place of. There it would
-// look like a loss.
+// look like a loss. The mutex is held.
 func (k *Kafka) forgetCluster() {
 	k.predecessorsWrote, k.lost, k.suspects, k.atStart, k.readEnds = false, nil, nil, nil, nil
 	clear(k.registered)
@@ -23,7 +23,7 @@ func (k *Kafka) forgetCluster() {
 	for _, t := range k.topics {
 		t.epochs = nil
 		for _, l := range t.lanes {
-			l.written, l.looked, l.shared, l.marks = written{}, written{}, false, nil
+			l.written, l.looked, l.shared, l.batchEnds = written{}, written{}, false, nil
 		}
 	}
 }
@@ -33,6 +33,7 @@ func (k *Kafka) forgetCluster() {
 const gone = -1
 
 // noteLost notes that a partition lacks records, with the offset from which the next relay has to read it.
+// The mutex is held.
 func (k *Kafka) noteLost(p Partition, offset int64) {
 	k.log.Log(k.limitedLevel("lost", zap.WarnLevel), "partition lacks records that it had acknowledged",
 		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", k.registered[p]), zap.Int64("ends_at", offset))
@@ -50,7 +51,7 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 	}
 	for l := range k.ackedLanes { // lanes from before the topic was created again are among them
 		if l.partition == p.Number && l.topic.name == p.Topic {
-			l.marks = l.marks[:0]
+			l.batchEnds = l.batchEnds[:0]
 		}
 	}
 }

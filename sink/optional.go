@@ -212,7 +212,7 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 }
 
 // writesUnderAnother says whether a batch is not settled that has an older producer id:
-// a fence could shut it out.
+// a fence could shut it out. The mutex is held.
 func (k *Kafka) writesUnderAnother() bool {
 	for _, t := range k.topics {
 		for _, l := range t.lanes {

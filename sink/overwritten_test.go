@@ -27,7 +27,7 @@ func TestReleasedRecordsAreOverwritten(t *testing.T) {
 	}
 	c = q.first()
 	_, _ = c.next()
-	q.release(&p, c, 1, len(first))
+	q.free(&p, c, 1, len(first))
 	if want := bytes.Repeat([]byte{overwrite.Value}, len(first)); !bytes.Equal(first, want) {
 		t.Error("the released record is still there")
 	}
@@ -36,7 +36,7 @@ func TestReleasedRecordsAreOverwritten(t *testing.T) {
 	}
 	_, _ = c.next()
 	_, third := c.next()
-	q.release(&p, c, 2, len(second)+len(third))
+	q.free(&p, c, 2, len(second)+len(third))
 	if !bytes.Equal(second, bytes.Repeat([]byte{overwrite.Value}, len(second))) {
 		t.Error("the released block still has its record")
 	}

@@ -74,7 +74,7 @@ func (p *producers) begin(r *Recovery, own producer) {
 
 // pass is called when Progress gives out the ends that were read, and whenever it is
 // called after that. The second call shows that the caller has taken them over: what
-// lies after them is ours.
+// lies after them is ours. The mutex is held.
 func (k *Kafka) pass() {
 	p := &k.producers
 	if p.passed && p.unknown {
@@ -379,7 +379,7 @@ func (k *Kafka) askProducer(ctx context.Context, id string, own producer) (produ
 		response, err = k.initProducer(ctx, request)
 	}
 	if err != nil {
-		if v := classify(err); (v.reason == "connection" || v.reason == codes[35].reason) && k.lacksProducers(ctx) {
+		if v := classify(err); (v.reason == "connection" || v.reason == verdictOf(kafka.UnsupportedVersion).reason) && k.lacksProducers(ctx) {
 			err = errNoProducers
 		}
 		return producer{}, err

@@ -8,29 +8,30 @@ import (
 	"github.com/walpost/walpost/internal/failpoint"
 )
 
-// mark is the offset after an acked batch, with the newest Tag.Commit of all records
+// batchEnd is the offset after an acked batch, with the newest Tag.Commit of all records
 // before it that are not passed. It need not be that of the batch: when partitions
 // are added, what several of them had queued comes together in one.
-type mark struct {
+type batchEnd struct {
 	offset int64
 	commit uint64
 }
 
-// maxMarks bounds what a lane remembers between two calls of Progress. Beyond
+// maxBatchEnds bounds what a lane remembers between two calls of Progress. Beyond
 // it, the newest two become one: less exact, never wrong.
-const maxMarks = 16
+const maxBatchEnds = 16
 
+// noteAcked keeps the end of an acked batch for Progress. The mutex is held.
 func (k *Kafka) noteAcked(l *lane, offset int64, commit uint64) {
 	if k.register == nil {
 		return
 	}
-	if n := len(l.marks); n > 0 {
-		commit = max(commit, l.marks[n-1].commit)
+	if n := len(l.batchEnds); n > 0 {
+		commit = max(commit, l.batchEnds[n-1].commit)
 	}
-	if n := len(l.marks); n == maxMarks || n > 0 && l.marks[n-1].commit == commit {
-		l.marks[n-1] = mark{offset, commit}
+	if n := len(l.batchEnds); n == maxBatchEnds || n > 0 && l.batchEnds[n-1].commit == commit {
+		l.batchEnds[n-1] = batchEnd{offset, commit}
 	} else {
-		l.marks = append(l.marks, mark{offset, commit})
+		l.batchEnds = append(l.batchEnds, batchEnd{offset, commit})
 	}
 	k.ackedLanes[l] = struct{}{}
 }
@@ -70,13 +71,13 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 			continue
 		}
 		passed := 0
-		for passed < len(l.marks) && l.marks[passed].commit < settled {
+		for passed < len(l.batchEnds) && l.batchEnds[passed].commit < settled {
 			p := Partition{l.topic.name, l.partition}
-			grown[p] = max(grown[p], l.marks[passed].offset)
+			grown[p] = max(grown[p], l.batchEnds[passed].offset)
 			passed++
 		}
-		l.marks = append(l.marks[:0], l.marks[passed:]...)
-		if len(l.marks) == 0 {
+		l.batchEnds = append(l.batchEnds[:0], l.batchEnds[passed:]...)
+		if len(l.batchEnds) == 0 {
 			delete(k.ackedLanes, l)
 		}
 	}
@@ -99,7 +100,7 @@ func (k *Kafka) Foreign() (list []Partition) {
 	return list
 }
 
-// mayWrite says whether the successor would know that we wrote this partition.
+// mayWrite says whether the successor would know that we wrote this partition. The mutex is held.
 func (k *Kafka) mayWrite(l *lane) bool {
 	_, known := k.registered[Partition{l.topic.name, l.partition}]
 	return k.register == nil || known
@@ -199,6 +200,7 @@ func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partitio
 	}
 }
 
+// laneOf is nil for a partition that is not known. The mutex is held.
 func (k *Kafka) laneOf(p Partition) *lane {
 	if t := k.topics[p.Topic]; t != nil && int(p.Number) < len(t.lanes) {
 		return t.lanes[p.Number]

@@ -97,7 +97,7 @@ func (q *quarantine) begin(with Quarantine) {
 
 // keepWaiting keeps the records of a key that wait for the release of their whole topic. From
 // now on the key has a group of its own, and what comes next is kept at once: it must not
-// get before them.
+// get before them. The mutex is held.
 func (k *Kafka) keepWaiting(topic string, key []byte, scope Scope) {
 	rel := k.quarantine.groups[k.quarantine.name(topic, nil, true)]
 	if rel == nil {
@@ -177,7 +177,7 @@ func (r *Record) clone() *Record {
 }
 
 // divert takes a record of a group that is in quarantine, and charges its memory. It is
-// false for others.
+// false for others. The mutex is held.
 func (k *Kafka) divert(r *Record) bool {
 	scope, rel, held := k.quarantine.find(r.Topic, r.Key)
 	if !held {
@@ -196,7 +196,7 @@ func (k *Kafka) divert(r *Record) bool {
 	return true
 }
 
-// keep hands a record over to be kept. Its memory is charged already.
+// keep hands a record over to be kept. Its memory is charged already. The mutex is held.
 func (k *Kafka) keep(r Quarantined) {
 	k.quarantine.list = append(k.quarantine.list, r)
 	k.pool.huge += r.hugeCost()
@@ -207,7 +207,7 @@ func (k *Kafka) keep(r Quarantined) {
 }
 
 // groupHeld marks a group as one that has records in quarantine. What waits for its
-// release is kept too.
+// release is kept too. The mutex is held.
 func (k *Kafka) groupHeld(name uint64, scope Scope) {
 	rel := k.quarantine.groups[name]
 	k.quarantine.groups[name] = nil
@@ -224,7 +224,7 @@ func (k *Kafka) groupHeld(name uint64, scope Scope) {
 }
 
 // refuse sets the record at the head of a lane aside, and those of its key after it. It
-// is false where the partition has to wait instead.
+// is false where the partition has to wait instead. The mutex is held.
 func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 	q := &k.quarantine
 	if q.Keep == nil {
@@ -260,7 +260,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 		k.lanes--
 	}
 	l.limit, l.attempts, l.headRefused = 0, 0, false
-	k.release(l)
+	k.endHold(l)
 	k.log.Log(k.limitedLevel("quarantine", zapcore.WarnLevel), "event refused, and set aside", zap.String("topic", l.topic.name),
 		zap.Int32("partition", l.partition), zap.String("reason", v.reason), zap.String("hint", `"walpost quarantine list" shows it`))
 	return true
@@ -275,7 +275,7 @@ func explained(e *DeliveryError) string {
 }
 
 // takeOut moves records out of a queue; the others keep their order. Their memory stays
-// charged.
+// charged. The mutex is held.
 func (k *Kafka) takeOut(q *queue, topic string, take func(body []byte) bool, each func(*Record)) {
 	old := *q
 	*q = queue{}
@@ -289,7 +289,7 @@ func (k *Kafka) takeOut(q *queue, topic string, take func(body []byte) bool, eac
 		} else {
 			q.appendRaw(&k.pool, m, body)
 		}
-		old.release(&k.pool, c, 1, len(body))
+		old.free(&k.pool, c, 1, len(body))
 	}
 }
 
@@ -340,7 +340,7 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	return nil
 }
 
-// setAside takes out what a topic has, unless a batch of it is under way.
+// setAside takes out what a topic has, unless a batch of it is under way. The mutex is held.
 func (k *Kafka) setAside(t *topic, hold *Hold) {
 	for _, l := range t.lanes {
 		if l.state == sending {
@@ -367,7 +367,7 @@ func (k *Kafka) setAside(t *topic, hold *Hold) {
 			k.bumpEpoch(l)
 		}
 		l.limit, l.attempts, l.headRefused = 0, 0, false
-		k.release(l)
+		k.endHold(l)
 	}
 	if name := k.quarantine.name(t.name, nil, true); !k.quarantine.heldTopic(t.name) || k.quarantine.groups[name] != nil {
 		k.groupHeld(name, Topic)
@@ -375,7 +375,7 @@ func (k *Kafka) setAside(t *topic, hold *Hold) {
 	}
 }
 
-// takeTopic sets what a queue has aside, because its topic takes nothing.
+// takeTopic sets what a queue has aside, because its topic takes nothing. The mutex is held.
 func (k *Kafka) takeTopic(q *queue, t *topic, hold *Hold, each func(*Record)) {
 	if q.count == 0 {
 		return
@@ -516,7 +516,7 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 	return k.replay.open() && k.there(digest)
 }
 
-// there leaves the record to be found by the row that is still to come.
+// there leaves the record to be found by the row that is still to come. The mutex is held.
 func (k *Kafka) there(c content) bool {
 	if k.recovery.Rows {
 		return k.replay.there.has(c)
@@ -643,7 +643,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 		c := newer.first()
 		m, body := c.next()
 		t.waiting.appendRaw(&k.pool, m, body)
-		newer.release(&k.pool, c, 1, len(body))
+		newer.free(&k.pool, c, 1, len(body))
 	}
 	k.freed()
 	return true
@@ -659,6 +659,7 @@ func (k *Kafka) Settled(g Group) bool {
 	return !k.unkeptOf(g)
 }
 
+// unkeptOf says whether records of a group still wait to be stored in quarantine. The mutex is held.
 func (k *Kafka) unkeptOf(g Group) bool {
 	return slices.ContainsFunc(k.quarantine.list, func(r Quarantined) bool {
 		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))

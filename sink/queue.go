@@ -265,8 +265,8 @@ func (c *cursor) retime(m meta) {
 	appendMeta(c.b.buf[start:start:c.off], m)
 }
 
-// release forgets the first n records, which end at c and have bytes of bodies.
-func (q *queue) release(p *pool, c cursor, n, bytes int) {
+// free forgets the first n records, which end at c and have bytes of bodies.
+func (q *queue) free(p *pool, c cursor, n, bytes int) {
 	q.count -= n
 	q.bytes -= bytes
 	for q.head != c.b {

@@ -82,7 +82,7 @@ func TestQueue(t *testing.T) {
 						t.Fatalf("seed %d: bodyKey = %x, want %x", seed, bodyKey(body), model[i].Key)
 					}
 				}
-				q.release(&p, c, n, size)
+				q.free(&p, c, n, size)
 				model = model[n:]
 				bytesIn -= size
 			}
@@ -114,7 +114,7 @@ func TestPoolReuse(t *testing.T) {
 				t.Fatalf("round %d record %d: %d bytes of %d", round, i, len(got), got[0])
 			}
 		}
-		q.release(&p, c, 100, size)
+		q.free(&p, c, 100, size)
 		if p.used != 0 {
 			t.Fatalf("round %d: %d bytes not given back", round, p.used)
 		}
@@ -224,7 +224,7 @@ func TestManyShortQueues(t *testing.T) {
 		for i := range queues {
 			c := queues[i].first()
 			c.next()
-			queues[i].release(&p, c, 1, body)
+			queues[i].free(&p, c, 1, body)
 		}
 		if got := freeBytes(&p); p.used != 0 || got != lanes*firstBlock {
 			t.Fatalf("%d bytes used and %d free after the last, want 0 and %d", p.used, got, lanes*firstBlock)

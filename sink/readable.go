@@ -12,7 +12,7 @@ import (
 )
 
 // protected is what Status says of the protection. What cannot be read is known
-// when a partition is written for the first time: there was nothing to read before.
+// when a partition is written for the first time: there was nothing to read before. The mutex is held.
 func (k *Kafka) protected() Protection {
 	p := k.protection
 	p.NoLeader = len(k.unfenced) > 0

@@ -162,7 +162,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.wakeSenders()
 	for _, t := range k.topics {
 		for _, l := range t.lanes {
-			l.producer, l.seq, l.marks = producer{}, 0, nil
+			l.producer, l.seq, l.batchEnds = producer{}, 0, nil
 			k.offer(l)
 		}
 	}

@@ -163,7 +163,7 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 	c := l.queue.first()
 	if m, body := c.next(); m.size > maxRecordBytes {
 		one := batch{n: 1, body: len(body)}
-		k.failed(l, &one, codes[10], fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
+		k.failed(l, &one, verdictOf(kafka.MessageSizeTooLarge), fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
 		return false
 	}
 	l.state = sending
@@ -411,8 +411,8 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 				v = disputed
 				k.epochDisputed = k.epochDisputed || l.producer == k.producer
 			}
-			k.idForgotten = k.idForgotten || v.reason == codes[49].reason && l.producer == k.producer
-			if v.reason == codes[32].reason && k.retime(s.broker, l, b, detail) {
+			k.idForgotten = k.idForgotten || v.reason == verdictOf(kafka.InvalidProducerIDMapping).reason && l.producer == k.producer
+			if v.reason == verdictOf(kafka.InvalidTimestamp).reason && k.retime(s.broker, l, b, detail) {
 				v = wrongClock
 			}
 			k.failed(l, b, v, detail, bad)

@@ -470,7 +470,7 @@ func (k *Kafka) ReplayOver(commit uint64) {
 }
 
 // forgetKnown drops what was found in the tails when nothing can ask for it any
-// more. Records that wait for their topic's partitions still can.
+// more. Records that wait for their topic's partitions still can. The mutex is held.
 func (k *Kafka) forgetKnown() {
 	if k.replayed == 0 || k.replay == nil {
 		return

@@ -333,7 +333,7 @@ func (k *Kafka) askForTopics(ctx context.Context, names []string) {
 	}
 }
 
-// updateTopic takes over what the cluster says of a topic's partitions.
+// updateTopic takes over what the cluster says of a topic's partitions. The mutex is held.
 func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, brokers []metadata.ResponseBroker) (incomplete bool) {
 	if time.Since(t.shrunk) > t.shrunkFor {
 		t.maxBatch = 0
@@ -455,7 +455,7 @@ func hasBroker(brokers []metadata.ResponseBroker, id int32) bool {
 }
 
 // repartition spreads everything that is queued over the partitions that there are
-// now. It reports false while a batch is not settled.
+// now. It reports false while a batch is not settled. The mutex is held.
 func (k *Kafka) repartition(t *topic) bool {
 	for i, l := range t.lanes {
 		if i >= t.partCount && l.state != sending && l.begun() {
@@ -482,7 +482,7 @@ func (k *Kafka) repartition(t *topic) bool {
 		if l.state == delayed || l.state == ready {
 			l.state = idle
 		}
-		k.release(l)
+		k.endHold(l)
 	}
 	queues = append(queues, t.waiting)
 	if t.waiting.count > 0 {
@@ -502,14 +502,14 @@ func (k *Kafka) repartition(t *topic) bool {
 			m, body := c.next()
 			l := t.lane(m.partition, bodyKey(body))
 			if i == len(queues)-1 && (k.replay.open() || len(k.quarantine.groups) > 0) && k.needsNoPlace(parse(t.name, m, body)) {
-				q.release(&k.pool, c, 1, len(body))
+				q.free(&k.pool, c, 1, len(body))
 				continue
 			}
 			if l.queue.count == 0 {
 				k.lanes++
 			}
 			l.queue.appendRaw(&k.pool, m, body)
-			q.release(&k.pool, c, 1, len(body))
+			q.free(&k.pool, c, 1, len(body))
 		}
 	}
 	for n, l := range t.missingPartitions {
@@ -523,6 +523,7 @@ func (k *Kafka) repartition(t *topic) bool {
 }
 
 // needsNoPlace says whether a record that has waited for its partition is in Kafka already, or goes into quarantine.
+// The mutex is held.
 func (k *Kafka) needsNoPlace(r *Record) bool {
 	if k.replay.open() && k.replay.takeDelivered(r) {
 		k.records--
@@ -533,6 +534,7 @@ func (k *Kafka) needsNoPlace(r *Record) bool {
 }
 
 // placeWaiting gives the records of a key that wait for new partitions to the old ones, which repartition empties first.
+// The mutex is held.
 func (k *Kafka) placeWaiting(t *topic, key []byte) {
 	if t.waiting.count == 0 {
 		return
@@ -553,7 +555,7 @@ func (k *Kafka) placeWaiting(t *topic, key []byte) {
 	}
 }
 
-// holdMissingPartition says that a record's partition does not exist.
+// holdMissingPartition says that a record's partition does not exist. The mutex is held.
 func (k *Kafka) holdMissingPartition(l *lane) {
 	detail := fmt.Sprintf("the topic has %d partitions", len(l.topic.lanes))
 	for l.queue.count > 0 && k.refuse(l, noSuchPartition, detail) {
@@ -563,11 +565,11 @@ func (k *Kafka) holdMissingPartition(l *lane) {
 	}
 }
 
-// holdTopic notes that nothing of a topic can be sent.
+// holdTopic notes that nothing of a topic can be sent. The mutex is held.
 func (k *Kafka) holdTopic(t *topic, err error) {
 	v := classify(err)
 	detail := errorText(err)
-	if missing := codes[3]; v.reason == missing.reason || t.uncreatable {
+	if missing := verdictOf(kafka.UnknownTopicOrPartition); v.reason == missing.reason || t.uncreatable {
 		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s)", t.name)
 		switch {
 		case !t.uncreatable:
@@ -576,7 +578,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			if k.opt.Topics.Create && !k.mayCreate() {
 				by = fmt.Sprintf("create it, if it is wanted; this process has made %d topics, and topics.create_limit allows no more", k.created)
 			}
-		case v.reason == codes[36].reason:
+		case v.reason == verdictOf(kafka.TopicAlreadyExists).reason:
 			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.way
 		case v.reason == "TOPIC_AUTHORIZATION_FAILED", v.reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
@@ -604,7 +606,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 }
 
 // mayCreate says whether another topic may be made. The application's events decide about the
-// names, and a cluster takes only so many topics.
+// names, and a cluster takes only so many topics. The mutex is held.
 func (k *Kafka) mayCreate() bool {
 	p := &k.opt.Topics
 	return p.Create && (p.Most == 0 || k.created < p.Most)

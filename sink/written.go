@@ -20,7 +20,7 @@ type written struct {
 	known    bool
 }
 
-// wrote notes a batch that was acknowledged.
+// wrote notes a batch that was acknowledged. The mutex is held.
 func (k *Kafka) wrote(l *lane, offset int64) {
 	l.written = written{offset, l.producer.id, l.producer.id >= 0}
 	if l.looked = k.lookFor(Partition{l.topic.name, l.partition}); !l.looked.known {
@@ -29,7 +29,7 @@ func (k *Kafka) wrote(l *lane, offset int64) {
 }
 
 // lookFor gives the batch of ours that a partition has to have. Before the first one since the start it is that of a
-// predecessor, or the end of the empty transaction that has fenced it off.
+// predecessor, or the end of the empty transaction that has fenced it off. The mutex is held.
 func (k *Kafka) lookFor(p Partition) written {
 	if l := k.laneOf(p); l != nil && l.looked.known {
 		return l.looked
@@ -46,7 +46,7 @@ type suspected struct {
 // writtenAtOnce bounds how many partitions of others' topics are read in one look.
 const writtenAtOnce = 200
 
-// suspect makes the watcher look for the last batch of a lane.
+// suspect makes the watcher look for the last batch of a lane. The mutex is held.
 func (k *Kafka) suspect(l *lane) {
 	p := Partition{l.topic.name, l.partition}
 	if _, waits := k.suspects[p]; waits || !l.written.known {
@@ -111,6 +111,7 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]bounds) {
 	}
 }
 
+// looked takes the result of a look for our last batch in a partition. The mutex is held.
 func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end int64) {
 	s, waits := k.suspects[p]
 	l := k.laneOf(p)
