@@ -108,7 +108,7 @@ func clean(text string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", ""), "\ufffd")
 }
 
-// storable is clean for an error, which may be long.
+// storable cleans the text of an error, and cuts it to 2000 bytes.
 func storable(text string) string {
 	text = clean(text)
 	if len(text) > 2000 {

@@ -15,7 +15,8 @@
 // silent about a table that left the publication or was created again, and from 18
 // on about a publication that is gone, too.
 //
-// Drop and Advance are for commands that an operator gives: a relay never calls them.
+// Drop and Advance are for commands that an operator gives, and for the guard where the operator
+// has set guard.on_critical to release. Package relay never calls them.
 // The package does not look into pg_roles to find out what a role may do. Managed
 // servers give rights in ways that do not show there. So it tries, and passes the
 // server's own words on.

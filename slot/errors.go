@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // What callers branch on. Every *Error of this package wraps exactly one.
@@ -57,4 +59,13 @@ func (e *Error) Unwrap() []error {
 		return []error{e.Kind}
 	}
 	return []error{e.Kind, e.Err}
+}
+
+// describeOnSlot is describe for a statement that needs the slot for itself.
+func describeOnSlot(name, doing string, err error) error {
+	if pg.SQLState(err) == "55006" { // object_in_use
+		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: "55006", Err: err,
+			Way: "stop the program that streams from it"}
+	}
+	return describe(doing, err)
 }

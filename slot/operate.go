@@ -21,7 +21,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 		now, err = pglogrepl.ParseLSN(lsn)
 	}
 	if err != nil {
-		return 0, peekFailed(name, "advance slot "+quote(name), err)
+		return 0, describeOnSlot(name, "advance slot "+quote(name), err)
 	}
 	return now, nil
 }
@@ -29,7 +29,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 // Drop drops a slot that is not in use. The server forgets the WAL that only it held.
 func Drop(ctx context.Context, conn *pgx.Conn, name string) error {
 	if _, err := conn.Exec(ctx, `select pg_drop_replication_slot($1)`, name); err != nil {
-		return peekFailed(name, "drop slot "+quote(name), err)
+		return describeOnSlot(name, "drop slot "+quote(name), err)
 	}
 	return nil
 }

@@ -22,14 +22,14 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 	rows, err := conn.Query(ctx, `select data from pg_logical_slot_peek_binary_changes($1, null, 1, 'proto_version', '1', 'publication_names', $2) limit 1`,
 		name, pg.QuoteIdent(publication))
 	if err != nil {
-		return time.Time{}, peekFailed(name, doing, err)
+		return time.Time{}, describeOnSlot(name, doing, err)
 	}
 	data, err := pgx.CollectExactlyOneRow(rows, pgx.RowTo[[]byte])
 	if errors.Is(err, pgx.ErrNoRows) {
 		return time.Time{}, nil
 	}
 	if err != nil {
-		return time.Time{}, peekFailed(name, doing, err)
+		return time.Time{}, describeOnSlot(name, doing, err)
 	}
 	// Begin: 'B', the commit LSN, the commit time in microseconds since 2000, the
 	// xid (protocol-logicalrep-message-formats).
@@ -38,12 +38,4 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 	}
 	micros := int64(binary.BigEndian.Uint64(data[9:17]))
 	return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(micros) * time.Microsecond), nil
-}
-
-func peekFailed(name, doing string, err error) error {
-	if pg.SQLState(err) == "55006" { // object_in_use
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: "55006", Err: err,
-			Way: "stop whoever streams from it"}
-	}
-	return describe(doing, err)
 }

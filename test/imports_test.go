@@ -37,7 +37,7 @@ var mayImport = map[string][]string{
 	"outbox/outboxotel":      {"outbox"},
 	"outbox/outboxprom":      {"outbox"},
 	"outbox/outboxtest":      {"outbox"},
-	"internal/setup":         {"outbox", "checkpoint", "slot", "internal/pg", "internal/event", "internal/poll"},
+	"internal/setup":         {"outbox", "checkpoint", "slot", "internal/pg", "internal/poll"},
 	"internal/config":        {"internal/pg", "internal/keystore"},
 	"internal/keystore":      {},
 	"internal/responsecheck": {},
@@ -68,7 +68,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/debezium/expand":    {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex": {},
-	"internal/debezium/offsets":   {"sink"},
+	"internal/debezium/offsets":   {},
 	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/keystore"},
 	"internal/debezium/router": {
 		"decoder", "sink", "internal/event", "internal/route",
@@ -77,7 +77,7 @@ var mayImport = map[string][]string{
 	"internal/debezium/start":     {"slot", "internal/pg", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
 	"internal/debezium/transform": {"internal/debezium/kafkaconnect", "internal/debezium/javaregex"},
 	"internal/debezium/takeover": {
-		"slot", "sink", "checkpoint", "internal/pg", "internal/retry", "internal/setup",
+		"slot", "checkpoint", "internal/pg", "internal/retry",
 		"internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start",
 	},
 }
@@ -91,7 +91,7 @@ var onlyIn = []struct {
 	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
 		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "cmd/walpost"}},
-	{"github.com/jackc/pgx/v5", "PostgreSQL connections belong to the slot and pg",
+	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
@@ -103,7 +103,7 @@ var onlyIn = []struct {
 	{"net/http", "the admin listener, and questions to a schema registry", []string{"internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
 }
 
-// pure packages do no I/O and read no clock.
+// pure packages import nothing that does I/O.
 var pure = []string{
 	"decoder", "internal/event", "internal/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
@@ -163,6 +163,11 @@ func TestImports(t *testing.T) {
 		allowed, listed := mayImport[name]
 		if !listed && !free(name) {
 			t.Errorf("%s is not in the import table: decide what it may import", name)
+		}
+		for _, ours := range allowed {
+			if !slices.Contains(p.Imports, modulePath+ours) {
+				t.Errorf("%s does not import %s: take it out of the import table", name, ours)
+			}
 		}
 		for _, imported := range p.Imports {
 			if ours, ok := strings.CutPrefix(imported, modulePath); ok && listed && !slices.Contains(allowed, ours) {

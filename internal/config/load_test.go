@@ -137,7 +137,7 @@ func TestEverythingSet(t *testing.T) {
 		unset := strings.HasPrefix(s.Name, "kafka.tls.") && s.Name != "kafka.tls.enabled" && s.Name != "kafka.tls.server_name" ||
 			s.Name == "kafka.sasl.allow_plaintext" || s.Name == "postgres.mark_column" || strings.HasPrefix(s.Name, "debezium.")
 		if got := s.Origin != "default"; got == unset {
-			t.Errorf("%s: origin %q", s.Name, s.Origin)
+			t.Errorf("%s has the origin %q: a new option is set in testdata/good.yaml, and in want above", s.Name, s.Origin)
 		}
 		if strings.Contains(fmt.Sprint(s.Value, s.Text()), "hunter2") {
 			t.Errorf("%s shows a secret: %v", s.Name, s.Value)

@@ -13,10 +13,19 @@ func (r *Relay) confirm() {
 	failpoint.Hit("relay.before-confirm")
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Beyond the limit the mark waits for the checkpoint: the server must not be told a
-	// position in between, which it has not given.
 	mark := r.tracker.Mark()
-	if r.stream == nil || r.publicationErr != nil || r.unproven || r.opt.ConfirmNothing || mark > r.recovery.limit() {
+	switch {
+	case r.stream == nil: // between two sessions
+		return
+	case r.opt.ConfirmNothing: // events are only printed, and another relay is to get them again
+		return
+	case r.unproven: // the server has not shown yet that it has the WAL up to the mark
+		return
+	case r.publicationErr != nil: // rows may be missing from the stream
+		return
+	case mark > r.recovery.limit():
+		// The mark waits for the checkpoint. The limit itself is not confirmed: it is no position
+		// that the server has given.
 		return
 	}
 	received, _, _ := r.stream.Positions()

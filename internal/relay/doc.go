@@ -1,7 +1,7 @@
 // Package relay runs the loop: stream → decode → map → route → deliver, and the
 // acknowledgements back: sink → tracker → confirm. It ties the packages slot,
-// decoder, event, route, sink and checkpoint together; they do not know each
-// other.
+// decoder, event, route, sink and checkpoint together. The public ones (slot,
+// decoder, sink, checkpoint) do not import each other.
 //
 // The goroutines of a running relay:
 //

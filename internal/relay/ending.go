@@ -39,7 +39,7 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 	if err := r.writeLock.LockContext(ctx); err != nil {
 		return err
 	}
-	r.confirmLimit.Store(1) // from here on nothing is confirmed but by us
+	r.confirmLimit.Store(confirmNone) // from here on only this function confirms
 	r.ending = true
 	mark := r.relay.tracker.Mark()
 	r.noteLost(mark) // a gap is made of it before offsets are written that would hide it

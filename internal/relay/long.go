@@ -28,16 +28,11 @@ type rowStore interface {
 // partSize is how much of such a row is in memory.
 const partSize = 1 << 20
 
-// decode gives the change that a message holds. One that is larger than an event may be
-// comes without its long values; if it is an event, all of it is kept first, because the
-// slot may pass it once its event is in quarantine.
-func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
+// decodeLong gives the change of a message that is larger than an event may be, without its
+// long values. If it is an event, all of it is kept first, because the slot may pass it once
+// its event is in quarantine.
+func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
 	d := p.relay.decoder
-	p.whole, p.rowKept = nil, false
-	if msg.Rest == nil {
-		p.whole = msg.Data
-		return d.Decode(msg.WALStart, msg.Data)
-	}
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
 	from := io.MultiReader(bytes.NewReader(msg.Data), msg.Rest)

@@ -50,7 +50,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 				_, err := r.claim(ctx, h, cluster, before)
 				return err
 			}
-			r.confirmLimit.Store(uint64(max(h.LSN, lsnOf(c), 1)))
+			r.confirmLimit.Store(uint64(max(h.LSN, lsnOf(c), confirmNone)))
 		case c != nil && c.LSN > 0:
 			r.confirmLimit.Store(uint64(max(h.LSN, c.LSN) + r.relay.opt.Reserve))
 		}
@@ -127,7 +127,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	}
 	if c != nil && c.Timeline != h.Timeline {
 		r.otherTimeline = true
-		r.confirmLimit.Store(1)
+		r.confirmLimit.Store(confirmNone)
 	}
 	switch {
 	case cluster != "":

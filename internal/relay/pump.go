@@ -225,6 +225,16 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	}
 }
 
+// decode gives the change that a message holds.
+func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
+	p.whole, p.rowKept = nil, false
+	if msg.Rest != nil {
+		return p.decodeLong(ctx, msg)
+	}
+	p.whole = msg.Data
+	return p.relay.decoder.Decode(msg.WALStart, msg.Data)
+}
+
 // heartbeat sends one when it is due.
 func (p *pump) heartbeat(delivery context.Context) error {
 	h := p.relay.opt.Heartbeat

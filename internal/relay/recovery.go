@@ -85,6 +85,12 @@ const (
 	checkpointPatience = 30 * time.Second
 )
 
+// Values of recovery.confirmLimit that are no positions.
+const (
+	noLimit     = 0
+	confirmNone = 1 // below every position
+)
+
 // recovery keeps what the next relay needs, and uses what the last one left.
 type recovery struct {
 	relay *Relay
@@ -95,7 +101,7 @@ type recovery struct {
 	restart  chan error // why the session has to end, so that another one begins
 
 	saved        atomic.Uint64 // the position of the checkpoint, as this process has written it
-	confirmLimit atomic.Uint64 // no position beyond it may be confirmed; 0: no limit
+	confirmLimit atomic.Uint64 // no position beyond it may be confirmed; or noLimit, or confirmNone
 	gaps         gaps
 	maintenance  maintenance
 
@@ -666,9 +672,9 @@ func (r *recovery) writeLocked(ctx context.Context, mark pglogrepl.LSN, offsets 
 // whether the slot was created again.
 func (r *recovery) limit() pglogrepl.LSN {
 	if r.gaps.unwritten() && !r.disabled() {
-		return 0 // a gap is made durable before the slot passes it
+		return confirmNone // a gap is made durable before the slot passes it
 	}
-	if at := r.confirmLimit.Load(); at > 0 && !r.disabled() {
+	if at := r.confirmLimit.Load(); at != noLimit && !r.disabled() {
 		return pglogrepl.LSN(at)
 	}
 	return math.MaxUint64
@@ -687,7 +693,7 @@ func (r *recovery) reconnected(h slot.History, gap *checkpoint.Gap) {
 	r.relay.mu.Lock()
 	r.relay.refillAskAt = time.Time{} // the new server may lack a refill that was requested of the old one
 	r.relay.mu.Unlock()
-	r.confirmLimit.Store(1)
+	r.confirmLimit.Store(confirmNone)
 	r.writeLock.Lock()
 	r.otherTimeline = true
 	r.writeLock.Unlock()

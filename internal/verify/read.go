@@ -187,7 +187,7 @@ func (r *comparison) make(t *table, f *found) error {
 	return err
 }
 
-// readRows is the table's side. No cleanup may delete rows from the ledger on until the connection is closed.
+// readRows reads the ledger and the tables. It pauses cleanup first, until the connection is closed.
 func (r *comparison) readRows(ctx context.Context) error {
 	if _, err := r.Conn.Exec(ctx, settings); err != nil {
 		return pg.Describe(err)

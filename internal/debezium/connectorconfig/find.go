@@ -59,8 +59,8 @@ func (f *finder) fail(line int, what, way string) {
 	f.errs = append(f.errs, &Error{Text: place(f.name, pair{line: line}) + ": " + what, Way: way})
 }
 
-// document looks at one. The only one of a file is a connector, whatever it
-// lacks.
+// document finds the connectors in a document. If it is the only document of its
+// file, it counts as a connector, whatever it lacks.
 func (f *finder) document(n *node, only bool) {
 	switch {
 	case n.kind == listNode && len(n.list) > 0 && n.list[0].kind == objectNode:
