@@ -31,7 +31,7 @@ update walpost.checkpoint set installation = known.installation, in_doubt = know
   from (select installation, in_doubt from walpost.checkpoint where slot <> $1 order by installation desc, in_doubt desc limit 1) known
  where slot = $1 and epoch = 0 and checkpoint.installation = '' and known.installation || known.in_doubt <> ''`
 
-// ofOriginal is why a copy does not publish something. resolved_by stays NULL: nobody has decided on the event itself.
+// ofOriginal is why a copy does not publish something. resolved_by stays NULL: no operator has decided on the event itself.
 const ofOriginal = `it is of the database that this is a copy of`
 
 // separate forgets what the other installation has published: that is not ours. It also

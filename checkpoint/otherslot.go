@@ -172,7 +172,7 @@ select coalesce(min(c.slot), '') from walpost.checkpoint c join walpost.checkpoi
  where c.slot <> $1 and c.kafka_cluster not in ('', ours.kafka_cluster) and ` + sharesTables
 
 // Elsewhere names one of them; empty: there is none. Where a slot is noted as dropped, their cleanup keeps no rows for
-// it, and nobody else has published these to its Kafka cluster.
+// it, and no other relay has published these to its Kafka cluster.
 func Elsewhere(ctx context.Context, db Executor, slot string) (other string, err error) {
 	rows, err := db.Query(ctx, elsewhere, slot)
 	if err == nil {

@@ -237,7 +237,7 @@ const (
 	lockOf   = `hashtextextended('` + lockName + `' || $1, 0)`
 )
 
-// noOperator is true unless an operator has the lock. Whoever may connect to the database can take a lock of
+// noOperator is true unless an operator has the lock. Any role that may connect to the database can take a lock of
 // that name. One that may not change the events does not count: else he could keep all of them in quarantine.
 const noOperator = `(pg_try_advisory_xact_lock(` + lockOf + `) or not exists (
       select from pg_locks l join pg_stat_activity a on a.pid = l.pid

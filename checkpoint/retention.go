@@ -243,7 +243,7 @@ with relay as (
 update walpost.gap set deleted = coalesce(deleted, 0) - $2, deletes = true where slot = $1 and closed_at is null`
 
 // NoteUnpublished says that a cleanup deletes so many rows that the relay of a slot is not known to have
-// published. For that relay they count as deleted by somebody else, so that its gap stays open. It comes
+// published. For that relay they count as deleted by another program, so that its gap stays open. It comes
 // in the transaction that deletes them.
 func NoteUnpublished(ctx context.Context, db Executor, slot string, rows int64) error {
 	_, err := run(ctx, db, noteUnpublished, slot, rows)

@@ -91,7 +91,7 @@ func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport,
 	if err != nil {
 		return report, err
 	}
-	// Mostly there is nothing to do, and then it takes no lock: whoever may connect to the database could
+	// Mostly there is nothing to do, and then it takes no lock: any role that may connect to the database could
 	// hold that one, and with it the start of every service.
 	report, err = migrate(ctx, db, objects, true)
 	if err == nil && !o.DryRun && report.Changed() {

@@ -27,7 +27,7 @@ const (
 )
 
 // now is this machine's time if the broker's was not read in the last while. The same holds after this machine's
-// clock was set, or the machine was suspended: then nobody knows how much time has passed.
+// clock was set, or the machine was suspended: then the sink does not know how much time has passed.
 func (c *clock) now(last time.Duration) (now time.Time, known bool) {
 	now = time.Now()
 	passed := now.Sub(c.at)

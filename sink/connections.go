@@ -222,7 +222,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 		cancel()
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 		if len(ids) == 0 {
-			continue // nobody answers: what was found before may still be so
+			continue // no broker answers: what was found before may still be so
 		}
 		k.mu.Lock()
 		if k.namedCluster = ids[0]; slices.Contains(ids, k.cluster) {
@@ -247,7 +247,7 @@ func (k *Kafka) moved() *DeliveryError {
 	return failure("", -1, movedAway, fmt.Sprintf("kafka.brokers leads to the cluster %s now, and walpost goes on publishing to %s, which still answers", k.namedCluster, k.cluster))
 }
 
-// clustersAt asks at each address for the id of the cluster. It is empty where nobody answers.
+// clustersAt asks at each address for the id of the cluster. It is empty where no broker answers.
 func (k *Kafka) clustersAt(ctx context.Context, addrs []string) []string {
 	ids := make([]string, len(addrs))
 	var asked sync.WaitGroup
@@ -276,7 +276,7 @@ func (k *Kafka) findOurs(ctx context.Context) bool {
 	ids := k.clustersAt(call, addrs)
 	k.mu.Lock()
 	if k.cluster != ours {
-		return true // somebody else has asked meanwhile, and ours is another one now
+		return true // another goroutine has asked meanwhile, and ours is another one now
 	}
 	var found []string
 	for i, addr := range addrs {

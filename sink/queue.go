@@ -172,7 +172,7 @@ func (p *pool) put(b *block) {
 // part of a Kafka record that does not depend on its place in a batch.
 //
 // Only append and release need the sink's mutex. The sender that has the lane uses the
-// records in the queue through a cursor, without it: nobody else changes them.
+// records in the queue through a cursor, without it: no other goroutine changes them.
 type queue struct {
 	head, tail *block
 	off        int // of the first record, in head

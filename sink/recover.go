@@ -145,7 +145,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	maps.Copy(k.registered, tail.ends)
 	maps.DeleteFunc(k.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
 
-	for p, at := range k.lost { // what nobody has asked for yet
+	for p, at := range k.lost { // what the relay has not fetched with Lost yet
 		if _, again := tail.lost[p]; !again {
 			tail.lost[p] = at
 		}
@@ -249,7 +249,7 @@ func (f *fence) giveUp(err error) bool {
 // take gives a producer with the transactional id, after which no predecessor can write
 // to the partitions. Its error is a noFenceError where the cluster does not let us.
 //
-// The cluster ends a transaction after transactionTimeout, and then refuses whoever has begun it, as if another relay
+// The cluster ends a transaction after transactionTimeout, and then refuses the producer that has begun it, as if another relay
 // had the id. A relay that was cut off for that long begins again, once, if no other has claimed the checkpoint.
 func (f *fence) take(ctx context.Context, offsets map[Partition]int64) (producer, error) {
 	session, err := f.takeOnce(ctx, offsets)

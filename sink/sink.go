@@ -11,7 +11,7 @@ import (
 // the empty key goes, so that all keyless records of a topic keep their order.
 const ByKey int32 = -1
 
-// Unasked as the Source in a Tag means: nobody has asked for the record. When Kafka refuses it, it says nothing
+// Unasked as the Source in a Tag means: the configuration does not ask for the record. When Kafka refuses it, it says nothing
 // of the configuration, and later ones of its key do not wait for it.
 const Unasked = math.MaxUint32
 

@@ -257,7 +257,7 @@ func (k *Kafka) identify(ctx context.Context, id string) error {
 		case k.findOurs(ctx):
 			return foreign
 		case k.transport.narrow():
-			return foreign // it may have answered at an address that nobody has configured
+			return foreign // it may have answered at an address that is not configured
 		case k.foreignSince.IsZero():
 			k.foreignSince = time.Now()
 		}

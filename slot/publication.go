@@ -97,7 +97,7 @@ func (p *Published) OwnNames() bool {
 	return !p.ViaRoot && slices.ContainsFunc(p.Tables, func(t PublishedTable) bool { return t.Partitioned })
 }
 
-// Looked is when somebody looked: every transaction older than OldestXID had ended before the WAL ended there, and
+// Looked is when the publication was read: every transaction older than OldestXID had ended before the WAL ended there, and
 // none from NextXID on. An older release has left no NextXID.
 type Looked struct {
 	LSN       pglogrepl.LSN
@@ -185,7 +185,7 @@ func checkPublication(ctx context.Context, conn *pgx.Conn, name string, tables [
 		if p == nil || !errors.Is(refused, ErrPublication) {
 			return published, refused
 		}
-		// Somebody may have dropped it and made it again between two of the queries.
+		// Another session may have dropped it and made it again between two of the queries.
 		before := p
 		if p, err = FindPublication(ctx, conn, name); err == nil && p != nil && p.OID == before.OID {
 			return nil, refused
@@ -495,7 +495,7 @@ select coalesce(made.xmin = entry.xmin, false), (` + unwrittenSQL + `),
 
 // firstRowsSQL says whether the first row of each file is there, and was written by another transaction
 // than the one that made and published the table, or after it was published. What was written in between has
-// a command number in between. Nobody else could write to the table before.
+// a command number in between. No other session could write to the table before.
 const firstRowsSQL = `
 select (select count(*) from %s where ctid = '(0,1)' and xmax = '0' and not (cmin::text::bigint > $2 and cmin::text::bigint < $3)) =
        (select count(*) from (select $1::bigint::oid union select relid from pg_partition_tree($1::bigint::regclass)) t (relid) where pg_relation_size(relid) > 0)

@@ -18,7 +18,7 @@ import (
 type SnapshotOptions struct {
 	Config      *pgx.ConnConfig
 	Application string
-	// Primary leads to the primary, where Config leads to a standby; nil: nobody names it.
+	// Primary leads to the primary, where Config leads to a standby; nil: the DSN does not name it.
 	Primary *pgx.ConnConfig
 	// Slot is the one that will be streamed from.
 	Slot     string
@@ -68,7 +68,7 @@ type Snapshot struct {
 	conditions map[uint32]string // of the rows of a table, by its OID; see Narrow
 	numbers    map[uint32]numbers
 	orders     map[uint32]Order
-	restarted  *time.Time // of the server that gives the numbers; nil: nobody tells
+	restarted  *time.Time // of the server that gives the numbers; nil: not known
 }
 
 // OpenSnapshot waits until every transaction that was open before has ended,
@@ -189,7 +189,7 @@ const (
 	snapshotLockName = "walpost snapshot "
 )
 
-// lock keeps other instances away: there is no slot yet that could, or nobody streams from it meanwhile.
+// lock keeps other instances away: there is no slot yet that could, or no relay streams from it meanwhile.
 func (s *Snapshot) lock(ctx context.Context) error {
 	var ours bool
 	err := s.conn.QueryRow(ctx, "select pg_try_advisory_lock("+snapshotLock+")", s.opt.Slot).Scan(&ours)

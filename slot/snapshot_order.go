@@ -88,7 +88,7 @@ func orderOf(ctx context.Context, conn *pgx.Conn, def *Definition, by, where str
 
 // againSQL gives the greatest number among the rows that are wanted, and whether the numbers up to it were
 // given more than once: two rows have the same, or a row is older than the one with the number before, by more
-// than a transaction lasts. One that somebody has put back has a younger transaction.
+// than a transaction lasts. One that an operator has put back has a younger transaction.
 var againSQL = `
 with wanted as (select min(%[1]s)::bigint as first, max(%[1]s)::bigint as last from %[2]s%[4]s)
 select coalesce((select last from wanted), 0), coalesce(bool_or(n = before or at < was - interval '1 day' and age >= younger), false) from (

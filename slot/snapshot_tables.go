@@ -111,7 +111,7 @@ func (d *Definition) from() string {
 }
 
 // PassCopies leaves rows out of what a Snapshot and a Cursor read of the table, where another table has them,
-// too: one that had its name before, and whose rows somebody has copied. They are the same events. id is the
+// too: one that had its name before, and whose rows an operator has copied. They are the same events. id is the
 // column with the id of the event; empty: nothing tells.
 func (d *Definition) PassCopies(ctx context.Context, conn *pgx.Conn, older *Definition, id string) error {
 	has := func(name string) int {

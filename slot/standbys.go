@@ -18,11 +18,11 @@ type OnStandby struct {
 	Way     string
 	// HoldsWAL says that it has a slot which does not move, and holds more and more WAL there.
 	HoldsWAL bool
-	// Wanted says that somebody has set the servers up so that a failover keeps the slot.
+	// Wanted says that an operator has set the servers up so that a failover keeps the slot.
 	Wanted bool
 }
 
-// Wrong says that there is something to mend. A standby without the slot is right where nobody has
+// Wrong says that there is something to mend. A standby without the slot is right where no operator has
 // set up failover slots.
 func (s *OnStandby) Wrong() bool { return s.Err == nil && s.Text != "" && (s.HoldsWAL || s.Wanted) }
 

@@ -107,7 +107,7 @@ type options struct {
 	verbose bool
 }
 
-// external says that something of somebody else is used.
+// external says that the demo uses a server that it has not started.
 func (o *options) external() bool { return o.dsn != "" || len(o.brokers) > 0 }
 
 func newFlags(o *options) *pflag.FlagSet {

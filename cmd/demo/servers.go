@@ -29,7 +29,7 @@ const (
 	cleanTimeout = 45 * time.Second
 )
 
-// names are what the demo makes. On servers of somebody else they are unique.
+// names are what the demo makes. On the user's own servers they are unique.
 type names struct {
 	slot   string // name of the slot, and of the publication
 	schema string
@@ -63,7 +63,7 @@ func (d *demonstration) clean(ctx context.Context) error {
 func (d *demonstration) startPostgres(ctx context.Context) (err error) {
 	dsn := d.opt.dsn
 	if dsn == "" {
-		// Nobody needs the data after a crash of the machine.
+		// The demo does not need the data after a crash of the machine.
 		opt := pgserver.Options{FsyncOff: true, Log: d.say}
 		if d.polls() {
 			opt.Settings = map[string]string{"wal_level": "replica"} // such a server gives no slot
@@ -148,7 +148,7 @@ const (
 	dropSlotSQL = `select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1`
 )
 
-// makeSchema makes a schema in somebody else's database, and takes care that
+// makeSchema makes a schema in the user's own database, and takes care that
 // nothing of ours stays there.
 func (d *demonstration) makeSchema(ctx context.Context) error {
 	name := pg.QuoteIdent(d.names.schema)
@@ -158,7 +158,7 @@ func (d *demonstration) makeSchema(ctx context.Context) error {
 			return fmt.Errorf("look for the append-only guard: %w", err)
 		}
 		drop := []string{"drop publication if exists " + name, "drop schema if exists " + name + " cascade"}
-		// Not cascade: if somebody uses it by now, it stays.
+		// Not cascade: if another program uses it by now, it stays.
 		if !guard {
 			drop = append(drop, "drop function if exists walpost.append_only()")
 		}

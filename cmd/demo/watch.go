@@ -34,7 +34,7 @@ func (d *demonstration) watch(ctx context.Context, instance *wire.Instance) erro
 		return d.withPostgres(ctx, func(conn *pgx.Conn) error { return d.print(ctx, conn, client, instance) })
 	})
 	err = group.Wait()
-	if errors.Is(err, context.Canceled) || errors.Is(err, syscall.EPIPE) { // nobody wants more
+	if errors.Is(err, context.Canceled) || errors.Is(err, syscall.EPIPE) { // the user wants no more
 		return nil
 	}
 	return err

@@ -286,7 +286,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 			return "", setupExit(err)
 		}
 		made = `; the new slot holds WAL until "walpost run" reads it; if no relay will run again: "walpost slot drop --reason retired"`
-		if len(r.gaps) == 0 { // nobody had noted it before
+		if len(r.gaps) == 0 { // no relay had noted it before
 			var err error
 			if r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot); err != nil {
 				return "", setupExit(pg.Describe(err))

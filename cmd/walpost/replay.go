@@ -374,7 +374,7 @@ func publishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wa
 		}
 		publishing := cursor.Held && cursor.Windows > 0
 		if !publishing || time.Now().After(deadline) {
-			return cursor.Published, publishing || !cursor.Held, nil // where no relay runs, nobody publishes what was committed since
+			return cursor.Published, publishing || !cursor.Held, nil // where no relay runs, what was committed since is not published
 		}
 		select {
 		case <-time.After(50 * time.Millisecond):

@@ -200,7 +200,7 @@ func (r *slotRun) dropLost(ctx context.Context) error {
 		func(ctx context.Context) error { return slot.Drop(ctx, r.conn, r.info.Name) })
 }
 
-// dropped notes of a slot that is gone that this is for good: somebody has dropped it in SQL. Then "walpost init" takes over what it
+// dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
 // has in quarantine.
 func (r *slotRun) dropped(ctx context.Context, missing error) error {
 	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)

@@ -54,7 +54,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 	}
 }
 
-// standbyProblems are those that an operator should mend. A failover that loses the slot is none where nobody has
+// standbyProblems are those that an operator should mend. A failover that loses the slot is none where no operator has
 // set up anything else.
 func standbyProblems(standbys []slot.OnStandby) (list problems) {
 	for i := range standbys {

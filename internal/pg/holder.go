@@ -20,7 +20,7 @@ select coalesce(l.pid, 0), coalesce(a.usename::text, ''), coalesce(a.application
  where ` + AdvisoryLock + ` = hashtextextended($1, 0) and l.pid is distinct from pg_backend_pid()
  order by l.pid limit 1`
 
-// Holder names the session that has an advisory lock, and says how to end it. Whoever may connect to the
+// Holder names the session that has an advisory lock, and says how to end it. Any role that may connect to the
 // database can take a lock of which he knows the name, so a wait for one has to say for whom. Both are empty
 // where no session has it, or where that is not to be found out.
 func Holder(ctx context.Context, db interface {

@@ -78,7 +78,7 @@ const strangeSQL = `(select s::text <> '` + string(everything) + `' and (pg_snap
   (c.xmin::text::bigint - (case when c.epoch = 0 then pg_snapshot_xmin(s) else pg_snapshot_xmax(s) end)::text::bigint) & 4294967295 >= 2147483648)
   from (select coalesce(c.window_end[cardinality(c.window_end)], c.done_snapshot) as s) newest)`
 
-// Nobody can claim it before the lease is over, but its owner.
+// Before the lease is over, only its owner can claim it.
 const claimSQL = `
 update walpost.poll_cursor
    set owner = $2, epoch = epoch + 1, lease_until = now() + $3 * interval '1 millisecond',
@@ -448,7 +448,7 @@ func (o *Outbox) lacks() string {
 // CreateSQL makes the cursor of a table, which begins now: what is committed from here on is
 // published. It leaves one alone that is there. After one that was deleted it keeps its distance: events
 // in quarantine have their positions. It begins at no position that a relay can have confirmed last, which would
-// count as one that nobody has moved: those are 5 modulo 8.
+// count as one that no operator has moved: those are 5 modulo 8.
 //
 // A checkpoint of that name tells that there was a cursor before. What waited for that one is not published: that is a
 // gap (I9). Then the checkpoint goes on where the new cursor begins. One of another server is left to the relay,

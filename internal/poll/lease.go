@@ -193,8 +193,8 @@ func (s *Stream) finish() error {
 	return s.write(s.ctx, false)
 }
 
-// leased prolongs the lease when it is over, as after this process was frozen. It fails when somebody
-// else has it.
+// leased prolongs the lease when it is over, as after this process was frozen. It fails when another
+// instance has it.
 func (s *Stream) leased() error {
 	if s.opt.Unmoved || s.left() > 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 )
 
 // Monitor tells of the cursor what the newest session knows. There is no publication whose changes could
-// hide rows, and no slot to look at. Whoever opens a session compares its table with that of the last one.
+// hide rows, and no slot to look at. The relay that opens a session compares its table with that of the last one.
 type Monitor struct{ stream atomic.Pointer[Stream] }
 
 // Follow takes the session to tell of.

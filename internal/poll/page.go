@@ -64,7 +64,7 @@ type page struct {
 	server   string // that of the answer, see serverSQL
 	replaced bool   // the table has another OID now, or is unlogged
 
-	patience time.Duration // how long the server keeps an answer that nobody reads on
+	patience time.Duration // how long the server keeps an answer that the relay does not read on
 	leaving  *time.Timer   // nil: there is none
 	left     chan struct{} // closed when leaving has run
 	unread   bool          // the rest was left
@@ -72,7 +72,7 @@ type page struct {
 	hurried  bool          // there is such a time
 }
 
-// wait gives the rest of an answer up when nobody reads on, as while Kafka is away. Until then the server has a transaction
+// wait gives the rest of an answer up when the relay does not read on, as while Kafka is away. Until then the server has a transaction
 // open, with a lock on the table: vacuum and migrations wait, and who inserts waits behind these.
 func (p *page) wait() {
 	left := make(chan struct{})
@@ -214,7 +214,7 @@ func (p *page) read() error {
 	return p.end()
 }
 
-// strayNumber says that somebody has chosen the number of a row.
+// strayNumber says that a writer has chosen the number of a row.
 func strayNumber(table slot.Table, number int64) error {
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: fmt.Sprintf("a row of %s has the number %d, which its sequence cannot have given: the relay does not read past it", table, number),

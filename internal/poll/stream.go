@@ -127,7 +127,7 @@ type edge struct {
 	at       time.Time
 }
 
-// started is what our own deadlines count from, by a clock that nobody sets.
+// started is what our own deadlines count from, by the monotonic clock.
 var started = time.Now()
 
 // Open takes the lease, and begins where Begin says.
@@ -383,7 +383,7 @@ func (s *Stream) below() int64 {
 	return int64(s.confirmed)
 }
 
-// Done is closed when the session has ended, whoever ended it.
+// Done is closed when the session has ended, for any reason.
 func (s *Stream) Done() <-chan struct{} { return s.done }
 
 // Abort ends it at once. Receive returns slot.ErrClosed. The lease stays until it is over, or this

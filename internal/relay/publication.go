@@ -101,7 +101,7 @@ func (r *Relay) expectPublication(now *slot.Published, session *resume) {
 	if len(added) > 0 {
 		gap := checkpoint.Gap{From: from, Tables: published(added), Only: true} // their rows may be of any age
 		if stored.LSN == 0 {
-			gap.PublishedBefore = stored.PublishedBefore // nobody wants those from before the first slot
+			gap.PublishedBefore = stored.PublishedBefore // rows from before the first slot are not wanted
 		}
 		var why []string
 		for _, t := range added {

@@ -561,7 +561,7 @@ func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, err
 			for table = range translator.Tables() {
 				plan, err := p.compile(ctx, rel, table)
 				if _, differs := errors.AsType[*event.Reject](err); !differs {
-					return plan, err // an error here says that nobody could look
+					return plan, err // an error here says that the relay could not look
 				}
 			}
 			if !exists {

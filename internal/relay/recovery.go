@@ -400,7 +400,7 @@ func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 }
 
 // registerUntilReset is register for as long as this process goes on from what it knows now. Once another relay may
-// have written, the ends of partitions are behind events that have to be found by whoever begins next.
+// have written, the ends of partitions are behind events that have to be found by the next relay.
 func (r *recovery) registerUntilReset() func(context.Context, map[sink.Partition]int64) error {
 	resets := r.relay.quarantine.resets.Load()
 	return func(ctx context.Context, offsets map[sink.Partition]int64) error {

@@ -100,7 +100,7 @@ func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 		if err == nil && unused {
 			own.gap = b.gapUntil(found, checkpoint.SlotMoved, "the slot was made anew before anything was published from the old one")
 		}
-		// A relay without rights has published what it read. Somebody else has not.
+		// A relay without rights has published what it read. Another program has not.
 		own.maybeAdvanced = err == nil && !unused && b.wasKilled(found)
 		return own, err
 	case b.checkpointStart(found) > 0:

@@ -12,13 +12,13 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// unasked says that nobody has asked for the logical messages that are published.
+// unasked says that the configuration does not ask for the logical messages that are published.
 func (p *pump) unasked() bool {
 	t, ok := p.relay.opt.Translator.(route.Unasked)
 	return ok && t.Unasked()
 }
 
-// leaveOut passes over a message that cannot be published, and for which nobody has asked.
+// leaveOut passes over a message that cannot be published, and for which the configuration does not ask.
 func (p *pump) leaveOut(publish bool, err error) (bool, error) {
 	if err == nil || isPassing(err) {
 		return publish, err
@@ -32,7 +32,7 @@ func (p *pump) leaveOut(publish bool, err error) (bool, error) {
 
 const unaskedWay = "if a consumer needs these messages, name their prefixes in message.prefix.include.list; else set message.prefix.exclude.list to .*"
 
-// withoutUnasked leaves out records that nobody has asked for. Whoever may connect to the database writes them. Those
+// withoutUnasked leaves out records that the configuration does not ask for. Any role that may connect can write them. Those
 // that wait for their topic or partition have a tenth of the quarantine.
 func (q *quarantine) withoutUnasked(list []sink.Quarantined) []sink.Quarantined {
 	if !slices.ContainsFunc(list, isUnasked) {
@@ -57,7 +57,7 @@ func (q *quarantine) withoutUnasked(list []sink.Quarantined) []sink.Quarantined 
 	})
 }
 
-// mostLeftOut bounds the keys that are noted: whoever writes the messages chooses them. The next message of another key
+// mostLeftOut bounds the keys that are noted: the writer of the messages chooses them. The next message of another key
 // is left out, too, and notes it when there is room.
 const mostLeftOut = 100
 

@@ -190,7 +190,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		}
 		if pg.SQLState(err) == "42P07" {
 			// Two processes may do this at the same time: the server lets one of them make it. A lock of our
-			// own could be held by anybody who may connect, and then nobody would make any.
+			// own could be held by any role that may connect, and then no partition would be made.
 			var there bool
 			if failed := s.Conn.QueryRow(ctx, isPartitionSQL, pg.QuoteQualified(def.Schema, name), int64(def.OID)).Scan(&there); failed == nil && there {
 				err = nil

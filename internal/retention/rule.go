@@ -48,7 +48,7 @@ type rule struct {
 	blocked string
 	way     string
 	// slow is the slot that has published or confirmed the least; empty: it is the relay's own. before is its
-	// transaction id, and idle what to do if nobody needs that slot any more.
+	// transaction id, and idle what to do if that slot is not needed any more.
 	slow, idle string
 	before     uint64
 	gap        string
@@ -68,7 +68,7 @@ func (r *rule) unpublished() string {
 	return "array[" + strings.Join(terms, ", ") + "]::boolean[]"
 }
 
-// waits adds what somebody has published or confirmed.
+// waits adds what a reader of the table has published or confirmed.
 func (r *rule) waits(name, before, idle string) {
 	r.published = append(r.published, full(before))
 	if n, err := strconv.ParseUint(before, 10, 64); err == nil && (len(r.published) == 1 || n < r.before) {
@@ -159,7 +159,7 @@ func (s *Sweeper) other(name string) string {
 	return name
 }
 
-// idle says what to do if nobody needs another relay any more.
+// idle says what to do if another relay is not needed any more.
 func idle(p *checkpoint.Publisher) string {
 	if p.NoSlot {
 		return "if nobody publishes from slot " + p.Slot + " any more: delete from walpost.checkpoint where slot = " + pg.QuoteLiteral(p.Slot)

@@ -83,7 +83,7 @@ type Result struct {
 	Kept    map[Kept]*Count
 	// Blocked says why nothing is known to be published; Way what to do about it.
 	Blocked, Way string
-	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if nobody needs that slot.
+	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
 	Gap, Slow, Idle string
 	// Dropped are partitions that went as a whole, Made those that are ahead of time.
 	Dropped, Made []string
@@ -295,7 +295,7 @@ select coalesce((select run from walpost.replay where finished_at is null and ex
        coalesce((select min(pid) from pg_locks where locktype = 'advisory' and not granted and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
             and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
 
-// read says whether somebody needs the rows at the moment: a replay, the relay for a gap, or whoever has asked
+// read says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
 // for a Pause. A gap that is not among those that the rule knows needs them, too.
 func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
 	var run, begun string
@@ -407,7 +407,7 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 	return nil
 }
 
-// stopped says that somebody needs the rows since the walk began.
+// stopped says that a reader needs the rows since the walk began.
 func (w *walk) stopped() bool { return w.result.Blocked != "" && w.rule.blocked == "" }
 
 // keepingSQL finds the triggers that can keep a row from being deleted.

@@ -71,7 +71,7 @@ type Extras interface {
 	Extra(ctx context.Context, c *decoder.Change, number int, rec *sink.Record) (bool, error)
 }
 
-// Unasked is a Translator that may publish logical messages for which nobody has asked. Whoever may connect to
+// Unasked is a Translator that may publish logical messages for which the configuration does not ask. Any role that may connect to
 // the database writes them. So one that cannot be published is left out, and holds nothing.
 type Unasked interface {
 	// Unasked says so of the messages that Message makes records of.

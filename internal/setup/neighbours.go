@@ -48,7 +48,7 @@ func existing(ctx context.Context, servers ...*pgx.Conn) (all []string, err erro
 }
 
 // adopt gives a slot what others had in quarantine that an operator has dropped since. It says of the slots that
-// exist how many events wait there: their relays may only be stopped, and nobody else publishes these events. A
+// exist how many events wait there: their relays may only be stopped, and no other relay publishes these events. A
 // relay that runs reads the quarantine at its start.
 func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, existing []string) (notes []string, err error) {
 	if !opt.Checkpoint {

@@ -17,7 +17,7 @@ select event_id, coalesce(resolved_by, ''), coalesce(resolved_because, '') from 
  where state = 'discarded'`
 
 // explainDiscarded is for events that an operator has discarded: no topic has them, and the ledger counts their rows if
-// cleanup has deleted them. Somebody else may have, so they count only where they explain a line of the ledger.
+// cleanup has deleted them. Another program may have, so they count only where they explain a line of the ledger.
 func (r *comparison) explainDiscarded(ctx context.Context) error {
 	if !slices.ContainsFunc(r.ledger, (*balance).short) {
 		return nil

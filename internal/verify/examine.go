@@ -243,7 +243,7 @@ func (r *comparison) settleMissing(ctx context.Context, list []Finding) error {
 }
 
 // expired says whether the topic has removed the event's record, if it had one: it removes old records, and this one
-// is older than it keeps them. A record also goes when somebody deletes it, but so does a place where none was.
+// is older than it keeps them. A record also goes when an operator deletes it, but so does a place where none was.
 func (r *comparison) expired(f *Finding) (bool, error) {
 	span, info := r.spans[sink.Partition{Topic: f.Topic, Number: f.Partition}], r.topics[f.Topic]
 	if span == nil || f.stamp.IsZero() {

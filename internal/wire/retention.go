@@ -65,14 +65,14 @@ func Retaining(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
 type kept struct {
 	since time.Time
 	err   error
-	usual bool // nobody needs to know yet
+	usual bool // the operator need not know yet
 }
 
 // long is how many intervals a cleanup may fail before the status says so.
 const long = 12
 
-// busy is how long another process may at least delete rows, or read them, as a replay does. That ends; unless somebody
-// has taken the lock who does neither.
+// busy is how long another process may at least delete rows, or read them, as a replay does. That ends, unless a session
+// that does neither has taken the lock.
 const busy = 24 * time.Hour
 
 // bearable says that a cleanup has not failed for so long that the status says so.

@@ -62,7 +62,7 @@
 // in PostgreSQL before it is published, whatever becomes of the publisher.
 //
 // All members of a group use this package, or kafka-go. With a member that has another client
-// nobody gets partitions, because kafka-go and the others do not read each other's subscriptions. To
+// no member gets partitions, because kafka-go and the others do not read each other's subscriptions. To
 // change the client of a group, stop all its members, and then start the new ones: they go on at the
 // group's offsets.
 //

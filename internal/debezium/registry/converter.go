@@ -26,7 +26,7 @@ const (
 )
 
 // maxSchema bounds the text of one schema. Confluent's registry keeps none above 1 MB, and
-// answers as if it were broken: nobody could tell that one row is at fault.
+// answers as if it were broken: the relay could not tell that one row is at fault.
 const maxSchema = 512 << 10
 
 var errTooLarge = errors.New("its members make a schema that is too large for a registry")

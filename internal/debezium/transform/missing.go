@@ -12,7 +12,7 @@ var others = []string{
 	"partitions.ComputePartition", "tracing.ActivateTracingSpan", "outbox.EventRouter",
 }
 
-// missing is the fault of a transform that walpost does not have. Some exist nowhere: whoever looks
+// missing is the fault of a transform that walpost does not have. Some exist nowhere: a user who looks
 // for the cause then looks at the name.
 func missing(class string) *Error {
 	if name, ok := strings.CutPrefix(class, kafka); ok { // walpost has all of them
