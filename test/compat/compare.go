@@ -98,6 +98,19 @@ func judge(c *corpus, r *run) verdict {
 // heartbeats begin the names of Debezium's topics for them.
 const heartbeats = "__debezium-heartbeat."
 
+// heartbeatIsDue says that a run has lasted for long enough to have the heartbeat with this index. Debezium's
+// run takes longer than walpost's, most of all on a busy machine.
+func (c *corpus) heartbeatIsDue(r *run, index int) bool {
+	interval, _ := strconv.ParseInt(c.connector.Config["heartbeat.interval.ms"], 10, 64)
+	return r.ended-r.began > int64(index+1)*interval+slack
+}
+
+// slack is how many milliseconds clocks may differ by, and a start may take.
+const slack = 5000
+
+// milliseconds is a time of the clock in the value of a heartbeat.
+var milliseconds = regexp.MustCompile(`\b\d{13}\b`)
+
 // crashed says that Debezium's end was no refusal but a defect of a converter. walpost
 // publishes what comes after it.
 func (c *corpus) crashed() bool {
@@ -129,6 +142,7 @@ func compare(c *corpus, r *run, failed bool) []difference {
 		w, g := want[name], got[name]
 		for i := range max(len(w), len(g)) {
 			switch {
+			case i >= len(g) && strings.HasPrefix(name, heartbeats) && !c.heartbeatIsDue(r, i):
 			case i >= len(g):
 				if !lessIsFine {
 					diffs = append(diffs, difference{fmt.Sprintf("%s: record %d is missing", name, i), &w[i], nil})
@@ -201,12 +215,15 @@ func differ(c *corpus, want, got *record, r *run) string {
 	if c.ofTheRun(want) {
 		wantValue, gotValue = scrub(c.readable(wantValue)), scrub(c.readable(gotValue))
 	}
+	heartbeat := strings.HasPrefix(want.Topic, heartbeats)
+	if heartbeat {
+		wantValue, gotValue = milliseconds.ReplaceAll(c.readable(wantValue), []byte("?")), milliseconds.ReplaceAll(c.readable(gotValue), []byte("?"))
+	}
 	if !sameBytes(wantValue, gotValue) {
 		what = append(what, "value")
 	}
-	const slack = 5000 // of clocks, in milliseconds
 	switch {
-	case want.Timestamp == clockTime:
+	case want.Timestamp == clockTime || heartbeat:
 		if got.Timestamp < r.began-slack || got.Timestamp > r.ended+slack {
 			what = append(what, fmt.Sprintf("timestamp %d is not of the run", got.Timestamp))
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,10 @@ func sampleRecords() []record {
 		return r
 	}
 	return []record{make(0, "a", "1"), make(0, "a", "2"), make(1, "b", "3"), make(2, "", "4"), make(3, "", "5")}
+}
+
+func sampleHeartbeat(at int64, member string) record {
+	return record{Topic: heartbeats + "app", Key: []byte("app"), Timestamp: at, Value: fmt.Appendf(nil, `{"%s":%d}`, member, 1798223227801+at)}
 }
 
 func sampleCorpus() *corpus {
@@ -82,6 +87,14 @@ func TestJudgeSeesEveryDifference(t *testing.T) {
 			r.records[0].Value = nil
 		}, "value"},
 		"heartbeat":         {func(_ *corpus, r *run) { r.records = append(r.records, record{Topic: "__debezium-heartbeat.app"}) }, ""},
+		"heartbeat not due": {func(c *corpus, _ *run) { c.records = append(c.records, sampleHeartbeat(1, "ts_ms")) }, ""},
+		"heartbeat missing": {func(c *corpus, r *run) { c.records, r.ended = append(c.records, sampleHeartbeat(1, "ts_ms")), 9000 }, "missing"},
+		"heartbeat of another time": {func(c *corpus, r *run) {
+			c.records, r.records = append(c.records, sampleHeartbeat(1, "ts_ms")), append(r.records, sampleHeartbeat(1500, "ts_ms"))
+		}, ""},
+		"heartbeat differs": {func(c *corpus, r *run) {
+			c.records, r.records = append(c.records, sampleHeartbeat(1, "ts_ms")), append(r.records, sampleHeartbeat(1500, "ts"))
+		}, "value"},
 		"fails too":         {func(c *corpus, r *run) { c.outcome.State, r.held, r.reason = "FAILED", true, "poison" }, ""},
 		"fails and refused": {func(c *corpus, r *run) { c.outcome.State = "FAILED"; *r = run{refused: true, reason: "no"} }, ""},
 		"producer fails": {func(c *corpus, r *run) {

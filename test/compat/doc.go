@@ -31,6 +31,7 @@
 //   - the partition of a record without key, which is the producer's choice: such
 //     records of a topic are compared in the order of their event ids
 //   - positions and times of the run in a logical message's value
+//   - the time in a heartbeat, and how many come: as many as the run has had time for
 //
 // Where Debezium's task fails, walpost has to refuse the configuration or to hold
 // at the row, and to say why; what it has published until then has to be what
