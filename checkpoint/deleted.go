@@ -38,14 +38,19 @@ with recursive part (relid) as (
   select i.inhrelid from pg_inherits i join part on i.inhparent = part.relid),
 own as (OWN)
 select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint, (select n from own), (select lately from own), pg_current_wal_insert_lsn()::text, ` + countedIn + `,
-       not exists (select from pg_stat_activity
-                    where datname = current_database() and backend_type = 'client backend' and application_name not like 'walpost/%'
-                      and (state is distinct from 'idle' or state_change > now() - interval '10.5 seconds')),
+       not exists (select from pg_stat_activity where ` + otherSession + ` and (state is distinct from 'idle' or state_change > now() - interval '10.5 seconds')),
+       array(select pid || ' ' || virtualtransaction from pg_locks join pg_stat_activity using (pid) where locktype = 'virtualxid' and ` + otherSession + `
+             union all select pid || ' ' || query_start from pg_stat_activity where state = 'active' and ` + otherSession + `),
        ` + partitionsOf(outboxTables) + `::text,
        array(select virtualtransaction from pg_locks join pg_stat_activity using (pid)
               where locktype = 'virtualxid' and pid <> pg_backend_pid() and datid = (select oid from pg_database where datname = current_database())
              union all select '` + prepared + `' from pg_prepared_xacts where database = current_database())
   from part`
+
+// otherSession is a condition on pg_stat_activity: a session in this database that is not walpost's. Without
+// pg_read_all_stats, the type and the state of other roles' sessions are null.
+const otherSession = `datname = current_database() and usesysid is not null and coalesce(backend_type, 'client backend') = 'client backend'
+                      and application_name not like 'walpost/%'`
 
 // prepared stands for a transaction that is prepared: it has lost the name that it had.
 const prepared = "prepared"
@@ -74,6 +79,9 @@ type Deletions struct {
 	// All says that no other session can have deleted rows that are not counted yet: one that
 	// is idle tells the server within CountedWithin.
 	All bool
+	// Busy are the transactions and statements of other sessions, each after its PID and a space. A
+	// session tells the server nothing while it is in one.
+	Busy []string
 	// Running are the transactions that had not ended.
 	Running []string
 	// Newest are rows, each a slot.Numbered as JSON, up to which everything is published when
@@ -84,6 +92,16 @@ type Deletions struct {
 // Ended says whether transactions have ended that were running at an earlier time.
 func (d *Deletions) Ended(running []string) bool {
 	return !slices.ContainsFunc(d.Running, func(one string) bool { return one == prepared || slices.Contains(running, one) })
+}
+
+// StillBusy is the PID of a session that is in the same transaction or statement as at an earlier time; empty: none is.
+func (d *Deletions) StillBusy(before []string) (pid string) {
+	for _, entry := range d.Busy {
+		if slices.Contains(before, entry) {
+			pid, _, _ = strings.Cut(entry, " ")
+		}
+	}
+	return pid
 }
 
 // CountedWithin is how late the server learns what an idle session has deleted.
@@ -118,7 +136,7 @@ func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint3
 	var end string
 	count := func(how string) error {
 		return optional(ctx, conn, func() error {
-			return conn.QueryRow(ctx, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Parts, &d.Running)
+			return conn.QueryRow(ctx, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running)
 		})
 	}
 	err = count(ownDeleted)

@@ -24,7 +24,7 @@ func (p *Published) Changed(now *Published) error {
 	}
 	var replaced []Table
 	for _, was := range p.Tables {
-		if slices.ContainsFunc(now.Tables, was.hadAnotherName) {
+		if slices.ContainsFunc(now.Tables, was.hadAnotherName) || !now.AllTables && slices.ContainsFunc(now.Tables, was.schemaSwapped) {
 			replaced = append(replaced, was.Table)
 		}
 	}
@@ -38,6 +38,11 @@ func (p *Published) Changed(now *Published) error {
 // which had its name then is not published.
 func (t PublishedTable) hadAnotherName(now PublishedTable) bool {
 	return now.OID == t.OID && now.Table == t.Table && now.Named != t.Named && t.Named != "" && !now.Reowned && now.Membership != 0
+}
+
+// schemaSwapped says the same of the table's schema.
+func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
+	return now.OID == t.OID && now.Table == t.Table && t.Schemas.swapped(now.Schemas)
 }
 
 // difference is the first one that Changed tells of.
@@ -81,6 +86,10 @@ func (p *Published) difference(now *Published) *Error {
 			return changed(ErrTable, "table %s had another name for a while", was.Table)
 		case is.Named != was.Named && was.Named != "" && !is.Reowned && !now.AllTables:
 			return changed(ErrTable, "table %s had another name, or was in another schema, for a while", was.Table)
+		case was.schemaSwapped(is) && !now.AllTables:
+			return changed(ErrTable, "another schema with a table %s may have had the name of schema %s for a while", was.Name, was.Schema)
+		case is.Tx != was.Tx && was.Tx != 0:
+			return changed(ErrTable, "column tx of %s was dropped and made anew: the rows that waited then are not published", was.Table)
 		case is.Toast != was.Toast && was.Named != "" && is.Membership == 0: // one that is named in a publication stays logged
 			return changed(ErrTable, "table %s was written anew, and may have been unlogged", was.Table)
 		}

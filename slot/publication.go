@@ -68,6 +68,10 @@ type PublishedTable struct {
 	// back. A change of its owner gives another one, too, and Reowned says that it was that.
 	Named   string
 	Reowned bool
+	// Schemas tell whether another schema may have had the name of the table's.
+	Schemas Schemas `json:",omitzero"`
+	// Tx is the place of the column tx in a table that is polled. A column that is made anew has another one.
+	Tx int16 `json:",omitempty"`
 	// Toast is another one after ALTER TABLE has written the table again, as when it was
 	// unlogged and is logged again. TRUNCATE and VACUUM FULL leave it as it is.
 	Toast uint32
@@ -90,6 +94,15 @@ type Published struct {
 	SystemID string `json:"-"`
 	// Looked is the last look at which it was so, in a Mark.
 	Looked *Looked `json:",omitempty"`
+}
+
+// OIDs are those of the tables.
+func (p *Published) OIDs() []uint32 {
+	oids := make([]uint32, len(p.Tables))
+	for i, t := range p.Tables {
+		oids[i] = t.OID
+	}
+	return oids
 }
 
 // OwnNames says that rows of partitions come under the names of these.
@@ -366,9 +379,9 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 				"; rows written meanwhile are shown as a gap",
 		}
 	}
-	var same bool
-	if err := conn.QueryRow(ctx, alteredSQL, int64(def.OID), t.Schema, t.Name).Scan(&pt.Named, &pt.Reowned, &pt.Toast, &pt.Made, &same, &pt.Above); err != nil {
-		return nil, describe("look up when "+t.String()+" was altered", err)
+	same, err := pt.lookAltered(ctx, conn)
+	if err != nil {
+		return nil, err
 	}
 	if !same { // since we began: what we have found is of two tables
 		return checkTable(ctx, conn, p, t, version, fits)
@@ -442,16 +455,6 @@ func (t *PublishedTable) checkPartitions(ctx context.Context, conn *pgx.Conn) er
 	}
 	return nil
 }
-
-// The entry of a table's row type is written with its name, its schema and its owner, and at no
-// other time: not by VACUUM, ANALYZE, GRANT or an index, a trigger or a column that is new. That
-// of its TOAST table is not written with the name. So it is on 14, 15 and 18.
-const alteredSQL = `
-select y.xmin::text, coalesce(toast.xmin = y.xmin, false), c.reltoastrelid::bigint,
-       (select xmin::text::bigint from pg_attribute where attrelid = c.oid and attnum = -1), (select nspname from pg_namespace where oid = c.relnamespace) = $2 and c.relname = $3,
-       array(select relid::oid::bigint from pg_partition_ancestors(c.oid::regclass) where relid <> c.oid)
-  from pg_class c join pg_type y on y.oid = c.reltype left join pg_class toast on toast.oid = c.reltoastrelid
- where c.oid = $1::bigint::oid`
 
 const childrenSQL = `
 select n.nspname, c.relname

@@ -60,7 +60,7 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 		return errAnotherServer
 	}
 	if s.page.replaced {
-		return fmt.Errorf("another table has the name %s now, or it is unlogged: %w", s.outbox.table, slot.ErrClosed)
+		return fmt.Errorf("table %s or its schema was altered, or another table has its name now: %w", s.outbox.table, slot.ErrClosed)
 	}
 	now := time.Now()
 	s.skew.Store(int64(s.page.now.Sub(now)))

@@ -161,7 +161,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 			Kind: slot.ErrForeign,
 			Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", c.name, systemID, c.systemID),
 			Way: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
-				"update walpost.checkpoint set system_identifier = %[1]s, written_by = pg_current_xact_id() where slot = %[2]s; "+
+				"update walpost.checkpoint set system_identifier = %[1]s, publication = '', written_by = pg_current_xact_id() where slot = %[2]s; "+
 				"after a dump they do not: see \"Another database\" in docs/polling.md", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(c.name)),
 		}
 	}
@@ -357,7 +357,23 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 	if problem != "" {
 		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + problem, Way: `run "walpost init --source poll", which makes what can be made`}
 	}
-	return &outbox{table: table, number: o.Number, started: o.Started, unique: o.Unique, marks: marks}, def, nil
+	if marks != "" {
+		o.txAt = 0
+	} else if o.nullable {
+		return nil, nil, withoutTx(table)
+	}
+	return &outbox{table: table, tx: o.txAt, number: o.Number, started: o.Started, unique: o.Unique, marks: marks}, def, nil
+}
+
+// withoutTx says that a row may have no transaction id. No look finds such a row.
+func withoutTx(table slot.Table) error {
+	fill := func(with string) string {
+		return "alter table " + pg.QuoteQualified(table.Schema, table.Name) + " alter tx type xid8 using coalesce(tx, " + with + "), alter tx set not null"
+	}
+	return &slot.Error{
+		Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: its column tx may be null, and such rows are never published",
+		Way: "to publish them: " + fill("pg_current_xact_id()") + "; if they are published: " + fill("'"+beforeAll+"'"),
+	}
 }
 
 // Outbox says what a table has that polling needs.
@@ -370,7 +386,9 @@ type Outbox struct {
 	Indexed bool   // the column tx has an index
 	// Partitioned says that no index can make Number unique.
 	Partitioned bool
-	foreign     bool // its column tx is something else
+	foreign     bool  // its column tx is something else
+	nullable    bool  // its column tx may be null
+	txAt        int16 // the place of that column
 }
 
 // Statements make what is missing. The rows that are there get an id that is older than all.
@@ -405,7 +423,9 @@ select coalesce((select format_type(a.atttypid, -1) from pg_attribute a where a.
        exists (select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
                 where i.indrelid = $1::bigint::oid and a.attname = $2 and i.indisvalid and i.indisunique and i.indnkeyatts = 1 and i.indpred is null),
        exists (select from pg_index i join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[0]
-                where i.indrelid = $1::bigint::oid and a.attname = $2 and i.indisvalid and i.indpred is null)`
+                where i.indrelid = $1::bigint::oid and a.attname = $2 and i.indisvalid and i.indpred is null),
+       exists (select from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx' and not attnotnull),
+       coalesce((select attnum from pg_attribute where attrelid = $1::bigint::oid and attname = 'tx'), 0)::smallint`
 
 // Columns looks at a table. problem says why it cannot be polled, whatever is added.
 func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outbox, problem string, err error) {
@@ -417,7 +437,7 @@ func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outb
 		return o, "it has no column that a sequence fills with numbers one by one (cache 1, increment 1)", nil
 	}
 	var kind string
-	if err := conn.QueryRow(ctx, txSQL, int64(def.OID), o.Number).Scan(&kind, &o.Tx, &o.Indexed, &o.Unique, &o.Ordered); err != nil {
+	if err := conn.QueryRow(ctx, txSQL, int64(def.OID), o.Number).Scan(&kind, &o.Tx, &o.Indexed, &o.Unique, &o.Ordered, &o.nullable, &o.txAt); err != nil {
 		return nil, "", pg.Describe(err)
 	}
 	o.foreign = kind != "" && (kind != "xid8" || !o.Tx)

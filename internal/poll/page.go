@@ -37,6 +37,7 @@ type row struct {
 // is room.
 type page struct {
 	oid       uint32
+	form      string // see formSQL
 	table     slot.Table
 	generated []string // columns that are not published
 	number    string   // a column that is never null
@@ -62,7 +63,7 @@ type page struct {
 	last     int64  // number of the newest row
 	behind   int64  // rows below it were handed over before
 	server   string // that of the answer, see serverSQL
-	replaced bool   // the table has another OID now, or is unlogged
+	replaced bool   // the table has another form now
 
 	patience time.Duration // how long the server keeps an answer that the relay does not read on
 	leaving  *time.Timer   // nil: there is none
@@ -94,7 +95,7 @@ func (p *page) open() bool {
 	return p.results != nil
 }
 
-// query begins to read. The first answer ends with a snapshot, the server, the table's OID and the time, and the next one has the
+// query begins to read. The first answer ends with a snapshot, the server, the table's form and the time, and the next one has the
 // rows. There may be a statement after them that prolongs the lease. Rows below behind are not given.
 func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int) error {
 	p.results, p.rows, p.count, p.size, p.limit, p.taken, p.held = results, nil, 0, 0, limit, "", false
@@ -116,7 +117,7 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 			p.now = micros(values[len(values)-1])
 			p.before = snapshot(values[len(values)-4])
 			p.server = string(values[len(values)-3])
-			p.replaced = string(values[len(values)-2]) != strconv.FormatUint(uint64(p.oid), 10)
+			p.replaced = string(values[len(values)-2]) != p.form
 		}
 		if _, err := rows.Close(); err != nil {
 			break

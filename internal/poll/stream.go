@@ -230,11 +230,16 @@ func (s *Stream) begin(ctx context.Context, def *slot.Definition) error {
 		}
 	}
 	last += int64(len(c.marking.rows))
+	table, err := slot.PolledTable(ctx, s.reader, def, s.outbox.tx)
+	if err != nil {
+		return err
+	}
+	s.page.form = formOf(&table)
 	s.published = &slot.Published{
 		// The mark of the table that the checkpoint keeps. What waits in a table when another one takes its name
 		// is a gap.
 		Publication: slot.Publication{Name: "poll", Insert: true},
-		Tables:      []slot.PublishedTable{{Table: s.opt.Table, OID: def.OID, Unwritten: true}},
+		Tables:      []slot.PublishedTable{table},
 		SystemID:    c.systemID,
 	}
 	timeline := int32(1)

@@ -42,6 +42,7 @@ type outbox struct {
 	table   slot.Table
 	number  string // grows with every insert
 	started string // has the start of the transaction; empty: none does
+	tx      int16  // the place of the column tx; zero: the rows have marks
 	unique  bool   // two rows cannot have one number
 	marks   string // has the time when a row was published; empty: tx tells what is new
 	writes  bool   // a look at the table may also write to the cursor
@@ -61,8 +62,22 @@ func (o *outbox) settings(within time.Duration) string {
 		mode = pg.Writing
 	}
 	return mode + "; " + patient + ", set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + "," +
-		" coalesce((select oid::text from pg_class where relpersistence = 'p' and oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) +
-		")), ''), (extract(epoch from clock_timestamp()) * 1000000)::bigint as now"
+		" " + o.formSQL() + ", (extract(epoch from clock_timestamp()) * 1000000)::bigint as now"
+}
+
+// formSQL gives what formOf gives, as long as the table is the one that the session began with: it is logged, has had no
+// other name, and has the same column tx, which cannot be null. Else the session ends, and the next one says why.
+func (o *outbox) formSQL() string {
+	tx := "0"
+	if o.tx != 0 {
+		tx = "(select attnum from pg_attribute where attrelid = c.oid and attname = 'tx' and attnotnull)"
+	}
+	return "coalesce((select concat_ws(' ', c.oid, (select xmin from pg_type where oid = c.reltype), (select xmin from pg_namespace where oid = c.relnamespace), " + tx +
+		") from pg_class c where c.relpersistence = 'p' and c.oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) + ")), '')"
+}
+
+func formOf(t *slot.PublishedTable) string {
+	return fmt.Sprintf("%d %s %s %d", t.OID, t.Named, t.Schemas.Written, t.Tx)
 }
 
 // startedSQL gives the start of a row's transaction in microseconds, or null.

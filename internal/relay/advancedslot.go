@@ -23,6 +23,7 @@ import (
 // What a comparison finds, and what follows:
 //
 //	nothing is missing                            it is over
+//	the same, and the application deletes rows    a warning, and it is over
 //	events are missing, also at a second look     a gap, and it is over
 //	the relay still catches up                    it is tried on, however long that takes
 //	another error, and the relay is not ready     the same
@@ -47,6 +48,9 @@ func (a *advanced) is(gap checkpoint.Gap) bool {
 // write the checkpoint.
 func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 	if r.opt.CountMissing == nil {
+		if session.answer.maybeAdvanced && r.opt.Messages {
+			r.log.Warn("not known whether somebody has advanced the slot before this start: no table has the events", zap.String("hint", advancedHint))
+		}
 		return false
 	}
 	r.recovery.writeLock.Lock()
@@ -190,8 +194,27 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 		r.recovery.gaps.note(r, gap)
 		for r.recovery.gaps.unwritten() && !r.recovery.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
 		}
+	case r.rowsAreDeleted(ctx):
+		// No gap: an application that deletes its rows at once would get one with each kill.
+		r.log.Warn("not known whether somebody has advanced the slot before this start: Kafka has all events of the table, but rows are deleted from it",
+			zap.String("hint", advancedHint))
 	default:
 		r.log.Info("nobody has advanced the slot before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
 	}
 	return true
+}
+
+// advancedHint is for a start at which the relay cannot compare the events.
+const advancedHint = `nothing, unless an operator has called pg_replication_slot_advance since the last relay was killed; "walpost slot advance" keeps a record`
+
+// rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
+func (r *Relay) rowsAreDeleted(ctx context.Context) bool {
+	now := r.publicationNow()
+	if r.recovery.store == nil || now == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	d, err := r.recovery.store.Deleted(ctx, now.OIDs())
+	return err != nil || d.Rows > 0
 }

@@ -93,11 +93,7 @@ func (d *deletions) look(ctx context.Context, r *Relay, store Store) {
 	case d.counted.At == 0 && (r.now().Sub(d.countedAt) >= deletedInterval || d.newest != nil && r.now().Sub(d.countedAt) >= askedAgain):
 		d.countedAt = r.now()
 		newest := r.recovery.recent.rows.numbered(r.opt.Translator.Tables(), r.numberedBy(ctx))
-		oids := make([]uint32, len(now.Tables))
-		for i, t := range now.Tables {
-			oids[i] = t.OID
-		}
-		if d.counted, err = store.Deleted(ctx, oids); err == nil {
+		if d.counted, err = store.Deleted(ctx, now.OIDs()); err == nil {
 			d.rows(newest)
 		}
 		if d.counted.Lately {
@@ -165,30 +161,36 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 	if !kept.All && !kept.Whole && !older {
 		return missing("what was deleted from it may be missing")
 	}
-	rows, known, deletes, counts, err := r.deletedSince(ctx, &gaps[0], tables, is.published)
+	n, err := r.deletedSince(ctx, &gaps[0], tables, is.published)
 	switch {
 	case err != nil:
 		return "", nil, err
-	case !counts:
+	case !n.counts:
 		return missing("the server does not count deleted rows, because track_counts is off for it, for this database or for a role: some may be missing")
-	case !known && !kept.All && !older:
+	case !n.known && !kept.All && !older:
 		return missing("what was deleted from it may be missing")
-	case known && rows > 0:
-		return missing("%d rows were deleted since the gap began, and may be missing", rows)
-	case is.published && deletes:
+	case n.known && n.rows > 0:
+		return missing("%d rows were deleted since the gap began, and may be missing", n.rows)
+	case is.published && n.deletes:
 		return missing("rows were deleted after they were published, and may be missing now")
-	case known:
+	case n.known && n.busy == "":
 		return "the server has counted no deleted row since the gap began", nil, nil
-	case deletes, kept.Counted && !older:
+	case !n.known && (n.deletes || kept.Counted && !older):
 		return missing("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash or a promotion, or did not count: they may be missing")
 	}
-	// No relay has seen a deletion. None may have run.
+	// No deletion is known, and the server's number is no proof: it has begun anew, or a session has not added to it yet.
 	recent := gaps[0].Recent
 	if !kept.Sampled {
 		recent = nil
 	}
 	err = from.Holes(ctx, recent, is.published)
 	if lacking, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrTable) {
+		if n.known {
+			lacking = &slot.Error{
+				Text: "the session with PID " + n.busy + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
+				Way:  `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + n.busy + `)`,
+			}
+		}
 		return "", lacking, nil
 	}
 	return "the rows that were published last before the gap are there, and the numbers that a sequence has given to the rows since have no hole but what it skips in a crash or a promotion (up to 32 rows that were deleted right before that would not show)", nil, err
@@ -340,26 +342,38 @@ func oidsOf(tables []*slot.Definition) []uint32 {
 	return oids
 }
 
-// deletedSince says how many rows were deleted since the gap began, and whether the application
-// deletes rows at all, or with cleaned, walpost does; counts says that the server counts them. It waits until the server has counted what
-// other sessions have deleted, and walpost itself before the gap was refilled.
-func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []*slot.Definition, cleaned bool) (rows int64, known, deletes, counts bool, err error) {
-	for began := r.now(); ; {
+// deletedRows is what the server's statistics say of the time since a gap began.
+type deletedRows struct {
+	counts  bool   // the server counts deleted rows
+	known   bool   // it has not begun to count anew since
+	rows    int64  // deleted since, where that is known
+	deletes bool   // rows are deleted at all
+	busy    string // PID of a session that may have deleted rows which are not counted yet; empty: there is none
+}
+
+// deletedSince waits until the server has counted what other sessions have deleted, and what walpost has deleted
+// before the gap was refilled. With cleaned, walpost's own cleanup counts for deletes.
+func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []*slot.Definition, cleaned bool) (n deletedRows, err error) {
+	var busy []string // at the first look
+	for began, first := r.now(), true; ; first = false {
 		call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 		d, err := r.recovery.store.Deleted(call, oidsOf(tables))
 		cancel()
-		rows, known = gap.DeletedSince(d)
-		deletes = gap.Deletes || d.Rows > 0 || cleaned && d.Cleaned > 0
-		enough := d.In == "" || // the server does not count
-			deletes && !known || // nothing to compare with
-			rows > 0 || d.All
+		if first {
+			busy = d.Busy
+		}
+		n = deletedRows{counts: d.In != "", deletes: gap.Deletes || d.Rows > 0 || cleaned && d.Cleaned > 0, busy: d.StillBusy(busy)}
+		n.rows, n.known = gap.DeletedSince(d)
+		enough := !n.counts ||
+			n.deletes && !n.known || // nothing to compare with
+			n.rows > 0 || d.All
 		if err != nil || enough && !d.Lately || r.now().Sub(began) > checkpoint.CountedWithin {
-			return rows, known, deletes, d.In != "", err
+			return n, err
 		}
 		select {
 		case <-time.After(500 * time.Millisecond):
 		case <-ctx.Done():
-			return 0, false, false, false, context.Cause(ctx)
+			return n, context.Cause(ctx)
 		}
 	}
 }

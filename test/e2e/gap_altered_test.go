@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 )
 
@@ -45,6 +47,48 @@ func TestI9SwapTakenBack(t *testing.T) {
 			}
 			r.stop()
 		}
+	})
+}
+
+// TestI9SchemaSwapTakenBack: another schema has had the name of the outbox's for a while, as in a blue/green deployment.
+// Rights that are granted again look the same in the catalogue of one schema, and are no gap.
+func TestI9SchemaSwapTakenBack(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"slot", "poll"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			o := outboxOf(t, source)
+			o.exec(`create schema green; create table green.outbox_events (like outbox_events including all)`)
+			o.publishTen().stop()
+			o.exec(`grant usage on schema public to public`)
+			r := o.start()
+			o.insertMany("order", 11, 5, 3)
+			o.awaitCount("order", 15)
+			r.awaitReady()
+			r.stop()
+			if gaps := o.openGaps(); len(gaps) > 0 {
+				t.Fatalf("gaps after a grant: %v", gaps)
+			}
+			o.exec(`alter schema public rename to blue; alter schema green rename to public`)
+			o.insertMany("order", 16, 5, 3)
+			o.exec(`alter schema public rename to green; alter schema blue rename to public`)
+			r = o.start()
+			o.wantGapOf(r, "may have had the name of")
+			if source == "slot" {
+				if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "publish its rows") {
+					t.Errorf("recover: exit %d\n%s", code, stderr)
+				}
+			}
+			r.stop()
+		})
+	}
+}
+
+// wantGapOf waits for a gap whose detail has a text, and demands that the relay is not ready.
+func (o *outbox) wantGapOf(r *relay, detail string) {
+	o.t.Helper()
+	r.await("a gap: "+detail, func(s admin.Status) bool {
+		return !s.Ready && slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID > 0 && strings.Contains(g.Detail, detail) })
 	})
 }
 

@@ -56,6 +56,31 @@ func TestI9DeletedBeforeTheServerForgot(t *testing.T) {
 	})
 }
 
+// TestI9DeletionsNotCountedYet: a session tells the server what it has deleted only between its transactions. While it
+// is in one, the server's number proves nothing, and the numbers of the rows have to.
+func TestI9DeletionsNotCountedYet(t *testing.T) {
+	t.Parallel()
+	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq between 11 and 15`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOutbox(t, 0)
+			o.publishTen().stop()
+			o.dropSlot()
+			o.insertMany("order", 11, 10, 3)
+			testkit.ExecOn(t, testkit.Connect(t, o.dsn), `begin; `+job+`; commit; begin`)
+			o.run("init")
+			r := o.start()
+			if name == "reads" {
+				o.awaitCount("order", 20)
+				r.awaitReady()
+			} else if _, stderr, code := o.run("recover", "--wait", "1m"); code != 3 || !strings.Contains(stderr, "has not told the server yet") {
+				t.Errorf("recover: exit %d\n%s", code, stderr)
+			}
+			r.stop()
+		})
+	}
+}
+
 // TestI9DeletionsNotCounted: what the server has not counted is not known, and not zero.
 func TestI9DeletionsNotCounted(t *testing.T) {
 	t.Parallel()

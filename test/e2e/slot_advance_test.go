@@ -77,6 +77,27 @@ func TestI9SlotAdvancedAfterAKill(t *testing.T) {
 	})
 }
 
+// TestSlotAdvancedPastDeletedRows: where the application deletes rows, the table cannot tell whether the slot was
+// advanced past their events. The relay does not claim that it was not.
+func TestSlotAdvancedPastDeletedRows(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	r := o.publishTen()
+	o.awaitAhead()
+	r.kill()
+	o.atOnce(11)
+	o.advance()
+	testkit.Await(t, "the server to count the row", func() bool {
+		return query[bool](o, `select pg_stat_get_tuples_deleted($1::text::regclass) > 0`, o.table)
+	})
+	r = o.start()
+	testkit.Await(t, "the end of the comparison", func() bool { return strings.Contains(r.logText(), "has advanced the slot before this start") })
+	if !strings.Contains(r.logText(), "not known whether") {
+		t.Error("the relay claims to know")
+	}
+	r.stop()
+}
+
 // awaitAhead waits until the relay has confirmed more than its checkpoint says.
 func (o *outbox) awaitAhead() {
 	o.t.Helper()

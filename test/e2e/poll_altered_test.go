@@ -1,0 +1,63 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/admin"
+)
+
+// TestI9PolledTableAltered: rows were written while the table did not give them their transaction's id, or had
+// another name. That is a gap, also when the table is as before at the relay's next look.
+func TestI9PolledTableAltered(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before, after, detail string
+	}{
+		"tx is dropped": {before: `alter table outbox_events drop column tx`, detail: "column tx"},
+		"swapped and back": {
+			before: `alter table outbox_events rename to o1; create table outbox_events (like o1 including all)`,
+			after:  `alter table outbox_events rename to o2; alter table o1 rename to outbox_events`, detail: "had another name",
+		},
+	} {
+		for _, stopped := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				o := outboxOf(t, "poll")
+				r := o.publishTen()
+				o.awaitPolled()
+				if stopped {
+					r.stop()
+				}
+				o.exec("begin; " + c.before) // a relay that runs sees nothing in between
+				o.insertMany("order", 11, 5, 3)
+				o.exec(c.after + "; commit")
+				o.must("init")
+				if stopped {
+					r = o.start()
+				}
+				o.wantGapOf(r, c.detail)
+				r.stop()
+			})
+		}
+	}
+}
+
+// TestI9PolledRowsWithoutTx: no look finds a row whose tx is null. The relay holds while there can be one, and its
+// hint publishes them.
+func TestI9PolledRowsWithoutTx(t *testing.T) {
+	t.Parallel()
+	o := outboxOf(t, "poll")
+	r := o.publishTen()
+	o.exec(`begin; alter table outbox_events alter tx drop not null, alter tx drop default`)
+	o.insertMany("order", 11, 5, 3)
+	o.exec(`alter table outbox_events alter tx set default pg_current_xact_id(); commit`)
+	s := r.await("a hint", func(s admin.Status) bool { return s.Hint != nil && strings.Contains(*s.Hint, "to publish them: ") })
+	_, way, _ := strings.Cut(*s.Hint, "to publish them: ")
+	way, _, _ = strings.Cut(way, ";")
+	o.exec(way)
+	o.awaitCount("order", 15)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 15)
+}
