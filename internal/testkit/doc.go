@@ -23,6 +23,6 @@
 // appended, because go test shows no output of packages that pass.
 //
 // The parts below can be used without a *testing.T: pgserver, kafkaserver, topic,
-// proxy and tap. Package must is for tests that need no server, too. Nothing here
+// proxy, tap, runner (the relay's process) and judge (what has arrived). Package must is for tests that need no server, too. Nothing here
 // may be imported by the product.
 package testkit

@@ -97,23 +97,12 @@ func (c *child) status() error {
 }
 
 // kill is for deferring: it does nothing after a clean stop.
-func (c *child) kill() {
-	_ = c.Signal(syscall.SIGKILL)
-	<-c.Done()
-}
+func (c *child) kill() { c.End(syscall.SIGKILL) }
 
 // stop asks the process to end and waits.
 func (c *child) stop(ctx context.Context) error {
-	if err := c.Signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 25*time.Second)
-	defer cancel()
-	if err := c.Wait(ctx); err != nil {
-		return err
-	}
-	if c.Err() != nil {
-		return c.ended()
+	if err := c.Stop(ctx, 25*time.Second); err != nil {
+		return errors.Join(err, c.ended())
 	}
 	return nil
 }

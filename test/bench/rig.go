@@ -85,21 +85,22 @@ func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, e
 
 // build makes the binaries from the sources that this program was made of.
 func (r *rig) build(ctx context.Context) error {
+	if err := os.Setenv("CGO_ENABLED", "0"); err != nil { // as in the Dockerfile
+		return err
+	}
 	r.walpost, r.discard, r.loop = filepath.Join(r.dir.Path, "walpost"), filepath.Join(r.dir.Path, "discard"), filepath.Join(r.dir.Path, "loop")
 	for path, pkg := range map[string]string{r.walpost: "cmd/walpost", r.discard: "test/bench/discard", r.loop: "test/bench/loop"} {
-		args := []string{"build", "-o", path}
+		var flags []string
 		if pkg == "cmd/walpost" {
 			more, err := r.overlay(ctx)
 			if err != nil {
 				return err
 			}
 			// As in the Dockerfile.
-			args = append(append(args, "-trimpath", "-ldflags", "-s -w"), more...)
+			flags = append([]string{"-trimpath", "-ldflags", "-s -w"}, more...)
 		}
-		cmd := exec.CommandContext(ctx, "go", append(args, module+pkg)...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+		if err := testkit.BuildFor(ctx, path, pkg, flags...); err != nil {
+			return err
 		}
 	}
 	return nil

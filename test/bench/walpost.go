@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // walpost is the product's process with its admin port.
@@ -104,16 +103,8 @@ func (w *walpost) count(ctx context.Context, d *Drain) error {
 
 // get asks the admin port.
 func (w *walpost) get(ctx context.Context, path string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d%s", w.port.Number, path), nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	return io.ReadAll(response.Body)
+	_, body, err := runner.Get(ctx, fmt.Sprintf("127.0.0.1:%d", w.port.Number), path)
+	return body, err
 }
 
 func (w *walpost) status(ctx context.Context) (s admin.Status, err error) {

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // requestTimeout of the relay for Kafka, but for one fault.
@@ -42,8 +40,8 @@ type instance struct {
 	brokers string
 	timeout time.Duration // for a request to Kafka
 	gaveUp  bool
-	cmd     *exec.Cmd
-	ended   chan struct{} // closed when cmd has ended
+	process *runner.Relay // nil: none runs
+	ended   chan struct{} // closed when the end of process is noted
 	wanted  bool
 	starts  int
 	codes   map[int]int
@@ -87,56 +85,57 @@ func (i *instance) start() error {
 
 // launch starts a process; i.mu is held.
 func (i *instance) launch() error {
-	if i.cmd != nil {
+	if i.process != nil {
 		return nil
 	}
-	log, err := os.OpenFile(i.logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err := replaceFile(i.dsnFile, i.dsn(i.hosts)); err != nil {
+		return err
+	}
+	i.mark("starts")
+	process, err := runner.Start(proc.Spec{
+		Path: i.binary, Dir: filepath.Dir(i.logFile), Log: i.logFile, Line: i.watchLine,
+		Args: append(slices.Clone(i.args), "--dsn-file", i.dsnFile, "--brokers", i.brokers, "--kafka-request-timeout", i.timeout.String(), "--topic", i.topic),
+		// Variables and not flags: an older release passes over those that it does not know.
+		Env: append(os.Environ(), "WALPOST_QUARANTINE_IN_A_ROW=0", "WALPOST_QUARANTINE_TOPIC_MISSING_AFTER=1s"),
+	})
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(i.dsnFile, i.dsn(i.hosts)); err != nil {
-		return errors.Join(err, log.Close())
-	}
-	cmd := exec.Command(i.binary, append(slices.Clone(i.args), "--dsn-file", i.dsnFile,
-		"--brokers", i.brokers, "--kafka-request-timeout", i.timeout.String(), "--topic", i.topic)...)
-	cmd.Dir = filepath.Dir(i.logFile)
-	// Variables and not flags: an older release passes over those that it does not know.
-	cmd.Env = append(os.Environ(), "WALPOST_QUARANTINE_IN_A_ROW=0", "WALPOST_QUARANTINE_TOPIC_MISSING_AFTER=1s")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	stderr, err := cmd.StderrPipe()
-	if err != nil {
-		return errors.Join(err, log.Close())
-	}
-	if err := cmd.Start(); err != nil {
-		return errors.Join(err, log.Close())
-	}
-	fmt.Fprintf(log, "=== %s started as process %d\n", time.Now().UTC().Format(time.RFC3339Nano), cmd.Process.Pid)
-	i.cmd, i.ended = cmd, make(chan struct{})
+	ended := make(chan struct{})
+	i.process, i.ended = process, ended
 	i.starts++
-	i.waiting.Go(func() { i.wait(cmd, i.ended, stderr, log) })
+	i.waiting.Go(func() { i.wait(process, ended) })
 	return nil
 }
 
-// wait collects the log, and starts the next process when this one has ended.
-func (i *instance) wait(cmd *exec.Cmd, ended chan struct{}, stderr io.Reader, log *os.File) {
-	lines := bufio.NewScanner(stderr)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		line := lines.Text()
-		fmt.Fprintln(log, line)
-		for _, bad := range []string{"panic:", "DATA RACE", "unexplained sequence error", "gap in the stream"} {
-			if strings.Contains(line, bad) {
-				i.complain("%s said: %s", i.name, line)
-			}
+// watchLine complains of what no relay may say.
+func (i *instance) watchLine(line string) {
+	for _, bad := range []string{"panic:", "DATA RACE", "unexplained sequence error", "gap in the stream"} {
+		if strings.Contains(line, bad) {
+			i.complain("%s said: %s", i.name, line)
 		}
 	}
-	_ = cmd.Wait()
-	code := cmd.ProcessState.ExitCode()
-	fmt.Fprintf(log, "=== %s process %d ended: %s\n", time.Now().UTC().Format(time.RFC3339Nano), cmd.Process.Pid, cmd.ProcessState)
-	_ = log.Close()
+}
+
+// mark writes a line of the bench into the log, between two processes.
+func (i *instance) mark(what string) {
+	log, err := os.OpenFile(i.logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		i.complain("log of %s: %v", i.name, err)
+		return
+	}
+	defer log.Close()
+	fmt.Fprintf(log, "=== %s %s\n", time.Now().UTC().Format(time.RFC3339Nano), what)
+}
+
+// wait starts the next process when this one has ended.
+func (i *instance) wait(process *runner.Relay, ended chan struct{}) {
+	<-process.Done()
+	code := process.State().ExitCode()
+	i.mark(fmt.Sprintf("process %d ended: %s", process.PID(), process.State()))
 	i.mu.Lock()
 	i.codes[code]++
-	i.cmd = nil
+	i.process = nil
 	close(ended)
 	if code == 4 || code == 2 {
 		if code == 2 || !i.mayAsk() {
@@ -167,12 +166,12 @@ func (i *instance) wait(cmd *exec.Cmd, ended chan struct{}, stderr io.Reader, lo
 func (i *instance) signal(s syscall.Signal) (ended <-chan struct{}) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.cmd == nil {
+	if i.process == nil {
 		done := make(chan struct{})
 		close(done)
 		return done
 	}
-	_ = i.cmd.Process.Signal(s)
+	_ = i.process.Signal(s)
 	return i.ended
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -16,6 +15,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // operator does what the relay asks for, and no more: it does not look for events
@@ -223,18 +224,11 @@ func (r readiness) String() string {
 func (i *instance) ready(ctx context.Context) readiness {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d/readyz", i.admin.Number), nil)
+	code, body, err := runner.Get(ctx, fmt.Sprintf("127.0.0.1:%d", i.admin.Number), "/readyz")
 	if err != nil {
 		return readiness{}
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	response, err := transport.RoundTrip(request)
-	if err != nil {
-		return readiness{}
-	}
-	defer response.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
-	ready := readiness{code: response.StatusCode, body: strings.Join(strings.Fields(string(body)), " ")}
+	ready := readiness{code: code, body: strings.Join(strings.Fields(string(body)), " ")}
 	_ = json.Unmarshal(body, &ready) // another body has no reason
 	return ready
 }

@@ -49,8 +49,8 @@ type verdict struct {
 	diffs []difference
 }
 
-// judge compares what walpost did with what Debezium did.
-func judge(c *corpus, r *run) verdict {
+// verdictOf compares what walpost did with what Debezium did.
+func verdictOf(c *corpus, r *run) verdict {
 	fails := c.outcome.State != stateRunning
 	drops := r.held && c.connector.Config["errors.tolerance"] == "all"
 	diffs := compare(c, r, fails || drops)

@@ -118,7 +118,7 @@ func TestJudgeSeesEveryDifference(t *testing.T) {
 			t.Parallel()
 			corpus, r := sampleCorpus(), sampleRun()
 			c.change(corpus, r)
-			v := judge(corpus, r)
+			v := verdictOf(corpus, r)
 			if v.pass != (c.want == "") || !strings.Contains(v.how, c.want) {
 				t.Errorf("pass %v, %q; want %q", v.pass, v.how, c.want)
 			}
@@ -139,11 +139,11 @@ func TestPositionsOfAMessageDoNotCount(t *testing.T) {
 	}
 	c.records[0].Topic, r.records[0].Topic = "app.message", "app.message"
 	c.records[0].Value, r.records[0].Value = message("1", "x"), message("22", "x")
-	if v := judge(c, r); !v.pass {
+	if v := verdictOf(c, r); !v.pass {
 		t.Errorf("another position: %s", v.how)
 	}
 	r.records[0].Value = message("22", "y")
-	if v := judge(c, r); v.pass {
+	if v := verdictOf(c, r); v.pass {
 		t.Error("another content passes")
 	}
 }

@@ -80,7 +80,7 @@ func (o *options) compareRandom(ctx context.Context, b *both, out io.Writer) (fa
 			continue
 		}
 		total += len(recorded.records)
-		v := judge(recorded, r)
+		v := verdictOf(recorded, r)
 		if v.pass {
 			fmt.Fprintf(out, "pass     %-14s %s, %s\n", g.name, recorded.outcome.State, v.how)
 			continue
@@ -118,7 +118,7 @@ func (b *both) shrink(ctx context.Context, g *generated, v verdict, log func(str
 			log("shrink: %v", err)
 			return false
 		}
-		found := judge(recorded, r)
+		found := verdictOf(recorded, r)
 		if found.pass {
 			return false
 		}

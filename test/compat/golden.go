@@ -42,7 +42,7 @@ func compareAll(ctx context.Context, p *product, all []*corpus, verbose bool, ou
 				if err != nil {
 					v.how = err.Error()
 				} else {
-					v = judge(c, r)
+					v = verdictOf(c, r)
 				}
 				results <- result{c, v}
 			}

@@ -79,7 +79,7 @@ func (o *options) runLive(ctx context.Context, s *servers, dir string, list []*e
 		v := verdict{}
 		if err != nil {
 			v.how = err.Error()
-		} else if v = judge(recorded, r); v.pass {
+		} else if v = verdictOf(recorded, r); v.pass {
 			e.equal = true
 			fmt.Fprintf(out, "pass     %-14s %s, %s\n", e.file, recorded.outcome.State, v.how)
 			continue

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/walpost/walpost/internal/testkit/judge"
 )
 
 // swapResult is what came of a swap.
 type swapResult struct {
 	rows, records int64
-	lost          []int64
+	lost          []int
 	foreign       int      // records of no row
 	disorder      []string // of a key
 	repeats       map[string]int
@@ -31,10 +33,8 @@ func (r *swapResult) String() string {
 		duplicates += r.repeats[how]
 	}
 	fmt.Fprintf(&b, "  %6d duplicates in all\n", duplicates)
-	for _, list := range [][]int64{r.lost} {
-		if len(list) > 0 {
-			fmt.Fprintf(&b, "  lost: %v\n", list[:min(len(list), 20)])
-		}
+	if len(r.lost) > 0 {
+		fmt.Fprintf(&b, "  lost: %v\n", r.lost[:min(len(r.lost), 20)])
 	}
 	for i := range min(len(r.disorder), 5) {
 		fmt.Fprintf(&b, "  %s\n", r.disorder[i])
@@ -47,8 +47,8 @@ func (r *swapResult) String() string {
 func judgeSwap(records []record, rows int64) *swapResult {
 	r := &swapResult{rows: rows, records: int64(len(records)), repeats: map[string]int{}, published: map[string]int{}}
 	names := runs(records)
-	by := map[int64]string{}     // who published a row first
-	newest := map[string]int64{} // of a key
+	by := map[int64]string{} // who published a row first
+	j := judge.New(int(rows))
 	for i := range records {
 		rec := &records[i]
 		n, err := strconv.ParseInt(rec.id(), 10, 64)
@@ -59,7 +59,9 @@ func judgeSwap(records []record, rows int64) *swapResult {
 		}
 		run, _ := rec.header(runID)
 		who := names[string(run)]
-		if before, again := by[n]; again {
+		key := string(rec.Key)
+		v := j.Record(key, int(n))
+		if before := by[n]; v == judge.Repeat {
 			how := "published by " + before + ", and again by " + who
 			if before == who {
 				how = "published twice by " + who
@@ -69,18 +71,12 @@ func judgeSwap(records []record, rows int64) *swapResult {
 		}
 		by[n] = who
 		r.published[who]++
-		key := string(rec.Key)
-		if n < newest[key] {
+		if v == judge.Late {
 			r.disorder = append(r.disorder, fmt.Sprintf("%s: row %d comes first after row %d (partition %d, offset %d, by %s)",
-				key, n, newest[key], rec.Partition, rec.Offset, who))
-		}
-		newest[key] = max(newest[key], n)
-	}
-	for n := int64(1); n <= rows; n++ {
-		if _, ok := by[n]; !ok {
-			r.lost = append(r.lost, n)
+				key, n, j.Newest(key), rec.Partition, rec.Offset, who))
 		}
 	}
+	r.lost = j.Missing()
 	return r
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // walpost is the product's binary with a connector's configuration.
@@ -28,7 +28,7 @@ type walpost struct {
 	port   *proc.Port
 
 	takeover bool // it waits for Debezium to release its slot
-	process  *proc.Process
+	process  *runner.Relay
 }
 
 // reproduce is the flag that some configurations need, as the refusal says.
@@ -80,13 +80,13 @@ func (w *walpost) start() error {
 		command = []string{"debezium", "takeover"}
 	}
 	var err error
-	w.process, err = proc.Start(proc.Spec{
+	w.process, err = runner.Start(proc.Spec{
 		Path: w.binary,
 		Args: slices.Concat(command, []string{
 			w.file("connector.json"), "--worker", w.file("worker.properties"), "--debezium-java-version", fmt.Sprint(w.java),
 			"--admin-listen", fmt.Sprintf("127.0.0.1:%d", w.port.Number), "--log-format", "json", "--quarantine=false",
 		}, w.args),
-		Env: proc.Env(), Log: w.file("walpost.log"), User: proc.Self(), DeathSignal: syscall.SIGKILL,
+		Env: proc.Env(), Log: w.file("walpost.log"),
 	})
 	return err
 }
@@ -110,32 +110,11 @@ func (w *walpost) file(name string) string { return filepath.Join(w.dir, name) }
 func (w *walpost) running() bool { return w.process.Running() }
 
 // stop ends it softly, or hard if that takes too long.
-func (w *walpost) stop(ctx context.Context) error {
-	if !w.running() {
-		return w.process.Err()
-	}
-	if err := w.process.Signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	soft, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	if w.process.Wait(soft) == nil {
-		return w.process.Err()
-	}
-	return errors.Join(errors.New("walpost did not stop in 15s"), w.kill(ctx))
-}
-
-func (w *walpost) kill(ctx context.Context) error {
-	if !w.running() {
-		return nil
-	}
-	return errors.Join(w.process.Signal(syscall.SIGKILL), w.process.Wait(ctx))
-}
+func (w *walpost) stop(ctx context.Context) error { return w.process.Stop(ctx, 15*time.Second) }
 
 func (w *walpost) close(ctx context.Context) error {
-	err := w.kill(ctx)
-	w.port.Release()
-	return err
+	defer w.port.Release()
+	return errors.Join(w.process.Signal(syscall.SIGKILL), w.process.Wait(ctx))
 }
 
 // why it ended: the text of its error with the hint.
@@ -165,21 +144,8 @@ type hold struct {
 
 // holds says whether it is in front of something that it will not publish.
 func (w *walpost) holds(ctx context.Context) (h hold, holds bool) {
-	var status struct {
-		State  string
-		Reason string
-		Detail *string
-		Hint   *string
-		Poison *struct{ Reason string }
-		Holds  []struct {
-			Class, Reason string
-			Detail        *string
-			Hint          *string
-			Since         time.Time
-		}
-		InFlight struct{ Events, Partitions int } `json:"in_flight"`
-	}
-	if err := w.get(ctx, "/status.json", &status); err != nil {
+	status, err := w.process.Status(ctx)
+	if err != nil {
 		return h, false // it is starting, or has ended
 	}
 	stuck := 0
@@ -190,9 +156,9 @@ func (w *walpost) holds(ctx context.Context) (h hold, holds bool) {
 			h.why, h.lane = say(s.Reason, s.Detail, s.Hint), true
 		}
 	}
-	outside := status.State == "holding" && status.Reason == "registry_unreachable"
+	outside := status.State == "holding" && status.Reason != nil && *status.Reason == "registry_unreachable"
 	if outside {
-		h.why = say(status.Reason, status.Detail, status.Hint)
+		h.why = say(*status.Reason, status.Detail, status.Hint)
 	}
 	if status.Poison != nil {
 		h.why = say(status.Poison.Reason, status.Detail, status.Hint)
@@ -208,22 +174,4 @@ func say(reason string, more ...*string) string {
 		}
 	}
 	return reason
-}
-
-func (w *walpost) get(ctx context.Context, path string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d%s", w.port.Number, path), nil)
-	if err != nil {
-		return err
-	}
-	request.Close = true
-	transport := &http.Transport{}
-	defer transport.CloseIdleConnections()
-	response, err := (&http.Client{Transport: transport}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	return json.NewDecoder(response.Body).Decode(into)
 }

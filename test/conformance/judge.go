@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"strings"
+
+	"github.com/walpost/walpost/internal/testkit/judge"
 )
 
 // record is what the judge needs of a Kafka record. Records of a partition come
@@ -39,45 +41,29 @@ func (f *finding) judge(events []event, records []record) {
 	for i, e := range events {
 		byID[e.id] = i
 	}
-	type lane struct {
-		kind, key string
-		partition int
-	}
-	newest := map[lane]int{}
-	copies := make([]int, len(events))
-	last := -1
+	j, last := judge.New(len(events)), 0
 	for _, r := range records {
 		i, ok := byID[r.id]
 		if !ok || events[i].kind != r.kind {
 			f.phantom++
 			continue
 		}
-		copies[i]++
-		if copies[i] > 1 {
-			f.duplicated++
-			continue
-		}
-		last = max(last, i)
-		at := lane{r.kind, events[i].key, r.partition}
-		if before, ok := newest[at]; ok && before > i {
-			f.disordered++
-			continue
-		}
-		newest[at] = i
+		j.Record(fmt.Sprintf("%s %d %s", r.kind, r.partition, events[i].key), i+1)
+		last = max(last, i+1)
 	}
+	f.duplicated += j.Count(judge.Repeat)
+	f.disordered += j.Count(judge.Late)
 	missing := 0
-	for i, n := range copies {
-		switch {
-		case n > 0:
-		case i < last:
-			if f.lost == 0 {
-				f.lostFrom = i + 1
-			}
-			f.lost++
-			f.lostTo = i + 1
-		default:
+	for _, number := range j.Missing() {
+		if number > last {
 			missing++
+			continue
 		}
+		if f.lost == 0 {
+			f.lostFrom = number
+		}
+		f.lost++
+		f.lostTo = number
 	}
 	if missing > 0 && !f.holds {
 		f.stuck = append(f.stuck, fmt.Sprintf("the last %d events did not come", missing))

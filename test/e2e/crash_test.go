@@ -94,13 +94,13 @@ func zombie(o *outbox, quiet func()) {
 	quiet()
 	first.signal(syscall.SIGCONT)
 	testkit.Await(t, "the end or the retreat of the frozen instance", func() bool {
-		if !first.running() {
+		if !first.Running() {
 			return true
 		}
 		s, ok := first.status()
 		return ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
 	})
-	if !first.running() {
+	if !first.Running() {
 		if code := first.wait(); code != 5 {
 			t.Errorf("the frozen instance ended with code %d, want 5", code)
 		}

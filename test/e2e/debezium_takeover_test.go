@@ -88,10 +88,10 @@ func (o *outbox) dropSlot() {
 func (r *relay) awaitSaid(text string) {
 	r.t.Helper()
 	testkit.Await(r.t, "the message "+text, func() bool {
-		running := r.running()
+		running := r.Running()
 		said := strings.Contains(r.logText(), text)
 		if !running && !said {
-			r.t.Fatalf("the relay has ended (%v) while waiting for: %s", r.cmd.ProcessState, text)
+			r.t.Fatalf("the relay has ended (%v) while waiting for: %s", r.State(), text)
 		}
 		return said
 	})

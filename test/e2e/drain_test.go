@@ -94,7 +94,7 @@ func TestDrainNamesTopic(t *testing.T) {
 	o.awaitConfirmed()
 	o.insertMany("absent", 1, 1, 1)
 	r.awaitReason("topic_missing")
-	_, stderr, code := o.run("drain", "--wait", "1s", "--admin-listen", r.admin)
+	_, stderr, code := o.run("drain", "--wait", "1s", "--admin-listen", r.Admin())
 	if code != 1 || !strings.Contains(stderr, o.topic("absent")) || !strings.Contains(stderr, "create it") {
 		t.Errorf("exit %d:\n%s", code, stderr)
 	}

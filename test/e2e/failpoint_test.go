@@ -101,8 +101,8 @@ func (r *relay) at(point string) bool {
 func (r *relay) awaitAt(point string) {
 	r.t.Helper()
 	testkit.Await(r.t, "arrival at "+point, func() bool {
-		if !r.running() && !r.at(point) {
-			r.t.Fatalf("the relay has ended (%v) before it came to %s", r.cmd.ProcessState, point)
+		if !r.Running() && !r.at(point) {
+			r.t.Fatalf("the relay has ended (%v) before it came to %s", r.State(), point)
 		}
 		return r.at(point)
 	})
@@ -111,10 +111,10 @@ func (r *relay) awaitAt(point string) {
 // died waits for the crash at the point, and for nothing else.
 func (r *relay) died(point string) {
 	r.t.Helper()
-	testkit.Await(r.t, "the crash at "+point, func() bool { return !r.running() })
-	status, ok := r.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	testkit.Await(r.t, "the crash at "+point, func() bool { return !r.Running() })
+	status, ok := r.State().Sys().(syscall.WaitStatus)
 	if !ok || !status.Signaled() || status.Signal() != syscall.SIGKILL {
-		r.t.Fatalf("the relay ended otherwise than by a crash at %s: %v", point, r.cmd.ProcessState)
+		r.t.Fatalf("the relay ended otherwise than by a crash at %s: %v", point, r.State())
 	}
 	if n := strings.Count(r.logText(), "failpoint "+point+": crash at hit "); n != 1 {
 		r.t.Fatalf("the relay was killed, and came to %s %d times", point, n)
@@ -151,10 +151,10 @@ func TestFailpointCrash(t *testing.T) {
 			testkit.Await(t, "another crash, or events", func() bool {
 				s, ok := r.status()
 				done = ok && s.Published.Events >= 300
-				return done || !r.running()
+				return done || !r.Running()
 			})
 			if done {
-				_ = r.cmd.Process.Kill() // it may have died there at this very moment
+				_ = r.Signal(syscall.SIGKILL) // it may have died there at this very moment
 				r.wait()
 			} else {
 				r.died(p.Name)
@@ -292,9 +292,9 @@ func TestFailpointZombie(t *testing.T) {
 			first.signal(syscall.SIGCONT)
 			testkit.Await(t, "the end or the retreat of the frozen instance", func() bool {
 				s, ok := first.status()
-				return !first.running() || ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
+				return !first.Running() || ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
 			})
-			if first.running() {
+			if first.Running() {
 				first.kill()
 			} else if code := first.wait(); code != 5 {
 				t.Errorf("the frozen instance ended with code %d, want 5", code)

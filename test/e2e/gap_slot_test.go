@@ -21,7 +21,7 @@ func TestI9SlotOfInit(t *testing.T) {
 			o.dropSlot()
 			o.insertMany("order", 11, 5, 3)
 			if r := o.start(); r.wait() != 4 { // the slot is missing
-				t.Errorf("exit code %d without a slot", r.cmd.ProcessState.ExitCode())
+				t.Errorf("exit code %d without a slot", r.State().ExitCode())
 			}
 			if out, stderr, code := o.run("init"); code != 0 || !strings.Contains(stderr, "may be missing in Kafka") {
 				t.Errorf("init: exit %d\n%s%s", code, out, stderr)
@@ -143,7 +143,7 @@ func TestI9SlotNeverRead(t *testing.T) {
 			"init":    func(o *outbox) { o.must("init") },
 			"run, then init": func(o *outbox) {
 				if r := o.start(); r.wait() != 4 {
-					t.Errorf("exit code %d without a slot", r.cmd.ProcessState.ExitCode())
+					t.Errorf("exit code %d without a slot", r.State().ExitCode())
 				}
 				o.must("init")
 			},

@@ -89,11 +89,11 @@ func TestStatusSeesAToggledPublication(t *testing.T) {
 	r := o.start("--poll-interval", "1m")
 	o.insertMany("order", 1, 10, 3)
 	r.awaitPublished(10)
-	o.must("status", "--admin-listen", r.admin)
+	o.must("status", "--admin-listen", r.Admin())
 	o.exec(`alter publication ` + o.slot + ` drop table ` + o.table)
 	o.insertMany("order", 11, 5, 3)
 	o.exec(`alter publication ` + o.slot + ` add table ` + o.table)
-	if _, stderr, code := o.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stderr, "put back") {
+	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, "put back") {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	r.stop()

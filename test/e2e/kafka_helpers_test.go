@@ -264,7 +264,7 @@ func (r *relay) metric(series string) float64 {
 // memory is a line of the kernel's account of the process, in MB.
 func (r *relay) memory(line string) float64 {
 	r.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.cmd.Process.Pid))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.PID()))
 	must.OK(r.t, err)
 	m := regexp.MustCompile(`(?m)^` + line + `:\s+(\d+) kB$`).FindSubmatch(text)
 	if m == nil {

@@ -56,7 +56,7 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	r.awaitReady()
 	where := fmt.Sprintf("topic %q partition %d", name, dead)
 	start := fmt.Sprintf("start broker %d", broker+1)
-	if _, stderr, code := o.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stderr, where) || !strings.Contains(stderr, start) {
+	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, where) || !strings.Contains(stderr, start) {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	var ready struct{ Detail string }
@@ -219,7 +219,7 @@ func TestNewPartitionWithoutLeader(t *testing.T) {
 	write()
 	o.awaitQuarantined("refused", n)
 	r.awaitReady()
-	if _, stderr, code := o.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stderr, fmt.Sprintf("start broker %d", broker+1)) {
+	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, fmt.Sprintf("start broker %d", broker+1)) {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
 	r.kill()
@@ -304,15 +304,15 @@ func TestMissingTopicIsNoOutage(t *testing.T) {
 	o.insertMany("order", 1, 10, 3)
 	r.awaitPublished(10)
 	o.insertMany("missing", 1, 10, 3)
-	if out := o.must("drain", "--admin-listen", r.admin); !strings.Contains(out, "but for 10 events in quarantine") {
+	if out := o.must("drain", "--admin-listen", r.Admin()); !strings.Contains(out, "but for 10 events in quarantine") {
 		t.Errorf("drain: %s", out)
 	}
 	r.await("readiness with a finding", func(s admin.Status) bool { return s.Ready && strings.Contains(value(s.Detail), "does not exist") })
-	out, stderr, code := o.run("status", "--admin-listen", r.admin)
+	out, stderr, code := o.run("status", "--admin-listen", r.Admin())
 	if code != 3 || strings.Contains(stderr, "does not publish") || !strings.Contains(stderr, "create topic "+o.topic("missing")) {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}
-	if out := o.must("peek", "--admin-listen", r.admin); strings.Contains(out, "does not publish") {
+	if out := o.must("peek", "--admin-listen", r.Admin()); strings.Contains(out, "does not publish") {
 		t.Errorf("peek:\n%s", out)
 	}
 	r.stop()

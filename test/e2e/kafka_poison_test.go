@@ -64,7 +64,7 @@ func TestLargePayloads(t *testing.T) {
 	if !strings.Contains(value(s.Hint), "max.message.bytes") {
 		t.Errorf("hint %q does not name max.message.bytes", value(s.Hint))
 	}
-	stdout, stderr, _ := o.run("status", "--admin-listen", r.admin)
+	stdout, stderr, _ := o.run("status", "--admin-listen", r.Admin())
 	out := stdout + stderr
 	for _, want := range []string{poison, o.table, name, "MESSAGE_TOO_LARGE", s.Poison.CommitLSN} {
 		if !strings.Contains(out, want) {

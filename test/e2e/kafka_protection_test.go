@@ -35,7 +35,7 @@ func TestNoCoordinators(t *testing.T) {
 	if !strings.Contains(value(s.Protection.Copy), groups) {
 		t.Errorf("copies are not noticed: %q, want something of %s", value(s.Protection.Copy), groups)
 	}
-	if out, _, _ := o.run("status", "--admin-listen", r.admin); !strings.Contains(out, groups) || !strings.Contains(out, setting) {
+	if out, _, _ := o.run("status", "--admin-listen", r.Admin()); !strings.Contains(out, groups) || !strings.Contains(out, setting) {
 		t.Errorf("status does not name the settings:\n%s", out)
 	}
 	o.awaitConfirmed()

@@ -102,7 +102,7 @@ func TestI9RelayWithOtherBrokers(t *testing.T) {
 	theirs.awaitPublished(10)
 	told := func() {
 		t.Helper()
-		for _, args := range [][]string{{"status"}, {"status", "--admin-listen", r.admin}, {"status", "--admin-listen", theirs.admin}, {"recover"}, {"drain"}} {
+		for _, args := range [][]string{{"status"}, {"status", "--admin-listen", r.Admin()}, {"status", "--admin-listen", theirs.Admin()}, {"recover"}, {"drain"}} {
 			if _, stderr, code := o.run(args...); code != 3 || !strings.Contains(stderr, "publishes to another Kafka cluster than this configuration names") || !strings.Contains(stderr, "stop that relay") {
 				t.Errorf("%v: exit %d\n%s", args, code, stderr)
 			}

@@ -136,7 +136,7 @@ func TestKafkaDown(t *testing.T) {
 	r.signal(syscall.SIGTERM)
 	r.await("draining", func(s admin.Status) bool { return s.State == "draining" })
 	r.signal(syscall.SIGTERM)
-	testkit.AwaitWithin(t, 20*time.Second, "end after the second signal", func() bool { return !r.running() })
+	testkit.AwaitWithin(t, 20*time.Second, "end after the second signal", func() bool { return !r.Running() })
 	if code := r.wait(); code != 1 {
 		t.Errorf("exit code %d after the second signal, want 1", code)
 	}

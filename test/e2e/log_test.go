@@ -16,7 +16,7 @@ func TestLogClosed(t *testing.T) {
 	o.createTopic("order")
 	r := o.start()
 	r.awaitReady()
-	must.OK(t, r.stderr.Close())
+	must.OK(t, r.CloseStderr())
 	for n := range 3 {
 		o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
 		o.insertMany("order", 10*n+1, 10, 3)

@@ -40,11 +40,11 @@ func TestMaintenance(t *testing.T) {
 		code, body, err := r.get("/readyz")
 		return err == nil && code == 503 && strings.Contains(string(body), "broker upgrade")
 	})
-	if _, stderr, code := o.run("status", "--admin-listen", r.admin); code != 0 || !strings.Contains(stderr, "as announced") {
+	if _, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 0 || !strings.Contains(stderr, "as announced") {
 		t.Errorf("status while PostgreSQL is away: exit %d\n%s", code, stderr)
 	}
 	// The database itself cannot say that it is in maintenance. The relay can.
-	out, stderr, code = away.run("status", "--admin-listen", r.admin)
+	out, stderr, code = away.run("status", "--admin-listen", r.Admin())
 	if code != 0 || !strings.Contains(out, "broker upgrade") || !strings.Contains(stderr, "as announced") {
 		t.Errorf("status that cannot ask PostgreSQL: exit %d\n%s%s", code, out, stderr)
 	}
@@ -76,10 +76,10 @@ func TestMaintenanceStopped(t *testing.T) {
 	r.awaitReady()
 	o.must("maintenance", "start", "--for", "4h", "--reason", "upgrade")
 	r.await("maintenance", func(s admin.Status) bool { return s.Maintenance != nil })
-	o.must("maintenance", "stop", "--admin-listen", r.admin)
+	o.must("maintenance", "stop", "--admin-listen", r.Admin())
 	line.Refuse()
 	line.Cut()
-	if out, stderr, code := away.run("status", "--admin-listen", r.admin); code != 1 || strings.Contains(stderr, "as announced") {
+	if out, stderr, code := away.run("status", "--admin-listen", r.Admin()); code != 1 || strings.Contains(stderr, "as announced") {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}
 	must.OK(t, line.Accept())
@@ -90,7 +90,7 @@ func TestMaintenanceStopped(t *testing.T) {
 	r.await("maintenance", func(s admin.Status) bool { return s.Maintenance != nil })
 	line.Refuse()
 	line.Cut()
-	if _, stderr, code := o.run("maintenance", "stop", "--admin-listen", r.admin); code != 1 || !strings.Contains(stderr, "restart the relay") {
+	if _, stderr, code := o.run("maintenance", "stop", "--admin-listen", r.Admin()); code != 1 || !strings.Contains(stderr, "restart the relay") {
 		t.Errorf("stop that the relay does not hear of: exit %d\n%s", code, stderr)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/judge"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -235,79 +237,50 @@ func number(t *testing.T, r topic.Record) int {
 // once.
 func check(t *testing.T, records []topic.Record, events []event) (repeats int) {
 	t.Helper()
-	want := make(map[string]event, len(events))
-	for _, e := range events {
-		want[e.id] = e
+	events = slices.SortedStableFunc(slices.Values(events), func(a, b event) int { return a.n - b.n })
+	numbers := make(map[string]int, len(events))
+	for i, e := range events {
+		numbers[e.id] = i + 1
 	}
-	seen := make(map[string]bool, len(events))
-	place := make(map[string]int)
-	newest := make(map[string]int)
-	for _, r := range records {
-		id, _ := r.Header("id")
-		e, ok := want[string(id)]
-		if !ok {
-			t.Errorf("record %s of %s was never committed", id, r.Topic)
-			continue
+	return checkOrder(t, records, len(events), func(r topic.Record) int {
+		n := numbers[eventID(r)]
+		if n > 0 {
+			if e := events[n-1]; string(r.Key) != e.aggregateID || string(r.Value) != e.payload() {
+				t.Errorf("event %s: key %q, value %q; want %q, %q", e.id, r.Key, r.Value, e.aggregateID, e.payload())
+			}
 		}
-		if string(r.Key) != e.aggregateID || string(r.Value) != e.payload() {
-			t.Errorf("event %s: key %q, value %q; want %q, %q", e.id, r.Key, r.Value, e.aggregateID, e.payload())
-		}
-		key := r.Topic + "/" + string(r.Key)
-		if p, ok := place[key]; ok && p != r.Partition {
-			t.Errorf("key %s is in partitions %d and %d", key, p, r.Partition)
-		}
-		place[key] = r.Partition
-		if seen[e.id] {
-			repeats++
-			continue
-		}
-		seen[e.id] = true
-		if last, ok := newest[key]; ok && last >= e.n {
-			t.Errorf("key %s: event %d behind %d", key, e.n, last)
-		}
-		newest[key] = e.n
-	}
-	for _, e := range events {
-		if !seen[e.id] {
-			t.Errorf("event %s (%s %s n=%d) is missing", e.id, e.aggregateType, e.aggregateID, e.n)
-		}
-	}
-	return repeats
+		return n
+	})
 }
 
 // checkNumbers verifies n0 … n0+count-1 of insertMany the same way.
 func checkNumbers(t *testing.T, records []topic.Record, count int) (repeats int) {
 	t.Helper()
-	seen := make([]bool, count+1)
-	newest := make(map[string]int)
-	place := make(map[string]int)
-	missing := count
+	return checkOrder(t, records, count, func(r topic.Record) int { return number(t, r) })
+}
+
+// checkOrder is the part of both that does not depend on what tells the number of a record's event.
+func checkOrder(t *testing.T, records []topic.Record, count int, numberOf func(topic.Record) int) (repeats int) {
+	t.Helper()
+	j, place := judge.New(count), make(map[string]int)
 	for _, r := range records {
-		n := number(t, r)
-		if n < 1 || n > count {
-			t.Errorf("n=%d was never written", n)
+		key, n := r.Topic+"/"+string(r.Key), numberOf(r)
+		switch j.Record(key, n) {
+		case judge.Stranger:
+			t.Errorf("record %s of %s, number %d, was never committed", eventID(r), r.Topic, n)
 			continue
+		case judge.Late:
+			t.Errorf("key %s: event %d behind %d", key, n, j.Newest(key))
 		}
-		key := string(r.Key)
 		if p, ok := place[key]; ok && p != r.Partition {
 			t.Errorf("key %s is in partitions %d and %d", key, p, r.Partition)
 		}
 		place[key] = r.Partition
-		if seen[n] {
-			repeats++
-			continue
-		}
-		seen[n] = true
-		missing--
-		if newest[key] >= n {
-			t.Errorf("key %s: %d behind %d", key, n, newest[key])
-		}
-		newest[key] = n
 	}
-	if missing > 0 {
-		t.Errorf("%d of %d events are missing", missing, count)
+	if missing := j.Missing(); len(missing) > 0 {
+		t.Errorf("%d of %d events are missing, first those with the numbers %v", len(missing), count, missing[:min(len(missing), 20)])
 	}
-	return repeats
+	return j.Count(judge.Repeat)
 }
 
 // confirmed waits until the slot has confirmed everything that is in the WAL

@@ -113,7 +113,7 @@ func TestServerRestarts(t *testing.T) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})
 		o.createTopic("order")
 		r := o.start()
-		pid := r.cmd.Process.Pid
+		pid := r.PID()
 		w := o.startTraffic("order")
 		published := uint64(0)
 		flow := func(what string) {
@@ -152,7 +152,7 @@ func TestServerRestarts(t *testing.T) {
 		if repeats != 0 {
 			t.Errorf("%d repeats from a process that stayed up", repeats)
 		}
-		if !r.running() || r.cmd.Process.Pid != pid {
+		if !r.Running() || r.PID() != pid {
 			t.Error("the process did not stay up")
 		}
 	})

@@ -209,7 +209,7 @@ func TestStandbyIsCutOff(t *testing.T) {
 	if !strings.Contains(value(s.Detail), standby.Addr()) || !strings.Contains(value(s.Hint), "pg_wal_replay_resume()") {
 		t.Errorf("detail %q, hint %q", value(s.Detail), value(s.Hint))
 	}
-	if out, stderr, code := there.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stderr, "pg_wal_replay_resume()") || strings.Contains(out, "lag 0 B") {
+	if out, stderr, code := there.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stderr, "pg_wal_replay_resume()") || strings.Contains(out, "lag 0 B") {
 		t.Errorf("status: exit %d\n%s%s", code, out, stderr)
 	}
 	its.exec(`select pg_wal_replay_resume()`)

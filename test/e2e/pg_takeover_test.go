@@ -107,9 +107,9 @@ func TestFrozenInstance(t *testing.T) {
 	// waits for its turn.
 	testkit.Await(t, "the end or the retreat of the frozen instance", func() bool {
 		s, ok := first.status()
-		return !first.running() || ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
+		return !first.Running() || ok && s.State == "waiting_for_slot" && s.InFlight.Events == 0
 	})
-	if !first.running() {
+	if !first.Running() {
 		if code := first.wait(); code != 5 {
 			t.Errorf("the frozen instance ended with code %d, want 5", code)
 		}

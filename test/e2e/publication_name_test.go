@@ -118,7 +118,7 @@ func (o *outbox) followsHint(waits bool) *relay {
 		r.awaitReason("publication")
 		r.await("a hint", func(s admin.Status) bool { hint = value(s.Hint); return hint != "" })
 	} else {
-		<-r.exited
+		<-r.Done()
 		_, hint, _ = strings.Cut(r.logText(), "hint: ")
 	}
 	statement, _, found := strings.Cut(hint, "; rows written meanwhile")

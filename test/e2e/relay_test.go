@@ -1,34 +1,30 @@
 package e2e
 
 import (
-	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // relay is a running "walpost run".
 type relay struct {
-	stderr io.Closer
-	t      *testing.T
-	cmd    *exec.Cmd
-	exited chan struct{}
+	*runner.Relay
+	t *testing.T
 
-	mu    sync.Mutex
-	log   []string
-	admin string // address of the admin listener; empty until it is known
+	mu  sync.Mutex
+	log []string
 }
 
 // start runs the relay with more flags; a later flag wins. It is killed when
@@ -54,18 +50,16 @@ func (o *outbox) startArgs(out io.Writer, args ...string) *relay {
 
 func (o *outbox) startCommand(path string, out io.Writer, env []string, args ...string) *relay {
 	o.t.Helper()
-	r := &relay{t: o.t, cmd: exec.Command(path, args...), exited: make(chan struct{})}
-	r.cmd.Stdout, r.cmd.Env = out, append(os.Environ(), env...)
-	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	stderr, err := r.cmd.StderrPipe()
+	r := &relay{t: o.t}
+	var err error
+	r.Relay, err = runner.Start(proc.Spec{Path: path, Args: args, Env: append(os.Environ(), env...), Dir: ".", Stdout: out, Line: func(line string) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.log = append(r.log, plain(line, args))
+	}})
 	must.OK(o.t, err)
-	must.OK(o.t, r.cmd.Start())
-	r.stderr = stderr
-	go r.collect(stderr)
 	o.t.Cleanup(func() {
-		_ = r.cmd.Process.Signal(syscall.SIGCONT)
-		_ = r.cmd.Process.Kill()
-		<-r.exited
+		r.End(syscall.SIGKILL)
 		if o.t.Failed() {
 			o.t.Logf("log of the relay:\n%s", r.logText())
 		}
@@ -81,48 +75,22 @@ func (o *outbox) startCommand(path string, out io.Writer, env []string, args ...
 	return r
 }
 
-func (r *relay) collect(stderr io.Reader) {
-	lines := bufio.NewScanner(stderr)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		var line struct{ Msg, Address string }
-		_ = json.Unmarshal(lines.Bytes(), &line)
-		r.mu.Lock()
-		r.log = append(r.log, plain(lines.Text(), r.cmd.Args))
-		if line.Msg == "admin listener" {
-			r.admin = line.Address
-		}
-		r.mu.Unlock()
-	}
-	_ = r.cmd.Wait()
-	close(r.exited)
-}
-
 func (r *relay) logText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return strings.Join(r.log, "\n")
 }
 
-func (r *relay) running() bool {
-	select {
-	case <-r.exited:
-		return false
-	default:
-		return true
-	}
-}
-
 // wait waits for the end and returns the exit code, -1 after a signal.
 func (r *relay) wait() int {
 	r.t.Helper()
-	testkit.Await(r.t, "end of the relay", func() bool { return !r.running() })
-	return r.cmd.ProcessState.ExitCode()
+	testkit.Await(r.t, "end of the relay", func() bool { return !r.Running() })
+	return r.State().ExitCode()
 }
 
 func (r *relay) signal(s syscall.Signal) {
 	r.t.Helper()
-	must.OK(r.t, r.cmd.Process.Signal(s))
+	must.OK(r.t, r.Signal(s))
 }
 
 // kill ends the relay with SIGKILL.
@@ -141,25 +109,10 @@ func (r *relay) stop() {
 	}
 }
 
-// client for the admin listener; connections are not kept, so that nothing of
-// them is left when the tests end.
-var client = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-
 // get asks the admin listener. Its hints are plain, as in the log.
 func (r *relay) get(path string) (code int, body []byte, err error) {
-	r.mu.Lock()
-	addr := r.admin
-	r.mu.Unlock()
-	if addr == "" {
-		return 0, nil, fmt.Errorf("the admin listener is not up yet")
-	}
-	response, err := client.Get("http://" + addr + path)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer response.Body.Close()
-	body, err = io.ReadAll(response.Body)
-	return response.StatusCode, []byte(plain(string(body), r.cmd.Args)), err
+	code, body, err = r.Get(context.Background(), path)
+	return code, []byte(plain(string(body), r.Args)), err
 }
 
 // status is the newest status; ok is false while there is none.
@@ -176,8 +129,8 @@ func (r *relay) await(what string, cond func(s admin.Status) bool) admin.Status 
 	r.t.Helper()
 	var last admin.Status
 	testkit.Await(r.t, what, func() bool {
-		if !r.running() {
-			r.t.Fatalf("the relay has ended (%v) while waiting for: %s", r.cmd.ProcessState, what)
+		if !r.Running() {
+			r.t.Fatalf("the relay has ended (%v) while waiting for: %s", r.State(), what)
 		}
 		s, ok := r.status()
 		last = s

@@ -79,7 +79,7 @@ func TestRights(t *testing.T) {
 // saysWhatIsOff verifies that one protection is off, and the others are not.
 func saysWhatIsOff(t *testing.T, o *outbox, r *relay, s admin.Status, off, because, logged string) {
 	t.Helper()
-	stdout, stderr, code := o.run("status", "--admin-listen", r.admin)
+	stdout, stderr, code := o.run("status", "--admin-listen", r.Admin())
 	if code != 0 && code != 3 {
 		t.Errorf("walpost status: exit %d\n%s", code, stderr)
 	}
@@ -225,7 +225,7 @@ func TestI10CheckpointRightComesBack(t *testing.T) {
 		r.await("that the checkpoint is off", func(s admin.Status) bool { return s.Protection.Checkpoint != nil })
 		o.insertMany("order", 21, 10, 3) // nothing waits for it
 		o.awaitConfirmed()
-		out, _, _ := o.run("status", "--admin-listen", r.admin)
+		out, _, _ := o.run("status", "--admin-listen", r.Admin())
 		grant := `grant usage on schema walpost to "` + role + `"`
 		if !strings.Contains(out, grant) {
 			t.Fatalf("status does not name the grant %q:\n%s", grant, out)
@@ -237,7 +237,7 @@ func TestI10CheckpointRightComesBack(t *testing.T) {
 		r.kill()
 		r = limited.start()
 		r.awaitReady()
-		o.must("status", "--admin-listen", r.admin)
+		o.must("status", "--admin-listen", r.Admin())
 		o.awaitConfirmed()
 		r.stop()
 		first := 1

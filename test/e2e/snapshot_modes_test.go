@@ -53,8 +53,8 @@ func TestSnapshotModes(t *testing.T) {
 		testkit.Await(t, "the slot", func() bool { return o.slots() == 1 })
 		o.awaitConfirmed()
 		for _, r := range relays {
-			if !r.running() {
-				t.Errorf("an instance has ended: %v", r.cmd.ProcessState)
+			if !r.Running() {
+				t.Errorf("an instance has ended: %v", r.State())
 				continue
 			}
 			r.stop()

@@ -59,7 +59,7 @@ func TestPollStatus(t *testing.T) {
 	r.await("maintenance", func(s admin.Status) bool { return s.Maintenance != nil })
 	line.Refuse()
 	line.Cut()
-	out, stderr, code := away.run("status", "--admin-listen", r.admin)
+	out, stderr, code := away.run("status", "--admin-listen", r.Admin())
 	if code != 0 || !strings.Contains(out, "does not answer") || !strings.Contains(out, "broker upgrade") || !strings.Contains(stderr, "as announced") {
 		t.Errorf("without PostgreSQL: exit %d\n%s%s", code, out, stderr)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -57,8 +58,7 @@ type arena struct {
 	db     *pgx.Conn
 
 	mu      sync.Mutex
-	relay   *exec.Cmd
-	ended   chan struct{}
+	relay   *runner.Relay
 	kills   int
 	killing func() // ends the killing
 }
@@ -189,28 +189,17 @@ func (a *arena) start() error {
 
 // launch starts a process. The mutex is held, or no other goroutine runs yet.
 func (a *arena) launch(file string) error {
-	log, err := os.OpenFile(filepath.Join(a.dir, "relay.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close() // the child has its own
 	args := append([]string{"run"}, a.flags(file)...)
 	args = append(args, "--admin-listen", "off", "--log-format", "json", "--kafka-sasl-mechanism", "SCRAM-SHA-256",
 		"--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", filepath.Join(a.dir, "password"))
 	if a.opt.missing > 0 {
 		args = append(args, "--quarantine-topic-missing-after", a.opt.missing.String())
 	}
-	cmd := exec.Command(a.binary, args...)
-	cmd.Stderr, cmd.Dir, cmd.SysProcAttr = log, a.dir, &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		return err
+	relay, err := runner.Start(proc.Spec{Path: a.binary, Args: args, Env: os.Environ(), Dir: a.dir, Log: filepath.Join(a.dir, "relay.log")})
+	if err == nil {
+		a.relay = relay
 	}
-	a.relay, a.ended = cmd, make(chan struct{})
-	go func(ended chan struct{}) { // ends with the process, which close waits for
-		_ = cmd.Wait()
-		close(ended)
-	}(a.ended)
-	return nil
+	return err
 }
 
 // restart ends the relay in that way, and starts it again; with another file if one is
@@ -219,10 +208,9 @@ func (a *arena) restart(file string, s syscall.Signal) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if file == "" {
-		file = filepath.Base(a.relay.Args[3])
+		file = filepath.Base(a.relay.Args[2])
 	}
-	_ = a.relay.Process.Signal(s)
-	<-a.ended
+	a.relay.End(s)
 	return a.launch(file)
 }
 
@@ -261,8 +249,7 @@ func (a *arena) tail() string { return proc.Tail(filepath.Join(a.dir, "relay.log
 func (a *arena) close() error {
 	a.killing()
 	if a.relay != nil {
-		_ = a.relay.Process.Kill()
-		<-a.ended
+		a.relay.End(syscall.SIGKILL)
 	}
 	var errs []error
 	if a.db != nil {

@@ -14,11 +14,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walpost/walpost/internal/testkit/judge"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // event is a committed one, and what has become of it.
 type event struct {
+	number        int // from 1 on, in the order of seq
 	seq           int64
 	aggregateType string
 	aggregateID   string
@@ -35,12 +37,11 @@ func (a *arena) judge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	strange, disorder, bare := 0, 0, 0
-	newest := map[string]int64{}
+	j, bare := judge.New(len(events)), 0
 	if err := a.records(ctx, func(r *kgo.Record) {
 		e := events[header(r, "id")]
 		if e == nil {
-			strange++
+			j.Record("", 0)
 			return
 		}
 		e.copies++
@@ -49,15 +50,11 @@ func (a *arena) judge(ctx context.Context) error {
 			bare++
 		}
 		e.waited = r.Timestamp.Sub(e.committed)
-		place := fmt.Sprint(r.Topic, "/", r.Partition, "/", string(r.Key))
-		if e.seq <= newest[place] {
-			disorder++
-		}
-		newest[place] = max(newest[place], e.seq)
+		j.Record(fmt.Sprint(r.Topic, "/", r.Partition, "/", string(r.Key)), e.number)
 	}); err != nil {
 		return err
 	}
-	lost, twice := 0, 0
+	lost, twice, disorder, strange := 0, 0, j.Count(judge.Late), j.Count(judge.Stranger)
 	waits := map[string][]time.Duration{}
 	for id, e := range events {
 		switch {
@@ -118,7 +115,7 @@ func (a *arena) slow(events map[string]*event) {
 }
 
 func (a *arena) events(ctx context.Context) (map[string]*event, error) {
-	rows, err := a.db.Query(ctx, `select event_id::text, seq, aggregate_type, aggregate_id, event_type, pg_xact_commit_timestamp(xmin) from outbox_events`)
+	rows, err := a.db.Query(ctx, `select event_id::text, seq, aggregate_type, aggregate_id, event_type, pg_xact_commit_timestamp(xmin) from outbox_events order by seq`)
 	if err != nil {
 		return nil, err
 	}
@@ -127,6 +124,7 @@ func (a *arena) events(ctx context.Context) (map[string]*event, error) {
 	var e event
 	_, err = pgx.ForEachRow(rows, []any{&id, &e.seq, &e.aggregateType, &e.aggregateID, &e.phase, &e.committed}, func() error {
 		one := e
+		one.number = len(events) + 1
 		events[id] = &one
 		return nil
 	})
