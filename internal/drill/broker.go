@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
 
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/outbox"
@@ -105,6 +106,7 @@ func again(ctx context.Context, do func() error) error {
 		err := do()
 		passing := slices.ContainsFunc([]error{
 			kafka.NotLeaderForPartition, kafka.LeaderNotAvailable, kafka.UnknownTopicOrPartition,
+			protocol.ErrNoTopic, protocol.ErrNoPartition, protocol.ErrNoLeader, // the library's metadata is some seconds old
 			kafka.NotCoordinatorForGroup, kafka.GroupCoordinatorNotAvailable, kafka.GroupLoadInProgress, kafka.NonEmptyGroup,
 		}, func(e error) bool { return errors.Is(err, e) })
 		if !passing || time.Now().After(end) {
@@ -155,12 +157,16 @@ func (b *broker) read(ctx context.Context) ([]outbox.Message, error) {
 	var all []outbox.Message
 	for partition, end := range ends {
 		for offset := int64(0); offset < end; {
-			response, err := b.client.Fetch(ctx, &kafka.FetchRequest{
-				Topic: b.topic, Partition: partition, Offset: offset, MinBytes: 1, MaxBytes: 4 << 20, MaxWait: 100 * time.Millisecond,
+			var response *kafka.FetchResponse
+			err := again(ctx, func() (err error) {
+				response, err = b.client.Fetch(ctx, &kafka.FetchRequest{
+					Topic: b.topic, Partition: partition, Offset: offset, MinBytes: 1, MaxBytes: 4 << 20, MaxWait: 100 * time.Millisecond,
+				})
+				if err != nil {
+					return err
+				}
+				return response.Error
 			})
-			if err == nil {
-				err = response.Error
-			}
 			if err != nil {
 				return nil, fmt.Errorf("read %s: %w", b.topic, err)
 			}
