@@ -109,7 +109,7 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	opt := setup.Options{Tables: wire.SlotTables(cfg.Postgres.Tables), CheckTable: check}
+	opt := setup.Options{Tables: wire.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: wire.CheckIDs(cfg)}
 	if a.connector != nil {
 		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
 			return setupExit(err)
@@ -128,7 +128,7 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 		return setupExit(err)
 	}
 	a.warnOfGenerated(ctx, conn, cfg)
-	a.warnOfHeaders(ctx, conn, cfg)
+	a.warnOfMapping(ctx, conn, cfg)
 	return nil
 }
 

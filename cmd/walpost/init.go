@@ -104,6 +104,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	opt := setup.Options{
 		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: wire.SlotTables(cfg.Postgres.Tables),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
+		CheckIDs:  wire.CheckIDs(cfg),
 		Messages:  cfg.Messages(),
 		Marks:     cfg.Postgres.MarkColumn,
 		Consumer:  f.consumer,
@@ -163,7 +164,7 @@ func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []sl
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfGenerated(ctx, conn, cfg)
-	a.warnOfHeaders(ctx, conn, cfg)
+	a.warnOfMapping(ctx, conn, cfg)
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source == config.SourceSlot {
 		a.warnOfMinor(info)
 	}
@@ -194,8 +195,9 @@ func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.C
 	}
 }
 
-// warnOfHeaders names the columns of headers that a table lacks. That is no error: a migration may add them later.
-func (a *app) warnOfHeaders(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+// warnOfMapping names the columns of headers that a table lacks, and what wire.MappingWarnings finds. That is no
+// error: a migration may add a column later, and not every consumer reads ids and headers.
+func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	for _, t := range cfg.Postgres.Tables {
 		table := slot.Table{Schema: t.Schema, Name: t.Name}
 		def, err := slot.FindTable(ctx, conn, table)
@@ -207,6 +209,11 @@ func (a *app) warnOfHeaders(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
 				a.warn(fmt.Sprintf("table %s has no column %s: events come without this header", table, names[0]),
 					"correct the headers of the table in the configuration, or add the column")
+			}
+		}
+		if a.connector == nil {
+			for _, w := range wire.MappingWarnings(ctx, conn, cfg, def) {
+				a.warn(w.Text, w.Way)
 			}
 		}
 	}

@@ -14,6 +14,11 @@ func Closest(s string, candidates []string) (string, bool) {
 	return found, found != ""
 }
 
+// OneTypo says that s is not the name, and differs from it only by case and by at most one edit.
+func OneTypo(s, name string) bool {
+	return s != name && distance(strings.ToLower(s), strings.ToLower(name)) <= 1
+}
+
 // distance counts the insertions, deletions, replacements and swaps of
 // neighbours that turn a into b.
 func distance(a, b string) int {

@@ -97,6 +97,11 @@ func (p *Plan) Uses(column int) bool {
 // IDColumn is the column with the event's id.
 func (p *Plan) IDColumn() string { return p.rel.Columns[p.id].Name }
 
+// MayGive says whether an event of the relation can have a header of that name.
+func (p *Plan) MayGive(header string) bool {
+	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
+}
+
 // addHeaders lists the header columns in the order that the package documents.
 func (p *Plan) addHeaders(at map[string]int, s shape) {
 	p.headers = append(p.headers, planHeader{"aggregate_type", p.aggregateType, false})

@@ -87,6 +87,17 @@ func parseTemplate(s string) ([]part, error) {
 	return parts, nil
 }
 
+// TopicHeaders names the headers that a template needs of every event.
+func TopicHeaders(template string) (names []string) {
+	parts, _ := parseTemplate(template) // New says what is wrong with it
+	for _, p := range parts {
+		if p.field == header {
+			names = append(names, p.header)
+		}
+	}
+	return names
+}
+
 // value gives what a placeholder stands for, nil when the event does not have it.
 func (p *part) value(ev *event.Event) []byte {
 	switch p.field {

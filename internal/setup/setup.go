@@ -49,6 +49,8 @@ type Options struct {
 	Wait time.Duration
 	// CheckTable says why a table's columns do not make an outbox; may be nil.
 	CheckTable func(*slot.Definition) error
+	// CheckIDs says why the ids of a table that exists are not those of events; may be nil.
+	CheckIDs func(context.Context, *pgx.Conn, *slot.Definition) error
 }
 
 // State of a step's object.
@@ -322,6 +324,11 @@ func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step,
 		case def != nil:
 			if err := def.Check(opt.CheckTable); err != nil {
 				return nil, nil, err
+			}
+			if opt.CheckIDs != nil {
+				if err := opt.CheckIDs(ctx, conn, def); err != nil {
+					return nil, nil, err
+				}
 			}
 			if !def.Partitioned {
 				if err := slot.CheckChildren(ctx, conn, t, def.OID, opt.Tables); err != nil {
