@@ -262,11 +262,13 @@ func mendFinding(f *verify.Finding, refill, polls bool) string {
 	case verify.Changed, verify.WrongKey, verify.WrongTopic:
 		return again
 	case verify.WrongPartition, verify.OutOfOrder:
-		return "nothing: it stays where it is; consumers that look at versions put it in order"
+		return "nothing: it stays where it is; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Late:
-		return "nothing: it was missing or wrong, and was published again later; consumers that look at versions put it in order"
+		return "nothing: it was missing or wrong, and was published again later; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Doubled:
 		return `nothing: consumers that remember ids pass over it; "walpost status" says which protection is off`
+	case verify.SharedID:
+		return "give each event an id of its own, and write those again that consumers have dropped as repeats"
 	case verify.Unproven:
 		switch f.Why {
 		case verify.WhyGone:
@@ -310,8 +312,9 @@ func findingText(k verify.Kind) string {
 	return map[verify.Kind]string{
 		verify.Missing: "missing", verify.Pending: "not published yet", verify.Changed: "with another payload", verify.WrongKey: "under another key",
 		verify.WrongTopic: "in another topic", verify.WrongPartition: "in another partition than their key", verify.OutOfOrder: "out of order",
-		verify.Doubled: "there more than once", verify.Unknown: "there without a row", verify.Unbalanced: "times at which deleted rows and records differ",
-		verify.Late: "published later, behind newer events of their aggregates",
+		verify.Doubled: "in Kafka more than once", verify.Unknown: "in Kafka without a row", verify.Unbalanced: "times at which deleted rows and records differ",
+		verify.SharedID: "with the same id as another event (consumers take them for repeats)",
+		verify.Late:     "published later, behind newer events of their aggregates",
 	}[k]
 }
 
@@ -379,7 +382,7 @@ func verified(r *verify.Report, gap bool) string {
 		if late > 0 {
 			parts = append(parts, thousands(late)+" "+findingText(verify.Late))
 		}
-		b.WriteString("; of the events in Kafka and in the tables are " + strings.Join(parts, ", "))
+		b.WriteString("; verify has found: " + strings.Join(parts, ", "))
 	case r.Events > 0:
 		some := "every one"
 		if len(r.Settled) > 0 {

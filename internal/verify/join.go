@@ -168,6 +168,9 @@ func (r *comparison) event(rows, records []entry) error {
 		if !original(rec) {
 			mended = append(mended, row)
 		}
+		if row.flags&inside != 0 && r.sharesID(row, rows) {
+			r.report.add(Finding{Kind: SharedID, at: rec.at, Partition: -1, Offset: -1}, r.Limit)
+		}
 		if err := r.compared(row, rec); err != nil {
 			return err
 		}
@@ -185,6 +188,20 @@ func (r *comparison) event(rows, records []entry) error {
 		}
 	}
 	return r.left(records, taken, all-len(rows), slices.ContainsFunc(rows, func(e entry) bool { return e.flags&inside != 0 }))
+}
+
+// sharesID says that one of the rows with its id is another event, of the same table or for the same topic.
+// A row that makes the same record may be a copy.
+func (r *comparison) sharesID(row *entry, rows []entry) bool {
+	return slices.ContainsFunc(rows, func(e entry) bool {
+		if (e.flags|row.flags)&odd != 0 {
+			return false
+		}
+		if e.topic != row.topic {
+			return r.heaps[e.at>>heapShift].table == r.heaps[row.at>>heapShift].table
+		}
+		return e.key != row.key || e.value != row.value
+	})
 }
 
 // uncopied leaves rows out that are copies: an outbox table got a successor, and an operator has copied its

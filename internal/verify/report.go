@@ -21,6 +21,7 @@ const (
 	WrongPartition Kind = "wrong_partition" // after events of its key that are elsewhere
 	OutOfOrder     Kind = "out_of_order"    // after a newer event of its aggregate
 	Doubled        Kind = "doubled"         // the event is more than once in Kafka
+	SharedID       Kind = "shared_id"       // another event has the same id, so consumers take one for a repeat
 	Unknown        Kind = "unknown"         // in a topic, and no table has its row: it was never committed, or is deleted
 	Unbalanced     Kind = "unbalanced"      // deleted rows and the records without a row are not the same
 	Unproven       Kind = "unproven"        // nothing can tell whether the records of deleted rows are there
@@ -30,7 +31,7 @@ const (
 )
 
 // Kinds lists them.
-var Kinds = []Kind{Missing, Pending, Changed, WrongKey, WrongTopic, WrongPartition, OutOfOrder, Doubled, Unknown, Unbalanced, Unproven, Late}
+var Kinds = []Kind{Missing, Pending, Changed, WrongKey, WrongTopic, WrongPartition, OutOfOrder, Doubled, SharedID, Unknown, Unbalanced, Unproven, Late}
 
 // Finding is an event that is not as it must be.
 type Finding struct {

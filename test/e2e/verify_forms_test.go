@@ -157,3 +157,22 @@ func TestVerifyCopyInAnotherWindow(t *testing.T) {
 		}
 	}
 }
+
+// TestVerifySharedIDs: different rows have one id. All are in Kafka, and consumers drop all but the first.
+func TestVerifySharedIDs(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.exec(`alter table outbox_events drop constraint outbox_events_pkey`)
+	r := o.start()
+	o.insertMany("order", 1, 2, 1)
+	o.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		select md5('one')::uuid, 'order', 'a', 'Changed', to_jsonb(n), now() from generate_series(1, 3) n`)
+	r.awaitPublished(5)
+	o.awaitConfirmed()
+	v := o.verify(3)
+	if len(v.Counts) != 1 || v.Counts["shared_id"] != 3 || len(v.Findings) != 3 || v.Findings[0].ID != query[string](o, `select md5('one')::uuid::text`) {
+		t.Errorf("%+v", v)
+	}
+	r.stop()
+}

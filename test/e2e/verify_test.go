@@ -179,7 +179,7 @@ func TestVerifyLateRecords(t *testing.T) {
 	o.must("cleanup", "--retention-published", "24h", "--yes")
 	o.verify(0)
 	// If an id has no time in it, its event can be from any time.
-	if v := o.verify(3, "--from", "5m"); v.Counts["unknown"] != 3000 || !strings.Contains(v.Text, "3,000 there without a row; 500 more records are of another time") || !strings.HasPrefix(v.Findings[0].Mend, "walpost verify --from ") {
+	if v := o.verify(3, "--from", "5m"); v.Counts["unknown"] != 3000 || !strings.Contains(v.Text, "3,000 in Kafka without a row; 500 more records are of another time") || !strings.HasPrefix(v.Findings[0].Mend, "walpost verify --from ") {
 		t.Errorf("the window of the records, without the rows: %+v", v)
 	}
 	if v := o.verify(0, old...); v.Deleted != 3500 {
