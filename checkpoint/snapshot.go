@@ -13,6 +13,7 @@ type Snapshot string
 
 const (
 	SnapshotNone      Snapshot = "none"      // no relay of ours has published them
+	SnapshotUndecided Snapshot = "undecided" // the same; init has seen such rows, and no operator has said whether they are wanted
 	SnapshotBegun     Snapshot = "begun"     // a relay has begun to, and has not come to the end
 	SnapshotDelivered Snapshot = "delivered" // all these rows are in Kafka
 	// SnapshotUnknown: there are no checkpoint tables, or an older release has
@@ -49,4 +50,16 @@ func (s *Store) NoteSnapshot(ctx context.Context, note Snapshot) error {
 		_, err := conn.Exec(ctx, "update walpost.checkpoint set snapshot = $2, "+setWrittenBy+" where slot = $1", s.slot, note)
 		return err
 	})
+}
+
+// NoteUndecided notes that the tables had rows when the slot was made.
+func NoteUndecided(ctx context.Context, conn *pgx.Conn, slot string) error {
+	_, err := run(ctx, conn, "update walpost.checkpoint set snapshot = 'undecided', "+setWrittenBy+" where slot = $1 and snapshot = 'none'", slot)
+	return err
+}
+
+// Undecided says that this note is still there.
+func Undecided(ctx context.Context, conn *pgx.Conn, slot string) (undecided bool, err error) {
+	err = conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where slot = $1 and snapshot = 'undecided')", slot).Scan(&undecided)
+	return undecided, noStore(err)
 }

@@ -111,6 +111,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Copy:      f.copy,
 		Original:  f.original,
 		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
+		NoteOlder: a.connector == nil && cfg.Origin("postgres.snapshot") == "default",
 	}
 	run, print := setup.Run, setup.SQL
 	if cfg.Source == config.SourcePoll {
@@ -274,7 +275,7 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		return err
 	}
 	if result.Older > 0 { // only the operator knows whether another tool has published them
-		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next
+		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next + " --snapshot none"
 	}
 	_, err := fmt.Fprintf(a.stdout, "next: %s\n", next)
 	return err

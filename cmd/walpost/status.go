@@ -35,6 +35,7 @@ instance knows is unknown without it, and the output says so.
   WAL          who else holds much WAL back: another slot, an archiver that fails, wal_keep_size
   confirmed    everything before it is delivered; lag is what has been written since
   publication  whether it publishes the outbox tables
+  older rows   whether init has found rows from before the slot on which you have not decided
   topics       whether the relay publishes to other topics than the one before, for a week
   quarantine   events that Kafka refuses, and those of their aggregates
   gap          events that may be missing in Kafka, until "walpost recover" has closed it
@@ -123,6 +124,7 @@ type statusView struct {
 	live           *liveStatus             // nil: no instance answered
 	late           time.Time               // all that was committed before is published, and events have waited for long since; zero: none have
 	kafka          string                  // the cluster of the relay that has the slot, as it has noted it
+	older          bool                    // rows from before the slot wait for the operator's decision
 	topics         *checkpoint.TopicChange // nil: none lately
 	elsewhere      *problem                // the slot's relay publishes to another Kafka cluster than this command asks; nil: it does not, or that is not known
 	unreachable    error                   // PostgreSQL did not answer: this is what the instance knows
@@ -202,6 +204,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		return nil, pg.Describe(err)
 	}
 	if s.topics, err = checkpoint.LastTopicChange(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, pg.Describe(err)
+	}
+	if s.older, err = checkpoint.Undecided(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
 	if s.topics != nil && s.at.Sub(s.topics.At) > topicsShown {

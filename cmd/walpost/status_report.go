@@ -31,10 +31,11 @@ type statusReport struct {
 	Gaps        []admin.Gap        `json:"gaps"`
 	Quarantine  *reportQuarantine  `json:"quarantine"` // null: there is none
 	Server      reportServer       `json:"server"`
-	Maintenance *admin.Maintenance `json:"maintenance"`       // null: none is announced
-	KafkaOnly   int64              `json:"kafka_only_events"` // published, and lost by the database
-	Standbys    []reportStandby    `json:"standbys"`          // standbys that the DSN names
-	Topics      *reportTopics      `json:"topics_changed"`    // null: not within a week
+	Maintenance *admin.Maintenance `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64              `json:"kafka_only_events"`    // published, and lost by the database
+	Standbys    []reportStandby    `json:"standbys"`             // standbys that the DSN names
+	Topics      *reportTopics      `json:"topics_changed"`       // null: not within a week
+	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the slot
 }
 
 type reportProblem struct {
@@ -83,7 +84,7 @@ func (a *app) ways(list []reportProblem) {
 func (s *statusView) report() statusReport {
 	i := s.info
 	r := statusReport{
-		At: s.at, Source: "postgres", Healthy: true, Problems: []reportProblem{}, Relay: s.live,
+		At: s.at, Source: "postgres", Healthy: true, Problems: []reportProblem{}, Relay: s.live, Older: s.older,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(s.maintenance),
 		WAL:         newReportGuard(&s.wal),
 		Publication: reportPublication{Name: s.cfg.Postgres.Publication, OK: s.publicationErr == nil && s.unreachable == nil, Tables: []string{}},
@@ -179,6 +180,10 @@ func (s *statusView) print(w io.Writer) error {
 		}
 	}
 	t.Row("publication", s.cfg.Postgres.Publication, state)
+	if s.older {
+		t.Row("older rows", "undecided", "the outbox had rows before the slot was made, and the slot does not bring them")
+		t.Row("", "", wire.OlderHint)
+	}
 	if c := s.topics; c != nil {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, c.At.Format(time.RFC3339)))
 		t.Row("", "", wire.TopicHint)

@@ -194,7 +194,7 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, way string) {
 	switch {
 	case p.InDoubt != "":
 		return "it is not known whether this database is a copy: " + p.InDoubt, `"walpost init` + of + ` --original" or "--copy" says it`
-	case p.Snapshot == checkpoint.SnapshotBegun, s.Initial && p.Slot == s.Slot && p.Snapshot == checkpoint.SnapshotNone:
+	case p.Snapshot == checkpoint.SnapshotBegun, s.Initial && p.Slot == s.Slot && (p.Snapshot == checkpoint.SnapshotNone || p.Snapshot == checkpoint.SnapshotUndecided):
 		return "the rows from before slot " + p.Slot + " are still to be published", runs
 	case !p.Knows || !p.Began:
 		return "no relay has published events of this table from slot " + p.Slot, runs

@@ -39,6 +39,8 @@ type Options struct {
 	// LaterSlot leaves a missing slot to the relay, which makes it after the
 	// snapshot of the rows that are there.
 	LaterSlot bool
+	// NoteOlder notes in the checkpoint that rows are older than a new slot: status and the relay tell of them.
+	NoteOlder bool
 	// Wider takes a publication that has more than inserts of the outbox tables: a
 	// connector's records are made of updates too.
 	Wider bool
@@ -575,6 +577,11 @@ func finish(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot
 		}
 		if !gap && !opt.LaterSlot {
 			result.Older = older
+		}
+		if result.Older > 0 && opt.NoteOlder {
+			if err := checkpoint.NoteUndecided(ctx, conn, opt.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+				return nil, failed("note that rows are older than the slot", err)
+			}
 		}
 		if gap {
 			if err := checkpoint.NewSlot(ctx, conn, opt.Slot, info.SystemID, lsn); err != nil {

@@ -36,9 +36,16 @@ func (w *wiring) initial(ctx context.Context) (_ relay.Initial, err error) {
 	if w.translation.SnapshotMode == "" && cfg.Postgres.Snapshot != config.SnapshotInitial {
 		// A snapshot that was begun is finished, unless it is said that it is not wanted.
 		if cfg.Origin("postgres.snapshot") != "default" {
+			w.leaveOlder(ctx)
 			return nil, nil
 		}
-		if note, err := w.store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotBegun {
+		note, err := w.store.Snapshot(ctx)
+		if note == checkpoint.SnapshotUndecided {
+			w.olderTold.Do(func() {
+				w.opt.Log.Warn("the outbox had rows that are older than the slot, and the relay does not publish them", zap.String("hint", OlderHint))
+			})
+		}
+		if err != nil || note != checkpoint.SnapshotBegun {
 			return nil, err
 		}
 	}
@@ -126,7 +133,33 @@ func (w *wiring) initial(ctx context.Context) (_ relay.Initial, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if info.Exists && w.mode() == modeAsked {
+		w.warnOfLateSnapshot(ctx, info)
+	}
 	return &initial{Snapshot: s, w: w, tables: tables, only: only}, nil
+}
+
+// OlderHint says how to decide on rows that are older than the slot.
+const OlderHint = "start the relay with --snapshot initial to publish them, behind the newer events that are in Kafka; " +
+	"or with --snapshot none, if they are not wanted or another tool has published them"
+
+// leaveOlder notes that the operator does not want the rows from before the slot. If that fails, only a
+// line of status stays.
+func (w *wiring) leaveOlder(ctx context.Context) {
+	if note, err := w.store.Snapshot(ctx); err == nil && note == checkpoint.SnapshotUndecided {
+		_, _ = w.note(ctx, checkpoint.SnapshotNone)
+	}
+}
+
+// warnOfLateSnapshot tells before the first row that a relay has published from the slot already.
+func (w *wiring) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
+	left, err := w.left(ctx, info)
+	if err != nil || left.Checkpoint == nil || left.LSN == 0 || len(left.Offsets) == 0 || left.snapshot == checkpoint.SnapshotBegun {
+		return
+	}
+	w.opt.Log.Warn("events were published before this snapshot: older events will follow newer ones in Kafka, and newer ones may come once more",
+		zap.String("hint", "consumers that begin with version 1 (FirstOne, from_beginning) put them in order; "+
+			`other consumers that check versions drop the older events as stale: see "The consumer" in docs/contract.md`))
 }
 
 const dropLostSQL = `
@@ -245,13 +278,13 @@ func (w *wiring) note(ctx context.Context, state checkpoint.Snapshot) (noted boo
 	return err == nil, err
 }
 
-// giveUp notes that a snapshot that was begun is not wanted any more.
+// giveUp notes that a snapshot that was begun, or not decided on, is not wanted.
 func (w *wiring) giveUp(ctx context.Context, info *slot.Info) error {
 	if w.mode() != modeNone || info.Active {
 		return nil
 	}
 	note, err := w.store.Snapshot(ctx)
-	if err != nil || note != checkpoint.SnapshotBegun {
+	if err != nil || note != checkpoint.SnapshotBegun && note != checkpoint.SnapshotUndecided {
 		return err
 	}
 	_, err = w.note(ctx, checkpoint.SnapshotNone)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -296,6 +297,7 @@ type wiring struct {
 	topicNoted        bool                     // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since
+	olderTold sync.Once       // the log has told of rows from before the slot
 	named     map[string]bool // the topics of the rows that a snapshot reads; nil: not known
 }
 

@@ -78,6 +78,47 @@ func TestRowsBeforeInit(t *testing.T) {
 	if n := len(o.read("order")); n != 4 {
 		t.Errorf("%d events, want 4", n)
 	}
+	if strings.Contains(r.logText(), "will follow newer ones") {
+		t.Errorf("a warning, though the snapshot came first:\n%s", r.logText())
+	}
+}
+
+// TestRowsBeforeInitStayVisible: status and the log tell of them until the operator decides. A late snapshot
+// says what it does to the order.
+func TestRowsBeforeInitStayVisible(t *testing.T) {
+	t.Parallel()
+	for _, decision := range []string{"initial", "none"} {
+		t.Run(decision, func(t *testing.T) {
+			t.Parallel()
+			o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
+			o.createTopic("order")
+			if _, err := service.Migrate(t.Context(), o.db, service.MigrateOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			o.insertMany("order", 1, 2, 1)
+			o.must("init")
+			o.insertMany("order", 3, 1, 1)
+			r := o.start()
+			r.awaitPublished(1)
+			o.awaitConfirmed()
+			text, report := o.must("status"), o.must("status", "-o", "json")
+			if !strings.Contains(text, "older rows") || !strings.Contains(report, `"older_rows_undecided": true`) || !strings.Contains(r.logText(), "older than the slot") {
+				t.Fatalf("nothing tells of the older rows:\n%s%s%s", text, report, r.logText())
+			}
+			r.stop()
+			r = o.start("--snapshot", decision)
+			r.awaitReady()
+			if decision == "initial" {
+				o.awaitCount("order", 3)
+				r.awaitSaid("will follow newer ones")
+			}
+			testkit.Await(t, "status without the older rows", func() bool {
+				text, _, code := o.run("status")
+				return code == 0 && !strings.Contains(text, "older rows")
+			})
+			r.stop()
+		})
+	}
 }
 
 // TestSnapshotInterrupted: killed in the middle, it starts again and sends
