@@ -101,22 +101,25 @@ func TestMigrateUpgrades(t *testing.T) {
 		"update walpost.outbox_schema set version = 4 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
 		"update walpost.outbox_schema set version = 5 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
 		"update walpost.outbox_schema set version = 6 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
+		"update walpost.outbox_schema set version = 7 where object = 'public.processed_events'", "drop table walpost.outbox_schema",
 	} {
 		if _, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		drop, statements := "drop function event_key, receive_event, continue_at", 10
+		drop, statements := "drop function event_key, receive_event, continue_at", 11
 		switch {
+		case i > 9:
+			drop, statements = "drop function park_event", 1
 		case i > 7:
-			drop, statements = "alter table consumer_starts drop failing", 2
+			drop, statements = "alter table consumer_starts drop failing", 3
 		case i > 5:
-			drop, statements = "drop function continue_at_first", 5
+			drop, statements = "drop function continue_at_first", 6
 		case i > 3:
-			drop, statements = "alter table parked_events drop begun", 8
+			drop, statements = "alter table parked_events drop begun", 9
 		case i > 1:
 			// The function had one parameter less.
 			drop, statements = `drop function continue_at, receive_event; alter table parked_events drop begun;
-				create function receive_event(text, text, integer, bigint, bytea, bytea, text[]) returns integer language sql as 'select 1 / 0'`, 9
+				create function receive_event(text, text, integer, bigint, bytea, bytea, text[]) returns integer language sql as 'select 1 / 0'`, 10
 		}
 		testkit.Exec(t, dsn, drop, older)
 		r, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
@@ -205,7 +208,7 @@ func TestFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	names, err := fs.Glob(files, "*.up.sql")
-	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql"
+	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql 00011_walpost_consumer_8.up.sql"
 	if got := strings.Join(names, " "); err != nil || got != want {
 		t.Errorf("got %s, %v", got, err)
 	}

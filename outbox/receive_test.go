@@ -151,3 +151,66 @@ func TestReceiveVersionZero(t *testing.T) {
 			array['id', gen_random_uuid()::text, 'aggregate_version', '0'], from_beginning => true)`)
 	}
 }
+
+// park_event keeps an event that never works: the record's own, or one that has waited. Only its aggregate
+// waits, and goes on after the statements of docs/contract.md.
+func TestParkEvent(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	c := b.consumer(ConsumerOptions{})
+	park := func(failed uuid.UUID, m Message) error {
+		return b.try(c.sql.fill(`select {schema}park_event($1, $2::uuid, 'no amount', $3, $4, $5, $6, $7, $8)`), c.opt.Name, failed.String(), m.Topic, m.Partition, m.Offset, m.Key, m.Value,
+			[]string{"id", m.ID.String(), "aggregate_type", m.AggregateType, "event_type", m.Type, "aggregate_version", fmt.Sprint(m.Version), "schema_version", "2"})
+	}
+	expect := func(m Message, want string) {
+		t.Helper()
+		var got []string
+		if err := b.in(func(tx pgx.Tx) error {
+			all, err := receive(b.ctx, tx, c, m, effect("billing"))
+			for _, r := range all {
+				got = append(got, r.Outcome)
+			}
+			return err
+		}); err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: %v, %v; want %s", &m, got, err, want)
+		}
+	}
+	for _, pair := range [][2]Message{{message("a", 4), message("a", 5)}, {message("b", 0), message("b", 0)}} {
+		bad := pair[0]
+		for range 2 {
+			if err := park(bad.ID, bad); err != nil {
+				t.Fatal(err)
+			}
+		}
+		parked := must(c.Parked(b.ctx, ParkedFilter{}))
+		if len(parked) != 1 || parked[0].Reason != Failed || parked[0].Message.ID != bad.ID || parked[0].Message.SchemaVersion != 2 || string(parked[0].Message.Value) != "{}" {
+			t.Errorf("parked: %+v", parked)
+		}
+		expect(bad, "gap")
+		expect(pair[1], "gap")
+		expect(message("other", 0), "apply")
+		b.exec(c.sql.fill(`update {schema}parked_events set reason = 'held' where event_id = $1::uuid`), bad.ID.String())
+		expect(bad, "apply apply")
+	}
+
+	one, two, three, four := message("c", 1), message("c", 2), message("c", 3), message("c", 4)
+	expect(one, "apply")
+	expect(three, "gap")
+	expect(four, "gap")
+	if err := park(three.ID, two); err != nil {
+		t.Fatal(err)
+	}
+	expect(two, "apply")
+	b.exec(c.sql.fill(`select {schema}continue_at($1, $2::uuid)`), c.opt.Name, four.ID.String())
+	expect(message("c", 5), "gap apply apply")
+
+	if err := park(one.ID, one); err != nil { // another instance has applied it
+		t.Error(err)
+	}
+	if err := park(uuid.New(), message("d", 1)); err == nil {
+		t.Error("an id that is not the record's, and is not parked, is no error")
+	}
+	if parked := must(c.Parked(b.ctx, ParkedFilter{})); len(parked) != 0 {
+		t.Errorf("parked: %+v", parked)
+	}
+}

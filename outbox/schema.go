@@ -107,7 +107,7 @@ func (o SchemaOptions) objects() ([]object, error) {
 		{part: Guard, title: "guard", table: pgx.Identifier{"walpost", "append_only"}, steps: [][]string{read("guard", fill)}},
 		{part: Table, title: "outbox", table: table, steps: [][]string{read("table", fill)}, needs: set(columns)},
 		{part: Counter, title: "counter", table: pgx.Identifier{"walpost", "aggregate_versions"}, steps: [][]string{read("counter", fill)}},
-		{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill), read("consumer_2", fill), read("consumer_3", fill), read("consumer_4", fill), read("consumer_5", fill), read("consumer_6", fill), read("consumer_7", fill)}, marks: []string{"consumer_groups", "event_key", "continue_at", "parked_events.begun", "continue_at_first", "consumer_starts.failing"}},
+		{part: Consumption, title: "consumer", table: processed, steps: [][]string{read("consumer", fill), read("consumer_2", fill), read("consumer_3", fill), read("consumer_4", fill), read("consumer_5", fill), read("consumer_6", fill), read("consumer_7", fill), read("consumer_8", fill)}, marks: []string{"consumer_groups", "event_key", "continue_at", "parked_events.begun", "continue_at_first", "consumer_starts.failing", "park_event"}},
 	}
 	return slices.DeleteFunc(all, func(b object) bool { return o.Parts&b.part == 0 }), nil
 }

@@ -84,3 +84,22 @@ func TestErrorEndsAConsumer(t *testing.T) {
 		t.Errorf("the offsets of %d records are committed, and no effect", n)
 	}
 }
+
+// TestBadEventIsParked: a payload that is JSON in a string stops its own aggregate, and not its partition.
+func TestBadEventIsParked(t *testing.T) {
+	t.Parallel()
+	a := newArena(t, named(t, "Python psycopg").prepare(t))
+	a.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		values (gen_random_uuid(), 'account', 'bad', 'Deposited', to_jsonb('{"amount": 1}'::text), now())`)
+	a.start("write", "20", "0").must(0)
+	a.relay()
+	consumer := a.start("consume")
+	must.OK(t, consumer.await("all offsets are committed", func() bool {
+		return strings.Contains(consumer.output(), "is tried again") || int(a.committed()) == a.number(`select count(*) from outbox_events`)
+	}))
+	must.OK(t, consumer.stop())
+	if n := a.number(`select count(*) from parked_events where reason = 'failed' and aggregate_id = 'bad' and error <> ''`); n != 1 {
+		t.Errorf("%d events are parked:\n%s", n, consumer.output())
+	}
+	must.OK(t, a.checkView())
+}

@@ -61,6 +61,10 @@ def uuid7() -> UUID:
 # ---- the consumer
 
 
+class NeverWorks(Exception):
+    """The event itself is wrong, so another try does not help. Its arguments: the event's id, and why."""
+
+
 def consume(pool: ConnectionPool) -> None:
     stopping: list[int] = []
     for ending in signal.SIGTERM, signal.SIGINT:
@@ -83,8 +87,7 @@ def consume(pool: ConnectionPool) -> None:
             logging.warning("Kafka: %s", record.error())
             continue
         try:
-            with pool.connection() as db:  # one transaction
-                process(db, record)
+            handle(pool, record)
             kafka.store_offsets(record)
         except Exception as error:
             # Something is away. Nothing was committed, so the same record comes again.
@@ -94,13 +97,31 @@ def consume(pool: ConnectionPool) -> None:
     kafka.close()
 
 
-def process(db: psycopg.Connection[Any], record: Message) -> None:
+def handle(pool: ConnectionPool, record: Message) -> None:
+    while True:
+        try:
+            with pool.connection() as db:  # one transaction
+                return process(db, record)
+        except NeverWorks as error:
+            # That transaction is rolled back. The event is kept, and only its aggregate waits. Then
+            # the record is processed again: the failed event may be one that has waited for it.
+            with pool.connection() as db:
+                db.execute("select park_event(%s, %s, %s, %s, %s, %s, %s, %s, %s)", (os.environ["CONSUMER"], *error.args, *parts(record)))
+            logging.error("event %s is parked: %s", *error.args)
+
+
+def parts(record: Message) -> tuple[Any, ...]:
+    """The record, as receive_event and park_event take it."""
     headers = [text.decode() if isinstance(text, bytes) else text for pair in record.headers() or [] for text in pair]
+    return record.topic(), record.partition(), record.offset(), record.key(), record.value(), headers
+
+
+def process(db: psycopg.Connection[Any], record: Message) -> None:
     # from_beginning is right where the topic still has the first event of each aggregate. Where it has
     # lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
     events = db.execute(
         "select * from receive_event(%s, %s, %s, %s, %s, %s, %s, from_beginning => true)",
-        (os.environ["CONSUMER"], record.topic(), record.partition(), record.offset(), record.key(), record.value(), headers),
+        (os.environ["CONSUMER"], *parts(record)),
     )
     for event in events.fetchall():
         if event.outcome == "apply":
@@ -111,11 +132,15 @@ def process(db: psycopg.Connection[Any], record: Message) -> None:
 
 def apply(db: psycopg.Connection[Any], event: Any) -> None:
     """The effect, in the transaction that db is in."""
+    try:
+        amount = int(json.loads(event.payload)["amount"])
+    except (ValueError, TypeError, KeyError, OverflowError) as error:
+        raise NeverWorks(event.event_id, f"the payload has no amount: {error!r}") from error
     db.execute(
         """insert into account_view as v (id, balance, events) values (%s, %s, 1)
            on conflict (id) do update
               set balance = v.balance + excluded.balance, events = v.events + 1""",
-        (event.aggregate_id, json.loads(event.payload)["amount"]),
+        (event.aggregate_id, amount),
     )
 
 
