@@ -304,6 +304,9 @@ const oneClient = "another Kafka client needs a group of its own: to change the 
 // explained adds what to do when kafka-go cannot read what a member with another client says of itself.
 func explained(err error) error {
 	if strings.Contains(err.Error(), "unable to read metadata for member") {
+		if text, cut := strings.CutSuffix(err.Error(), ": %!w(<nil>)"); cut { // kafka-go wraps the wrong error
+			err = errors.New(text)
+		}
 		return &outbox.Error{Text: "another member of the group has another Kafka client", Way: oneClient, Err: err}
 	}
 	return err

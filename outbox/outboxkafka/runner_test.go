@@ -284,6 +284,9 @@ func TestAnotherClientIsExplained(t *testing.T) {
 			t.Errorf("%v: %v", err, args)
 		}
 	}
+	if text := explained(other).Error(); strings.Contains(text, "%!") || !strings.Contains(text, "rdkafka-1") {
+		t.Errorf("the error says %q", text)
+	}
 	if explained(errDown) != errDown {
 		t.Error("any error is one of another client")
 	}
