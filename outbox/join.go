@@ -38,7 +38,7 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 		// The consumer works without it, and its role may not be the one that alters tables.
 		if err := c.migrate(ctx); err != nil {
 			c.opt.Log.WarnContext(ctx, "the consumer's tables are of an older release: the time for which an event fails begins anew with each restart",
-				"consumer", c.opt.Name, "err", err, "hint", "let the tables' owner run outbox.Migrate, or what walpost init --print --consumer shows")
+				"consumer", c.opt.Name, "err", err, "hint", "let the tables' owner run outbox.Migrate, or what walpost init --print --consumer-only shows")
 		}
 	}
 	if err != nil || first == group || c.opt.SharedName {

@@ -30,7 +30,7 @@ type initFlags struct {
 	wait  time.Duration
 	print bool
 
-	consumer bool
+	consumer, consumerOnly bool
 
 	copy, original bool
 	reason         string
@@ -69,6 +69,7 @@ publication is empty.`,
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long the slot may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print, also print the tables that a consumer keeps")
+	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print, print only those, for the consumer's database")
 	flags.BoolVar(&f.copy, "copy", false, "the database was copied from another one, and gets a relay and topics of its own")
 	flags.BoolVar(&f.original, "original", false, "the database is no copy, and the relay of the other one is stopped")
 	flags.StringVar(&f.reason, "reason", "", "with --copy, why what is in quarantine or in a gap is given up")
@@ -76,12 +77,15 @@ publication is empty.`,
 }
 
 func (a *app) init(cmd *cobra.Command, f initFlags) error {
-	if f.consumer && !f.print {
+	if (f.consumer || f.consumerOnly) && !f.print {
 		return cli.UsageError("--consumer goes with --print: a consumer's tables belong to its own database",
 			"add --print and run the SQL there, or call outbox.Migrate in the consumer")
 	}
 	if f.copy && f.original || (f.copy || f.original) && (f.print || !f.checkpoint) {
 		return cli.UsageError("--copy and --original exclude each other, --print and --checkpoint=false", "see docs/high-availability.md")
+	}
+	if f.consumerOnly {
+		return a.printSQL(setup.Options{}, setup.ConsumerSQL)
 	}
 	need := config.NeedPostgres
 	if f.print {

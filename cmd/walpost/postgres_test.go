@@ -57,6 +57,9 @@ func TestInitPrintConsumer(t *testing.T) {
 			t.Errorf("not with --consumer alone:\n%s", statement)
 		}
 	}
+	if only := execute(t, nil, "init", "--print", "--consumer-only"); only.code != 0 || "\n"+only.stdout != tables {
+		t.Errorf("--consumer-only does not print just that part: %+v", only)
+	}
 	got = execute(t, nil, "init", "--consumer")
 	want := result{2, "", "error: --consumer goes with --print: a consumer's tables belong to its own database\n" +
 		"hint: add --print and run the SQL there, or call outbox.Migrate in the consumer\n"}
@@ -207,7 +210,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "a generated column", args: []string{"init", "--table=public.computed", "--publication=computed", "--slot=computed"},
-			sql: `create table computed (event_id uuid, aggregate_type text, aggregate_id text, event_type text, payload jsonb,
+			sql: `create table computed (event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb,
 				tenant_id text generated always as (payload ->> 'tenant') stored, length int generated always as (length(event_type)) stored)`,
 			want: result{0, "unchanged  table  public.computed\n" +
 				"created  publication  computed\n" +
@@ -248,6 +251,8 @@ func TestInitAndStatus(t *testing.T) {
 			t.Errorf("%s: result differs (-want +got):\n%s", step.name, diff)
 		}
 	}
+
+	checkMappings(t, conn, env)
 
 	got := execute(t, env, "status", "-o", "json")
 	var report map[string]any

@@ -140,7 +140,8 @@ func SQL(opt Options) (string, error) {
 			}
 		}
 	}
-	line("-- Who the slot's holder is, and the oldest transaction, is shown with:")
+	line("-- Optional: to show who holds the slot, and the oldest transaction. The owner of the tables")
+	line("-- may not grant this; a superuser may, or a role with the admin option on pg_read_all_stats:")
 	line("--   grant pg_read_all_stats to walpost_relay;")
 	if opt.Messages {
 		line("-- Every role that can connect may write events. To let only the services do that:")
@@ -171,6 +172,13 @@ func chosenColumns(opt Options, t slot.Table) string {
 		}
 	}
 	return " (" + strings.Join(names, ", ") + ")"
+}
+
+// ConsumerSQL is only what a consumer needs in its own database.
+func ConsumerSQL(Options) (string, error) {
+	var b strings.Builder
+	err := printConsumer(Options{Consumer: true}, func(s string) { b.WriteString(s + "\n") })
+	return strings.TrimPrefix(b.String(), "\n"), err
 }
 
 // printConsumer adds the tables of a consumer, where they are asked for.

@@ -356,7 +356,8 @@ reset search_path;
 --   grant select on sequence "public"."outbox_events_seq_seq" to walpost_relay;
 --   grant select on "My-App"."Out.Box" to walpost_relay;
 --   grant select on sequence "My-App"."Out.Box_seq_seq" to walpost_relay;
--- Who the slot's holder is, and the oldest transaction, is shown with:
+-- Optional: to show who holds the slot, and the oldest transaction. The owner of the tables
+-- may not grant this; a superuser may, or a role with the admin option on pg_read_all_stats:
 --   grant pg_read_all_stats to walpost_relay;
 -- The application inserts, and nothing else:
 --   grant insert (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version, payload, occurred_at, tenant_id, traceparent, tracestate, headers) on "public"."outbox_events" to ...;
