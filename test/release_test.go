@@ -56,6 +56,12 @@ func checkDownloads(t *testing.T, repo, version string) {
 		t.Errorf("the files are not the same, or not four:\n%s\n%s", sums[0], sums[1])
 	}
 	runIn(t, filepath.Join(repo, "dist"), nil, "sha256sum", "--check", "SHA256SUMS")
+	folder := fmt.Sprintf("walpost_%s_linux_%s", strings.TrimPrefix(version, "v"), runtime.GOARCH)
+	readme := runIn(t, filepath.Join(repo, "dist"), nil, "tar", "--extract", "--to-stdout", "--file", folder+".tar.gz", folder+"/README.md")
+	if !strings.Contains(readme, "./walpost init") || !strings.Contains(readme, "/blob/"+version+"/docs/quickstart.md") ||
+		strings.Contains(readme, "no release yet") || strings.Contains(readme, "go build") {
+		t.Errorf("the README of the archive:\n%s", readme)
+	}
 
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
 		t.Skip("the package was not installed: that needs dpkg, and root")
@@ -86,7 +92,7 @@ func TestRelease(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("a release is made on Linux")
 	}
-	testkit.DependOn(t, "..", "outbox", ".ci", "deploy")
+	testkit.DependOn(t, "..", "outbox", ".ci", "deploy", "README.md")
 	const version = "v0.0.1"
 	repo, proxy := filepath.Join(t.TempDir(), "walpost"), t.TempDir()
 	run := func(dir string, env []string, args ...string) string {
