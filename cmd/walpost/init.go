@@ -30,7 +30,7 @@ type initFlags struct {
 	wait  time.Duration
 	print bool
 
-	consumer bool
+	consumer, consumerOnly bool
 
 	copy, original bool
 	reason         string
@@ -69,6 +69,7 @@ publication is empty.`,
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long the slot may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print, also print the tables that a consumer keeps")
+	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print, print only those, for the consumer's database")
 	flags.BoolVar(&f.copy, "copy", false, "the database was copied from another one, and gets a relay and topics of its own")
 	flags.BoolVar(&f.original, "original", false, "the database is no copy, and the relay of the other one is stopped")
 	flags.StringVar(&f.reason, "reason", "", "with --copy, why what is in quarantine or in a gap is given up")
@@ -76,12 +77,15 @@ publication is empty.`,
 }
 
 func (a *app) init(cmd *cobra.Command, f initFlags) error {
-	if f.consumer && !f.print {
+	if (f.consumer || f.consumerOnly) && !f.print {
 		return cli.UsageError("--consumer goes with --print: a consumer's tables belong to its own database",
 			"add --print and run the SQL there, or call outbox.Migrate in the consumer")
 	}
 	if f.copy && f.original || (f.copy || f.original) && (f.print || !f.checkpoint) {
 		return cli.UsageError("--copy and --original exclude each other, --print and --checkpoint=false", "see docs/high-availability.md")
+	}
+	if f.consumerOnly {
+		return a.printSQL(setup.Options{}, setup.ConsumerSQL)
 	}
 	need := config.NeedPostgres
 	if f.print {
@@ -104,12 +108,14 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	opt := setup.Options{
 		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: wire.SlotTables(cfg.Postgres.Tables),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
+		CheckIDs:  wire.CheckIDs(cfg),
 		Messages:  cfg.Messages(),
 		Marks:     cfg.Postgres.MarkColumn,
 		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,
 		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
+		NoteOlder: a.connector == nil && cfg.Origin("postgres.snapshot") == "default",
 	}
 	run, print := setup.Run, setup.SQL
 	if cfg.Source == config.SourcePoll {
@@ -163,7 +169,7 @@ func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []sl
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfGenerated(ctx, conn, cfg)
-	a.warnOfHeaders(ctx, conn, cfg)
+	a.warnOfMapping(ctx, conn, cfg)
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source == config.SourceSlot {
 		a.warnOfMinor(info)
 	}
@@ -194,8 +200,9 @@ func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.C
 	}
 }
 
-// warnOfHeaders names the columns of headers that a table lacks. That is no error: a migration may add them later.
-func (a *app) warnOfHeaders(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+// warnOfMapping names the columns of headers that a table lacks, and what wire.MappingWarnings finds. That is no
+// error: a migration may add a column later, and not every consumer reads ids and headers.
+func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	for _, t := range cfg.Postgres.Tables {
 		table := slot.Table{Schema: t.Schema, Name: t.Name}
 		def, err := slot.FindTable(ctx, conn, table)
@@ -207,6 +214,11 @@ func (a *app) warnOfHeaders(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
 				a.warn(fmt.Sprintf("table %s has no column %s: events come without this header", table, names[0]),
 					"correct the headers of the table in the configuration, or add the column")
+			}
+		}
+		if a.connector == nil {
+			for _, w := range wire.MappingWarnings(ctx, conn, cfg, def) {
+				a.warn(w.Text, w.Way)
 			}
 		}
 	}
@@ -267,7 +279,7 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		return err
 	}
 	if result.Older > 0 { // only the operator knows whether another tool has published them
-		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next
+		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next + " --snapshot none"
 	}
 	_, err := fmt.Fprintf(a.stdout, "next: %s\n", next)
 	return err
