@@ -54,3 +54,16 @@ func LastTopicChange(ctx context.Context, conn *pgx.Conn, slot string) (*TopicCh
 	change, err := topicChange(conn.QueryRow(ctx, readTopic, slot))
 	return change, noStore(err)
 }
+
+// LastTopic is the template of the last relay of a slot; empty: no relay has noted one.
+func LastTopic(ctx context.Context, conn *pgx.Conn, slot string) (string, error) {
+	var topic []string
+	err := conn.QueryRow(ctx, readTopic, slot).Scan(&topic)
+	if errors.Is(err, pgx.ErrNoRows) || err == nil && len(topic) == 0 {
+		return "", nil
+	}
+	if err != nil {
+		return "", noStore(err)
+	}
+	return topic[0], nil
+}

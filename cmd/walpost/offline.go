@@ -2,14 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -36,44 +39,78 @@ func inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Inf
 	return slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 }
 
-// withRelay calls f, which waits for something that a relay does, while one runs: the one that
-// is there, or else one in this process, which is stopped when f returns. alone says that
-// it was this one.
-func (a *app) withRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
+// refuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
+// did: the shell of an operator may lack the relay's settings. Only "walpost run" changes the template.
+func (a *app) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	if a.connector != nil { // its file names the topics, and there is no template
+		return nil
+	}
+	last, err := checkpoint.LastTopic(ctx, conn, cfg.Postgres.Slot)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return setupExit(pg.Describe(err))
+	}
+	if last == "" || last == cfg.Topic {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", cfg.Postgres.Slot, last, cfg.Topic),
+		Way: "add --topic " + shellQuote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
+	}
+}
+
+// ownRelay gives the configuration with which this process may relay. It is nil where a relay runs.
+func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) (*config.Config, error) {
 	cfg, err := a.load(cmd, config.NeedPostgres)
 	if err != nil {
-		return "", false, err
+		return nil, err
 	}
 	info, err := inspect(ctx, conn, cfg)
 	if err != nil {
-		return "", false, setupExit(err)
+		return nil, setupExit(err)
 	}
 	users, err := slot.Users(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
-		return "", false, setupExit(err)
+		return nil, setupExit(err)
 	}
 	if info.Active || len(users) > 0 {
-		outcome, err = f(ctx)
-		return outcome, false, err
+		return nil, nil
 	}
 	next, err := replacedBy(ctx, conn, info)
 	if err != nil {
-		return "", false, err
+		return nil, err
 	}
 	if next != "" {
-		return "", false, &cli.Exit{
+		return nil, &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q took the place of slot %q: a relay of the old slot would publish again what the new one has published", next, info.Name),
 			Way: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and says what to do when it has events in quarantine`, info.Name),
 		}
 	}
 	if cfg, err = a.load(cmd, config.NeedPostgres|config.NeedSink); err != nil {
-		return "", false, err
+		return nil, err
 	}
 	if cfg.Sink != config.SinkKafka {
-		return "", false, cli.UsageError(fmt.Sprintf("--sink %s publishes nothing", cfg.Sink), "leave it away")
+		return nil, cli.UsageError(fmt.Sprintf("--sink %s publishes nothing", cfg.Sink), "leave it away")
 	}
 	if err := a.refuseNewKafka(ctx, conn, cfg); err != nil {
+		return nil, err
+	}
+	if err := a.refuseOtherTopics(ctx, conn, cfg); err != nil {
+		return nil, err
+	}
+	return cfg, nil
+}
+
+// withRelay calls f, which waits for something that a relay does, while one runs: the one that
+// is there, or else one in this process, which is stopped when f returns. alone says that
+// it was this one.
+func (a *app) withRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
+	cfg, err := a.ownRelay(ctx, cmd, conn)
+	if err != nil {
 		return "", false, err
+	}
+	if cfg == nil {
+		outcome, err = f(ctx)
+		return outcome, false, err
 	}
 	cfg.Admin.Listen = "" // the next relay's
 	if cfg.Origin("log.level") == "default" {

@@ -37,6 +37,11 @@ func (r *quarantineRun) act(op operation, do func(ctx context.Context) (string, 
 	if r.flags.plan {
 		return op.print(r.app)
 	}
+	if r.flags.offline { // a refusal comes before the change, so that the corrected command still finds its events
+		if _, err := r.app.ownRelay(r.cmd.Context(), r.cmd, r.conn); err != nil {
+			return err
+		}
+	}
 	op.reason = r.flags.reason
 	return r.app.operate(r.cmd, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }

@@ -176,6 +176,11 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) error {
 	if f.remaking == nil {
 		r := f.run
+		if f.topic == nil { // the template makes the topic
+			if err := r.app.refuseOtherTopics(ctx, r.conn, r.cfg); err != nil {
+				return fmt.Errorf("%w: %w", errNoTranslation, err)
+			}
+		}
 		translator, err := f.translation(ctx)
 		if err != nil {
 			return errors.Join(errNoTranslation, err)

@@ -182,6 +182,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if left, err := checkpoint.Read(ctx, r.conn, cfg.Postgres.Slot); err == nil && relay.InDoubt(left) != nil {
 		return &cli.Exit{Code: cli.Decision, Err: relay.InDoubt(left)}
 	}
+	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
+		return err
+	}
 	if f.resume != "" {
 		err = r.resumed(ctx)
 	} else {

@@ -36,6 +36,18 @@ func TestOffline(t *testing.T) {
 	if _, stderr, code := o.run("quarantine", "retry", "--all", "--offline"); code != 3 || !strings.Contains(stderr, "MESSAGE_TOO_LARGE") {
 		t.Errorf("retry of what is refused still: exit %d\n%s", code, stderr)
 	}
+	// The shell of an operator may lack the relay's topic template.
+	shell := *o
+	shell.prefix += "_other"
+	refuses := func(args ...string) {
+		t.Helper()
+		if _, stderr, code := shell.run(args...); code != 4 || !strings.Contains(stderr, "--topic '"+o.prefix+".<aggregate_type>'") {
+			t.Fatalf("%v with another template: exit %d\n%s", args, code, stderr)
+		}
+	}
+	refuses("quarantine", "discard", fmt.Sprint(ids[0]), "--offline", "--reason", "test data")
+	refuses("replay", "--from", "1h")
+	refuses("drain")
 	o.must("quarantine", "discard", fmt.Sprint(ids[0]), "--offline", "--reason", "test data")
 	if n := o.quarantined("behind"); n != 4 {
 		t.Errorf("%d events are held, want those of two keys", n)
@@ -49,6 +61,7 @@ func TestOffline(t *testing.T) {
 
 	o.insertLarge("doc", "a", 10, 10)
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	refuses("recover", "--offline")
 	if out := o.must("recover", "--offline"); !strings.Contains(out, "are published from the table") {
 		t.Errorf("recover: %s", out)
 	}
