@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -118,6 +119,25 @@ func ReadCleaned(ctx context.Context, db Executor, from, to time.Time) ([]Cleane
 		return c, err
 	})
 	return list, noStore(err)
+}
+
+// othersSQL finds the outbox tables that only relays of other slots publish.
+const othersSQL = `
+select coalesce(array_agg(name), '{}') from (
+  select substr(e, strpos(e, ' ') + 1) as name from walpost.checkpoint k, unnest(k.tables) e group by 1 having bool_and(k.slot <> $1)) t
+ where name <> all ($2)`
+
+// CleanedOf is ReadCleaned for the relay of a slot, which has these tables now. It leaves out the outboxes of other relays.
+func CleanedOf(ctx context.Context, conn *pgx.Conn, slot string, tables []string, from, to time.Time) ([]Cleaned, error) {
+	list, err := ReadCleaned(ctx, conn, from, to)
+	if err != nil {
+		return nil, err
+	}
+	var others []string
+	if err := conn.QueryRow(ctx, othersSQL, slot, tables).Scan(&others); err != nil {
+		return nil, noStore(err)
+	}
+	return slices.DeleteFunc(list, func(c Cleaned) bool { return slices.Contains(others, c.Table) }), nil
 }
 
 // RetentionHold keeps rows of a tenant, of an aggregate, or of all aggregates of a type.

@@ -62,6 +62,8 @@ Rows that were written while an older transaction was open are left out, too: re
 says from when to when. What was replaced in quarantine is published as it was replaced.
 Aggregates that have events in quarantine now are refused. Where an outbox table was
 renamed, and a new one has its name, both are read.
+Where cleanup has deleted rows of the selected time, replay publishes the rest, says so,
+and exits with 3. Without --from, the selected time begins with the first event.
 
 The run stops at Ctrl-C, and when Kafka refuses a record. Its name is printed first;
 with --resume it goes on. After a crash it repeats what it published in the last
@@ -219,7 +221,10 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if r.before != nil {
 		op.run = r.before.Run
 	}
-	return a.operate(cmd, r.conn, cfg.Postgres.Slot, op, r.publish)
+	if err := a.operate(cmd, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
+		return err
+	}
+	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), Way: "for their events, " + withoutRows}
 }
 
 // connect opens two connections. The rows come on one of them, as slowly as they are
@@ -302,11 +307,6 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.conn, slotName); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
-	cleaned, err := checkpoint.ReadCleaned(ctx, r.conn, r.sel.From, r.sel.To)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
-	}
-	r.plan.cleaned = len(cleaned) > 0
 	if bad := route.Refused(cfg.Topics.Allow, r.sel.ToTopic); r.sel.ToTopic != "" && bad != nil {
 		return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/wire"
@@ -32,6 +33,8 @@ type replayPlan struct {
 	Behind   bool   `json:"relay_is_behind"`
 	// Newer are rows that are left out because nothing tells whether they are published; null: there are none.
 	Newer *replayNewer `json:"newer_rows"`
+	// Cleaned is null where cleanup has deleted no row that may be selected.
+	Cleaned *replayCleaned `json:"deleted_between"`
 
 	search      *sink.Search
 	oldest      time.Time
@@ -41,7 +44,63 @@ type replayPlan struct {
 	topics      map[string]sink.TopicInfo
 	gaps        []checkpoint.Gap
 	lost        bool // the row at which the run had stopped
-	cleaned     bool // rows of the selected time were deleted
+}
+
+// replayCleaned is the part of the selected time in which cleanup has deleted rows. The ledger does not tell of which
+// topics or aggregates they were.
+type replayCleaned struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+func (c *replayCleaned) String() string {
+	return fmt.Sprintf("cleanup has deleted rows of that time, between %s and %s", c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
+}
+
+// withoutRows is how consumers get events whose rows are deleted.
+const withoutRows = "let the consumers read their topics again from there, or put the rows back from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)"
+
+// lookAtLedger finds out whether cleanup has deleted rows that may be selected. It comes after they are counted.
+func (r *replaying) lookAtLedger(ctx context.Context) error {
+	p, sel := &r.plan, r.sel
+	found := p.Events
+	for _, n := range p.Left {
+		found += n
+	}
+	if r.before != nil {
+		found += r.before.Events
+	}
+	if named := len(slices.Compact(slices.Sorted(slices.Values(sel.Events)))); named > 0 && found >= int64(named) {
+		return nil // each event that is named has its row
+	}
+	tables := make([]string, len(r.source.Tables))
+	for i, def := range r.source.Tables {
+		tables[i] = def.Table.String()
+	}
+	lines, err := checkpoint.CleanedOf(ctx, r.conn, r.cfg.Postgres.Slot, tables, sel.From, sel.To)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return setupExit(pg.Describe(err))
+	}
+	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
+		return nil
+	}
+	c := &replayCleaned{From: lines[0].Oldest, To: lines[0].Newest}
+	for _, line := range lines {
+		if line.Oldest.Before(c.From) {
+			c.From = line.Oldest
+		}
+		if line.Newest.After(c.To) {
+			c.To = line.Newest
+		}
+	}
+	if c.From.Before(sel.From) {
+		c.From = sel.From
+	}
+	if !sel.To.IsZero() && c.To.After(sel.To) {
+		c.To = sel.To
+	}
+	p.Cleaned = &replayCleaned{From: c.From.UTC(), To: c.To.UTC()}
+	return nil
 }
 
 // replayNewer are rows that were written after the oldest open transaction had begun.
@@ -155,6 +214,9 @@ func (r *replaying) count(ctx context.Context) error {
 			p.Newer.open = pinner(open) + "; to end it: " + open.End()
 		}
 	}
+	if err := r.lookAtLedger(ctx); err != nil {
+		return err
+	}
 	if err := r.lookAtTopics(ctx); err != nil {
 		return err
 	}
@@ -239,6 +301,9 @@ func (r *replaying) steps() []string {
 	if p.lost {
 		steps = append(steps, "begin with the table again: the row at which the run had stopped was deleted")
 	}
+	if p.Cleaned != nil {
+		steps = append(steps, "leave out events that have no row any more: "+p.Cleaned.String())
+	}
 	if p.Behind {
 		steps = append(steps, "leave out what the relay has yet to publish: it is behind, or does not run")
 	}
@@ -293,8 +358,8 @@ func (r *replaying) refused() error {
 	}
 	if p.Events == 0 {
 		e := &cli.Exit{Code: cli.Findings, Err: errors.New("no event is selected that is published and still in the table")}
-		if p.cleaned {
-			e.Way = "cleanup has deleted rows of that time: let the consumers read their topics again from there, or put the rows back from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)"
+		if p.Cleaned != nil {
+			e.Way = "cleanup has deleted rows of that time: " + withoutRows
 		}
 		if p.Newer != nil {
 			e.Err, e.Way = fmt.Errorf("%w; %s are left out", e.Err, p.Newer), p.later()

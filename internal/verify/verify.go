@@ -237,29 +237,18 @@ type balance struct {
 	doubles int64
 }
 
-// othersSQL finds the outbox tables that only relays of other slots publish.
-const othersSQL = `
-select coalesce(array_agg(name), '{}') from (
-  select substr(e, strpos(e, ' ') + 1) as name from walpost.checkpoint k, unnest(k.tables) e group by 1 having bool_and(k.slot <> $1)) t
- where name <> all ($2)`
-
 // readLedger adds the lines of the slot's tables up. Those from other times than the window count, too:
 // their records may have come late. The ledger knows the hour of deleted rows whose ids tell it, so the
 // window then begins and ends with one.
 func (r *comparison) readLedger(ctx context.Context) error {
-	list, err := checkpoint.ReadCleaned(ctx, r.Conn, time.Time{}, time.Time{})
-	if err != nil {
-		return err
-	}
-	var others []string
 	names := make([]string, len(r.Tables))
 	for i, def := range r.Tables {
 		names[i] = def.Table.String()
 	}
-	if err := r.Conn.QueryRow(ctx, othersSQL, r.Slot, names).Scan(&others); err != nil {
+	list, err := checkpoint.CleanedOf(ctx, r.Conn, r.Slot, names, time.Time{}, time.Time{})
+	if err != nil {
 		return pg.Describe(err)
 	}
-	list = slices.DeleteFunc(list, func(c checkpoint.Cleaned) bool { return slices.Contains(others, c.Table) })
 	cut := func(c *checkpoint.Cleaned, at time.Time) bool {
 		return !c.Slice.IsZero() && !at.IsZero() && c.Oldest.Before(at) && !c.Newest.Before(at)
 	}

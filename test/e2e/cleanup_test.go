@@ -77,6 +77,7 @@ func TestCleanup(t *testing.T) {
 	if out := o.must("cleanup", "--retention-published", "24h"); !strings.Contains(out, fmt.Sprintf("%d rows are deleted", plan.Rows)) || before-o.rows() != plan.Rows {
 		t.Errorf("%s, and %d rows are gone; planned were %d", out, before-o.rows(), plan.Rows)
 	}
+	o.replayWhatIsLeft(357)
 	o.must("hold", "remove", "1", "--reason", "it is over")
 	o.must("cleanup", "--retention-published", "24h")
 	if n := query[int](o, `select count(*)::int from `+o.table+` where aggregate_type = 'order'`); n != 0 {
@@ -107,6 +108,26 @@ func TestCleanup(t *testing.T) {
 		t.Error(text)
 	}
 	r.stop()
+}
+
+// replayWhatIsLeft: cleanup has deleted the old rows but for so many. A replay of their time says that it is not complete.
+func (o *outbox) replayWhatIsLeft(rows int) {
+	o.t.Helper()
+	const deleted = "cleanup has deleted rows of that time"
+	again := func(selection ...string) []string {
+		return append([]string{"replay", "--to-topic", o.topic("again"), "--rate", "0"}, selection...)
+	}
+	o.createTopic("again")
+	if plan := o.must(again("--from", "50h", "--to", "46h", "--plan")...); !strings.Contains(plan, deleted) {
+		o.t.Errorf("the plan does not tell of deleted rows:\n%s", plan)
+	}
+	stdout, stderr, code := o.run(again("--from", "50h", "--to", "46h")...)
+	if code != 3 || !strings.Contains(stdout, fmt.Sprintf("%d events are published again", rows)) || !strings.Contains(stderr, deleted) {
+		o.t.Errorf("replay of a time with deleted rows: exit %d\n%s%s", code, stdout, stderr)
+	}
+	// These lack nothing.
+	o.must(again("--event", query[string](o, `select min(event_id::text) from `+o.table+` where aggregate_type = 'order'`))...)
+	o.must(again("--from", "1h")...)
 }
 
 // TestCleanupThatFails: a relay that cannot delete published rows publishes, and says so after a
