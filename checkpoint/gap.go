@@ -207,17 +207,7 @@ func (g Gap) hint() string {
 		return `logical messages are in no table, so that walpost cannot publish them again: compare with what the services know, let them write again what is missing, and then close the gap: "walpost recover --give-up REASON"`
 	}
 	if g.Polled {
-		way := `"walpost replay --from TIME" publishes again what was written since TIME: take one before the first event that is missing`
-		if g.Marks.Column != "" {
-			way = g.Marks.way(g.Reason)
-		}
-		if !g.NotedAt.IsZero() {
-			way += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339)
-		}
-		if g.Reason == AnotherKafka {
-			way = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + way
-		}
-		return way + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+		return g.polledHint()
 	}
 	if g.Problem != "" {
 		return "it was tried: " + g.Problem
@@ -233,16 +223,6 @@ func (g Gap) hint() string {
 
 // Marks are in a column that has the time when a row was published. Without one, a row is published.
 type Marks struct{ Table, Column string } // as SQL has them
-
-// way is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
-func (m Marks) way(reason string) string {
-	if reason == PublicationChanged {
-		return fmt.Sprintf("insert into %s the rows of the old table whose %s is null: the relay publishes them", m.Table, m.Column)
-	}
-	return fmt.Sprintf("restart the relay, so that it knows what was discarded in quarantine; then "+
-		"update %s set %s = null where %[2]s >= 'TIME': the relay publishes again what it had published since TIME; take one before the first event that is missing",
-		m.Table, m.Column)
-}
 
 // OfMarks says of gaps that the rows have marks.
 func OfMarks(gaps []Gap, marks Marks) []Gap {

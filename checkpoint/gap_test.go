@@ -3,6 +3,7 @@ package checkpoint_test
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,21 @@ func TestHintNamesTheGap(t *testing.T) {
 	g := checkpoint.Gap{ID: 7, Problem: `nothing tells; "walpost recover --from TIME"`}
 	if want := `"walpost recover --gap 7 --from TIME"`; !strings.Contains(g.Hint(), want) {
 		t.Errorf("%s lacks %s", g.Hint(), want)
+	}
+}
+
+// TestHintOfWhatKafkaLacks: where Kafka has lost records, the time of the gap says nothing about the age of their events.
+func TestHintOfWhatKafkaLacks(t *testing.T) {
+	t.Parallel()
+	lost := map[checkpoint.Partition]int64{{Topic: "b"}: 0, {Topic: "a"}: 0, {Topic: "a", Number: 1}: 0}
+	for want, g := range map[string]checkpoint.Gap{
+		`"walpost replay --in-topic a,b".*"walpost verify".*--give-up`:  {Reason: checkpoint.KafkaLost, Lost: lost},
+		`"walpost replay --in-topic '\*'".*"walpost verify".*--give-up`: {Reason: checkpoint.AnotherKafka, Offsets: lost},
+		`any age.*take -infinity.*--give-up`:                            {Reason: checkpoint.KafkaLost, Marks: checkpoint.Marks{Table: "t", Column: "sent"}},
+	} {
+		if g.Polled = true; !regexp.MustCompile(want).MatchString(g.Hint()) || strings.Contains(g.Hint(), "take one before") {
+			t.Errorf("%s: %s", g.Reason, g.Hint())
+		}
 	}
 }
 

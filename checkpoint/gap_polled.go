@@ -1,0 +1,68 @@
+package checkpoint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// polledHint is how an operator fills a gap of a relay that polls.
+func (g Gap) polledHint() string {
+	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
+	anyAge := g.Reason == KafkaLost || g.Reason == AnotherKafka
+	var way string
+	switch {
+	case g.Marks.Column != "":
+		way = g.Marks.way(g.Reason, anyAge)
+	case anyAge:
+		way = `"walpost replay --in-topic ` + g.lackingTopics() + `" publishes again all that the table has of these topics`
+	default:
+		way = `"walpost replay --from TIME" publishes again what was written since TIME: take one before the first event that is missing`
+	}
+	if anyAge {
+		way = "events of any age may be missing: " + way
+	} else if !g.NotedAt.IsZero() {
+		way += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339)
+	}
+	if g.Reason == AnotherKafka {
+		way = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + way
+	}
+	if g.Marks.Column == "" { // verify cannot read rows with marks
+		way += `. Check that "walpost verify" finds no event missing`
+	}
+	return way + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+}
+
+// lackingTopics is the value of --in-topic for the topics that lack records.
+func (g Gap) lackingTopics() string {
+	var topics []string
+	if g.Reason == KafkaLost { // a gap that was read has them in Offsets
+		for _, p := range slices.AppendSeq(slices.Collect(maps.Keys(g.Lost)), maps.Keys(g.Offsets)) {
+			topics = append(topics, p.Topic)
+		}
+	}
+	slices.Sort(topics)
+	// The names come from a table, and the operator gives them to a shell. A hint has room for some of them.
+	list := strings.Join(slices.Compact(topics), ",")
+	if len(list) > 500 || strings.Trim(list, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-,") != "" {
+		list = ""
+	}
+	return cmp.Or(list, "'*'")
+}
+
+// way is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
+func (m Marks) way(reason string, anyAge bool) string {
+	if reason == PublicationChanged {
+		return fmt.Sprintf("insert into %s the rows of the old table whose %s is null: the relay publishes them", m.Table, m.Column)
+	}
+	take := "take one before the first event that is missing"
+	if anyAge {
+		take = "take -infinity, which means all rows"
+	}
+	return fmt.Sprintf("restart the relay, so that it knows what was discarded in quarantine; then "+
+		"update %s set %s = null where %[2]s >= 'TIME': the relay publishes again what it had published since TIME; %s",
+		m.Table, m.Column, take)
+}
