@@ -60,7 +60,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	defer tick.Stop()
 	said := guard.Stage(-1)
 	for {
-		v := judge(ctx, r.checkpointConn, r.cfg, r.info)
+		v := guard.Judge(guardInput(ctx, r.checkpointConn, r.cfg, r.info))
 		if v.Stage != said {
 			if err := a.printVerdict(&v, r.info); err != nil {
 				return err
@@ -91,22 +91,22 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	}
 }
 
-// judge says how near the limit is. How fast the WAL grows is told by what the relay has
+// guardInput is what tells how near the limit is. How fast the WAL grows is told by what the relay has
 // saved last.
-func judge(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Verdict {
+func guardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Input {
 	in := guard.Input{Slot: info, Budget: int64(cfg.Guard.WALBudget)}
 	if left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot); err == nil && left != nil {
 		in.Rate = guard.Since(info, uint64(left.LSN), left.SavedAt)
 	}
 	if !info.Active || info.LagBytes == nil || *info.LagBytes < muchLag {
-		return guard.Judge(in)
+		return in
 	}
 	// A relay that holds saves its checkpoint again and again. It knows since when the slot stands.
 	if live := fetchLive(ctx, cfg.Admin.Listen, info); live != nil && live.State == string(relay.Holding) && live.LagSeconds != nil && info.ConfirmedFlushLSN != nil {
 		since := info.ServerTime.Add(-time.Duration(*live.LagSeconds * float64(time.Second)))
 		in.Rate = max(in.Rate, guard.Since(info, uint64(*info.ConfirmedFlushLSN), since))
 	}
-	return guard.Judge(in)
+	return in
 }
 
 // reportGuard is the JSON of a verdict.

@@ -76,6 +76,7 @@ func (a *app) status(cmd *cobra.Command) error {
 		return a.withoutPostgres(cmd.Context(), cfg, err)
 	}
 	s.live = fetchLive(cmd.Context(), cfg.Admin.Listen, s.info)
+	s.wal = guard.Judge(s.live.completes(s.walInput))
 	s.elsewhere = a.otherKafkaProblem(cmd.Context(), cfg, s.info, s.kafka, s.live)
 	if err := a.printStatus(s); err != nil {
 		return err
@@ -119,6 +120,7 @@ type statusView struct {
 	kafkaOnly      checkpoint.KafkaOnlySummary
 	reused         error // a sequence gives the ids of lost events once more
 	standbys       []slot.OnStandby
+	walInput       guard.Input
 	wal            guard.Verdict
 	live           *liveStatus             // nil: no instance answered
 	late           time.Time               // all that was committed before is published, and events have waited for long since; zero: none have
@@ -145,7 +147,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if s.slotErr = slot.CheckSlot(s.info, cfg.Database); c.Messages() {
 		s.slotErr = slot.WithoutTable(s.slotErr)
 	}
-	s.wal = judge(ctx, conn, c, s.info)
+	s.walInput = guardInput(ctx, conn, c, s.info)
 	tables, err := a.tables(ctx, conn, c)
 	if err == nil {
 		s.published, err = slot.CheckPublication(ctx, conn, c.Postgres.Publication, tables)

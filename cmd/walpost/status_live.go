@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -40,6 +41,7 @@ type liveStatus struct {
 	unwritten   bool             // it knows of a gap that is not in the database yet
 	streaming   bool             // it has the slot
 	cluster     string           // the id of its Kafka cluster
+	wal         *admin.WALGuard  // nil: it has not looked yet
 }
 
 // livePoison is the event that stops progress.
@@ -114,7 +116,7 @@ func liveFrom(s *admin.Status) *liveStatus {
 		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
 		troubles: []*admin.Trouble{s.Cleanup, s.Clock}, publication: text(s.Publication), unwritten: slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID == 0 }),
-		streaming: s.Slot.Streaming, cluster: text(s.KafkaCluster),
+		streaming: s.Slot.Streaming, cluster: text(s.KafkaCluster), wal: s.WALGuard,
 	}
 	if p := s.Poison; p != nil {
 		live.Poison = &livePoison{
@@ -122,6 +124,21 @@ func liveFrom(s *admin.Status) *liveStatus {
 		}
 	}
 	return live
+}
+
+// completes gives a command without a budget for WAL what the instance judges by. So both find the same stage, and
+// the command sees at once when there is room again.
+func (l *liveStatus) completes(in guard.Input) guard.Input {
+	if l == nil || l.wal == nil || in.Budget > 0 {
+		return in
+	}
+	in.Budget, in.Rate, in.Others = l.wal.Budget, max(in.Rate, l.wal.Growth), l.wal.Growth
+	for stage := guard.Notice; stage <= guard.Release; stage++ {
+		if stage.String() == l.wal.Stage {
+			in.Before = stage
+		}
+	}
+	return in
 }
 
 // addTo adds what the instance says to what is known already, but nothing twice.

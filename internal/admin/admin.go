@@ -25,7 +25,7 @@ const (
 	grace    = time.Second // of answers under way at the end
 )
 
-// Options of a Server; all but Log and Way are required.
+// Options of a Server; all but Log, Way and WALGuard are required.
 type Options struct {
 	Listen   string // host:port; an empty host is every address
 	Snapshot func() relay.Snapshot
@@ -33,6 +33,7 @@ type Options struct {
 	Metrics  *metrics.Metrics
 	Log      *zap.Logger
 	Way      func(hint string) string // completes the commands in a hint; nil: they stay
+	WALGuard func() *WALGuard
 }
 
 // Server is the admin listener.

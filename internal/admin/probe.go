@@ -100,7 +100,11 @@ func (s *Server) status(r *http.Request) (int, any) {
 	if !ok {
 		return http.StatusServiceUnavailable, map[string]any{"error": locked}
 	}
-	return http.StatusOK, StatusFrom(snapshot, s.opt.Way)
+	status := StatusFrom(snapshot, s.opt.Way)
+	if s.opt.WALGuard != nil {
+		status.WALGuard = s.opt.WALGuard()
+	}
+	return http.StatusOK, status
 }
 
 // endpoints in the order in which they are listed to who asks for another.

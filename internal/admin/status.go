@@ -48,6 +48,7 @@ type Status struct {
 	Cleanup       *Trouble          `json:"cleanup_failed"` // published rows have not been deleted for long, or get no marks
 	ClockSkew     *float64          `json:"clock_skew_seconds"`
 	Clock         *Trouble          `json:"clock_wrong"` // a broker has refused the time of events
+	WALGuard      *WALGuard         `json:"wal_guard"`   // null before the first look, and where the relay polls
 	PollError     *string           `json:"poll_error"`
 	PolledAt      *time.Time        `json:"polled_at"`
 
@@ -120,6 +121,13 @@ type Maintenance struct {
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason"`
 	By     string    `json:"by"`
+}
+
+// WALGuard is what the relay has found at its last look at the WAL that is held back.
+type WALGuard struct {
+	Stage  string  `json:"stage"`
+	Budget int64   `json:"budget_bytes"` // 0: there is none
+	Growth float64 `json:"growth_bytes_per_second"`
 }
 
 // Trouble is what does not work, and what mends it.

@@ -72,6 +72,7 @@ type Verdict struct {
 	Limit string
 	Share float64       // used part of Limit
 	Left  time.Duration // time until Limit is reached; negative: it does not come nearer
+	Rate  float64       // at which the used part grows, in bytes a second
 	Fault Fault
 	Lost  bool // the slot is
 	// Others hold WAL beside the slot, as far as that is worth a word; the first one the most.
@@ -160,7 +161,7 @@ func (v *Verdict) consider(limit string, used, room int64, rate float64) {
 	if v.Limit != "" && share <= v.Share {
 		return
 	}
-	v.Limit, v.Share, v.Left = limit, share, -1
+	v.Limit, v.Share, v.Left, v.Rate = limit, share, -1, rate
 	if rate > 0 {
 		v.Left = time.Duration(min(float64(room)/rate, 1e8) * float64(time.Second))
 	}

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/metrics"
 )
@@ -29,6 +30,7 @@ func (w *wiring) guard(ctx context.Context) {
 		}
 		seen = o.At
 		v := watch.Look(o.At, o.Info)
+		w.guarded.Store(&admin.WALGuard{Stage: v.Stage.String(), Budget: watch.Budget, Growth: v.Rate})
 		w.metrics.Guarded(metrics.Guard{Stage: int(v.Stage), Left: v.Left, Budget: watch.Budget})
 		before := guard.Stage(w.stage.Swap(int32(v.Stage)))
 		own := *o.Info

@@ -187,7 +187,7 @@ func New(opt Options) (*Instance, error) {
 	}
 	if cfg.Admin.Listen != "" {
 		if i.admin, err = admin.New(admin.Options{
-			Listen: cfg.Admin.Listen, Snapshot: r.Snapshot, Live: r.Live, Metrics: m, Log: log, Way: w.opt.Way,
+			Listen: cfg.Admin.Listen, Snapshot: r.Snapshot, Live: r.Live, Metrics: m, Log: log, Way: w.opt.Way, WALGuard: w.guarded.Load,
 		}); err != nil {
 			return nil, err
 		}
@@ -278,12 +278,13 @@ type wiring struct {
 	metrics        *metrics.Metrics
 	store          *checkpoint.Store
 	slotMonitor    *slot.Monitor
-	kafka          *sink.Kafka             // nil: the sink is another one
-	stream         atomic.Pointer[session] // the newest
-	look           chan struct{}           // has room for one; see lookNow
-	primary        atomic.Pointer[written] // nil: not known, or not asked
-	stage          atomic.Int32            // a guard.Stage
-	cleanupBlocked atomic.Pointer[kept]    // nil: the last cleanup came to its end
+	kafka          *sink.Kafka                    // nil: the sink is another one
+	stream         atomic.Pointer[session]        // the newest
+	look           chan struct{}                  // has room for one; see lookNow
+	primary        atomic.Pointer[written]        // nil: not known, or not asked
+	stage          atomic.Int32                   // a guard.Stage
+	guarded        atomic.Pointer[admin.WALGuard] // nil before the first look
+	cleanupBlocked atomic.Pointer[kept]           // nil: the last cleanup came to its end
 	stays          atomic.Pointer[pg.Error]
 	// partitionsBlocked is nil where there are all partitions for times to come.
 	partitionsBlocked atomic.Pointer[kept]

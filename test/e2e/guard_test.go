@@ -83,6 +83,13 @@ func TestGuardNamesOthers(t *testing.T) {
 		t.Errorf("status without a budget: exit code %d\n%s", code, stdout)
 	}
 	r.stop()
+	r = o.start(append(budget, "--poll-interval", "1s")...)
+	r.awaitReady()
+	testkit.Await(t, "the relay's last stage", func() bool { return r.metric("walpost_wal_guard_stage") == 4 })
+	if stdout, stderr, code := o.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stdout, "release") || !strings.Contains(stderr, "archiving fails, which holds") {
+		t.Errorf("status beside a relay that has a budget: exit code %d\n%s%s", code, stdout, stderr)
+	}
+	r.stop()
 	if _, stderr, code := o.run(append([]string{"guard", "--once", "--guard-on-critical", "release"}, budget...)...); code != 3 || query[int](o, `select count(*)::int from walpost.gap`) > 0 {
 		t.Errorf("the slot is let go for the WAL of others: exit code %d\n%s", code, stderr)
 	}
