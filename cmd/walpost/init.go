@@ -127,6 +127,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 			return setupExit(err)
 		}
 	}
+	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
+		return err
+	}
 	ended := func(error) {}
 	if f.copy {
 		if ended, err = a.leaveToOriginal(cmd, cfg, f.reason); err != nil {
@@ -148,6 +151,28 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
 	return a.printSetup(result, followUp(cmd, cfg))
+}
+
+// refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.
+func (a *app) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error {
+	if cfg.Origin("source") != "default" {
+		return nil
+	}
+	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if pg.CheckSchemaOwners(ctx, conn.PgConn()) != nil {
+		return nil // the tables of another role are not read; the set-up refuses them, and says why
+	}
+	forgotten := a.forgottenSource(ctx, conn, cfg)
+	if forgotten != nil {
+		if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && info.Exists {
+			return nil
+		}
+	}
+	return forgotten
 }
 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What

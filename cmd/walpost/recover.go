@@ -128,6 +128,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		return err
 	}
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
+		if err := a.forgottenSource(ctx, r.books, cfg); err != nil {
+			return err
+		}
 		tables, err := a.tables(ctx, r.books, cfg)
 		if err == nil {
 			err = setup.CheckKnown(ctx, r.books, cfg.Postgres.Slot, tables)

@@ -75,6 +75,9 @@ func (a *app) status(cmd *cobra.Command) error {
 	if err != nil {
 		return a.withoutPostgres(cmd.Context(), cfg, err)
 	}
+	if s.noSource != nil && !s.hadSlot {
+		return s.noSource
+	}
 	s.live = fetchLive(cmd.Context(), cfg.Admin.Listen, s.info)
 	s.wal = guard.Judge(s.live.completes(s.walInput))
 	s.elsewhere = a.otherKafkaProblem(cmd.Context(), cfg, s.info, s.kafka, s.live)
@@ -109,6 +112,8 @@ type statusView struct {
 	at             time.Time
 	info           *slot.Info
 	slotErr        error // the slot is not what the relay needs
+	noSource       error // see forgottenSource
+	hadSlot        bool  // a checkpoint tells of it
 	published      *slot.Published
 	publicationErr error
 	inDoubt        error // the database may be a copy
@@ -141,6 +146,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	s := &statusView{cfg: c}
 	if s.info, err = slot.Inspect(ctx, conn, c.Postgres.Slot); err != nil {
 		return nil, err
+	}
+	if !s.info.Exists {
+		s.noSource = a.forgottenSource(ctx, conn, c)
 	}
 	s.lookAtPrimary(ctx, cfg, name)
 	s.at = s.info.ServerTime.UTC()
@@ -191,7 +199,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		}
 	}
 	if left, err := checkpoint.Read(ctx, conn, c.Postgres.Slot); err == nil {
-		s.inDoubt = relay.InDoubt(left)
+		s.inDoubt, s.hadSlot = relay.InDoubt(left), left != nil
 	}
 	var began bool
 	if s.late, began, err = checkpoint.Late(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -259,6 +267,9 @@ func (s *statusView) problems() problems {
 	var list problems
 	if s.unreachable != nil {
 		return knownWithout(s.unreachable, s.gaps, s.kafkaOnly, s.live)
+	}
+	if s.noSource != nil { // the slot may be lost all the same, so the rest is told, too
+		list = append(list, s.noSource)
 	}
 	if s.slotErr != nil {
 		list = append(list, s.slotErr)

@@ -50,6 +50,19 @@ func onlySlots(cmd *cobra.Command, cfg *config.Config) error {
 	return cli.UsageError("walpost "+name+" needs a replication slot, and source poll has none", way)
 }
 
+// forgottenSource is for a command that finds no slot. It is an error where a cursor has the slot's name, and the
+// configuration names no source: then the relay is probably one that polls, and a new slot would only hold WAL.
+func (a *app) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	if a.connector != nil || cfg.Origin("source") != "default" {
+		return nil
+	}
+	if cursor, err := checkpoint.ReadCursor(ctx, conn, cfg.Postgres.Slot+config.PollSuffix); err != nil || cursor == nil {
+		return nil // a role that may not read the cursors goes on as without them
+	}
+	return cli.UsageError(fmt.Sprintf("%q has a cursor for polling and no slot, and this command names no source", cfg.Postgres.Slot),
+		"add --source poll; if you mean a slot, as when you change to one, add --source slot")
+}
+
 // mostWaiting rows are counted, and not more.
 const mostWaiting = 10_000
 

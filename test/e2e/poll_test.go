@@ -254,7 +254,13 @@ func TestPollSwitch(t *testing.T) {
 	r := polled.start()
 	r.awaitPublished(100)
 
-	slot.must("init")
+	// A shell that only lacks the source is not led to a slot.
+	for _, command := range [][]string{{"status"}, {"recover", "--plan"}, {"init"}} {
+		if _, stderr, code := slot.run(command...); code != 2 || !strings.Contains(stderr, "add --source poll") || strings.Contains(stderr, "does not exist") {
+			t.Errorf("%s without a source: exit %d\n%s", command, code, stderr)
+		}
+	}
+	slot.must("init", "--source", "slot")
 	polled.awaitCount("order", load.count()+100)
 	r.stop()
 	r = slot.start()
