@@ -150,6 +150,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if a.connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
+	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
+		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
+	}
 	return a.printSetup(result, followUp(cmd, cfg))
 }
 

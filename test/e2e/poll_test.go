@@ -269,7 +269,9 @@ func TestPollSwitch(t *testing.T) {
 
 	polled.exec("delete from walpost.poll_cursor")
 	polled.exec("update walpost.checkpoint set lsn = lsn - (lsn - '0/0') % 8 + 4") // the new cursor still counts as moved
-	polled.must("init")
+	if stdout, stderr, code := polled.run("init"); code != 0 || !strings.Contains(stderr, "walpost replay") || strings.Contains(stdout+stderr, "--snapshot") {
+		t.Errorf("init does not name one way to fill the gap: exit %d\n%s%s", code, stdout, stderr)
+	}
 	slot.must("drain")
 	r.stop()
 	r = polled.start()
