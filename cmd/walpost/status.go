@@ -271,7 +271,9 @@ func (s *statusView) problems() problems {
 	if s.noSource != nil { // the slot may be lost all the same, so the rest is told, too
 		list = append(list, s.noSource)
 	}
-	if s.slotErr != nil {
+	if errors.Is(s.slotErr, slot.ErrLost) || errors.Is(s.slotErr, slot.ErrNotFound) && s.hadSlot {
+		list = append(list, &problem{text: s.slotErr.Error(), way: cli.Hint(s.slotErr) + ". A relay ends without its slot: start it again when recover has made the slot"})
+	} else if s.slotErr != nil {
 		list = append(list, s.slotErr)
 	}
 	if s.publicationErr != nil {
