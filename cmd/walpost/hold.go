@@ -15,6 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
+	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/wire"
 )
 
 type holdFlags struct {
@@ -50,7 +52,7 @@ database.`,
 	list := &cobra.Command{
 		Use: "list", Short: "Show the holds", Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, _ string) error { return a.listHolds(ctx, conn) })
+			return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, _ *config.Config) error { return a.listHolds(ctx, conn) })
 		},
 	}
 	remove := &cobra.Command{
@@ -64,7 +66,7 @@ database.`,
 }
 
 // onHolds connects, and says what is missing where there is no table.
-func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx.Conn, slot string) error) error {
+func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error) error {
 	cfg, err := a.load(cmd, config.NeedPostgres)
 	if err != nil {
 		return err
@@ -74,7 +76,7 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 		return err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
-	if err = do(cmd.Context(), conn, cfg.Postgres.Slot); errors.Is(err, checkpoint.ErrNoStore) {
+	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
 		return &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the table; "walpost init --print" shows the grants`}
 	}
 	return err
@@ -106,15 +108,44 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 	if f.plan {
 		return op.print(a)
 	}
-	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, slot string) error {
-		return a.operate(cmd, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			id, err := checkpoint.AddRetentionHold(ctx, conn, h)
-			if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+			if errors.Is(err, checkpoint.ErrNoStore) {
+				return "", err
+			}
+			if err != nil {
 				return "", setupExit(pg.Describe(err))
 			}
-			return fmt.Sprintf("hold %d: no row of %s is deleted from now on", id, holdText(&h)), err
+			covers := "its rows could not be counted"
+			if rows, err := a.countHeld(ctx, conn, cfg, id); err == nil {
+				if covers = "it covers " + plural(rows, "row") + " now"; rows > mostHeld {
+					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
+				}
+				if rows == 0 {
+					a.warn(fmt.Sprintf("hold %d covers no row of the configured tables yet", id),
+						fmt.Sprintf(`names are case sensitive. If one is misspelt, add the right hold, and end this one: "walpost hold remove %d --reason WHY"`, id))
+				}
+			}
+			return fmt.Sprintf("hold %d: no row of %s is deleted from now on; %s", id, holdText(&h), covers), nil
 		})
 	})
+}
+
+// mostHeld rows of a new hold are counted.
+const mostHeld = 1000
+
+// countHeld counts them, and one more.
+func (a *app) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config, id int64) (int, error) {
+	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
+	if err != nil {
+		return 0, err
+	}
+	tables, err := wire.RetentionTables(ctx, conn, translation, cfg.Retention.TimeColumn)
+	if err != nil {
+		return 0, err
+	}
+	return retention.CountHeld(ctx, conn, tables, id, mostHeld+1)
 }
 
 func holdText(h *checkpoint.RetentionHold) string {
@@ -149,8 +180,8 @@ func (a *app) removeHold(cmd *cobra.Command, f *holdFlags, number string) error 
 	if f.plan {
 		return op.print(a)
 	}
-	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, slot string) error {
-		return a.operate(cmd, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
 			if err == nil && !removed {
 				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), Way: `"walpost hold list" shows them`}

@@ -260,15 +260,8 @@ func youngerThan(ages []string) string {
 func oldest(ages []string) string { return "greatest(" + strings.Join(ages, ", ") + ")" }
 
 // fate is an SQL expression: what becomes of a row, which is named t. $1 is since when rows are
-// young. Where a column is missing, a hold that names it covers all rows.
+// young.
 func (r *rule) fate(t *Table) string {
-	same := func(held, column string) string {
-		if column == "" {
-			return "true"
-		}
-		column = "t." + pg.QuoteIdent(column)
-		return "(h." + held + " is null or h." + held + " in (" + column + "::text, concat(" + column + ")))" // char(n) without its spaces, and with them
-	}
 	published := youngerThan(r.published)
 	if r.blocked != "" {
 		published = "true"
@@ -279,8 +272,7 @@ func (r *rule) fate(t *Table) string {
        when ` + published + ` then '` + string(Unpublished) + `'
        when ` + youngerThan(r.last) + ` then '` + string(Last) + `'
        when exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = ` + t.id() + `) or ` + nameless(t) + ` then '` + string(Quarantined) + `'
-       when exists (select from walpost.hold h where (h.until is null or h.until > now()) and ` +
-		same("tenant_id", t.Tenant) + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID) + `) then '` + string(Held) + `'
+       when exists (select from walpost.hold h where (h.until is null or h.until > now()) and ` + covered(t) + `) then '` + string(Held) + `'
        else '` + deletable + `' end`
 }
 

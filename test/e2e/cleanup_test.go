@@ -69,7 +69,12 @@ func TestCleanup(t *testing.T) {
 	if _, stderr, code := o.run("hold", "add", "--aggregate", "order/3"); code != 2 || !strings.Contains(stderr, "--reason is missing") {
 		t.Errorf("a hold without a reason: exit %d\n%s", code, stderr)
 	}
-	o.must("hold", "add", "--aggregate", "order/3", "--reason", "a lawsuit")
+	if out := o.must("hold", "add", "--aggregate", "order/3", "--reason", "a lawsuit"); !strings.Contains(out, "it covers 357 rows now") {
+		t.Errorf("the rows of a hold are not counted: %s", out)
+	}
+	if _, stderr, code := o.run("hold", "add", "--aggregate", "Order/4", "--reason", "misspelt"); code != 0 || !strings.Contains(stderr, "hold 2 covers no row") {
+		t.Errorf("a hold without rows: exit %d\n%s", code, stderr)
+	}
 	plan := o.planCleanup()
 	if plan.Rows != 2500-357 || plan.Kept["held"] != 357 {
 		t.Errorf("with a hold: %+v", plan)

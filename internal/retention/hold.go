@@ -1,0 +1,41 @@
+package retention
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// covered is a condition: the hold h covers the row t. Where a column is missing, a hold that names it covers all rows.
+func covered(t *Table) string {
+	same := func(held, column string) string {
+		if column == "" {
+			return "true"
+		}
+		column = "t." + pg.QuoteIdent(column)
+		return "(h." + held + " is null or h." + held + " in (" + column + "::text, concat(" + column + ")))" // char(n) without its spaces, and with them
+	}
+	return same("tenant_id", t.Tenant) + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
+}
+
+// CountHeld counts the rows that a hold covers, up to most. No index helps with that, so it fails on a table that
+// takes more than two seconds.
+func CountHeld(ctx context.Context, conn *pgx.Conn, tables []Table, hold int64, most int) (rows int, err error) {
+	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "set local statement_timeout = '2s'"); err != nil {
+			return err
+		}
+		for i := range tables {
+			t, n := &tables[i], 0
+			sql := "select count(*) from (select from " + pg.QuoteQualified(t.Def.Schema, t.Def.Name) + " t, walpost.hold h where h.id = $1 and " + covered(t) + " limit $2) held"
+			if err := tx.QueryRow(ctx, sql, hold, most-rows).Scan(&n); err != nil {
+				return err
+			}
+			rows += n
+		}
+		return nil
+	})
+	return rows, err
+}
