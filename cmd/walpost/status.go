@@ -76,7 +76,11 @@ func (a *app) status(cmd *cobra.Command) error {
 	if err != nil {
 		return a.withoutPostgres(cmd.Context(), cfg, err)
 	}
+	if s.noSource != nil && !s.hadSlot {
+		return s.noSource
+	}
 	s.live = fetchLive(cmd.Context(), cfg.Admin.Listen, s.info)
+	s.wal = guard.Judge(s.live.completes(s.walInput))
 	s.elsewhere = a.otherKafkaProblem(cmd.Context(), cfg, s.info, s.kafka, s.live)
 	if err := a.printStatus(s); err != nil {
 		return err
@@ -109,6 +113,8 @@ type statusView struct {
 	at             time.Time
 	info           *slot.Info
 	slotErr        error // the slot is not what the relay needs
+	noSource       error // see forgottenSource
+	hadSlot        bool  // a checkpoint tells of it
 	published      *slot.Published
 	publicationErr error
 	inDoubt        error // the database may be a copy
@@ -120,6 +126,7 @@ type statusView struct {
 	kafkaOnly      checkpoint.KafkaOnlySummary
 	reused         error // a sequence gives the ids of lost events once more
 	standbys       []slot.OnStandby
+	walInput       guard.Input
 	wal            guard.Verdict
 	live           *liveStatus             // nil: no instance answered
 	late           time.Time               // all that was committed before is published, and events have waited for long since; zero: none have
@@ -142,12 +149,15 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if s.info, err = slot.Inspect(ctx, conn, c.Postgres.Slot); err != nil {
 		return nil, err
 	}
+	if !s.info.Exists {
+		s.noSource = a.forgottenSource(ctx, conn, c)
+	}
 	s.lookAtPrimary(ctx, cfg, name)
 	s.at = s.info.ServerTime.UTC()
 	if s.slotErr = slot.CheckSlot(s.info, cfg.Database); c.Messages() {
 		s.slotErr = slot.WithoutTable(s.slotErr)
 	}
-	s.wal = judge(ctx, conn, c, s.info)
+	s.walInput = guardInput(ctx, conn, c, s.info)
 	tables, err := a.tables(ctx, conn, c)
 	if err == nil {
 		s.published, err = slot.CheckPublication(ctx, conn, c.Postgres.Publication, tables)
@@ -191,7 +201,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		}
 	}
 	if left, err := checkpoint.Read(ctx, conn, c.Postgres.Slot); err == nil {
-		s.inDoubt = relay.InDoubt(left)
+		s.inDoubt, s.hadSlot = relay.InDoubt(left), left != nil
 	}
 	var began bool
 	if s.late, began, err = checkpoint.Late(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -263,7 +273,12 @@ func (s *statusView) problems() problems {
 	if s.unreachable != nil {
 		return knownWithout(s.unreachable, s.gaps, s.kafkaOnly, s.live)
 	}
-	if s.slotErr != nil {
+	if s.noSource != nil { // the slot may be lost all the same, so the rest is told, too
+		list = append(list, s.noSource)
+	}
+	if errors.Is(s.slotErr, slot.ErrLost) || errors.Is(s.slotErr, slot.ErrNotFound) && s.hadSlot {
+		list = append(list, &problem{text: s.slotErr.Error(), way: cli.Hint(s.slotErr) + ". A relay ends without its slot: start it again when recover has made the slot"})
+	} else if s.slotErr != nil {
 		list = append(list, s.slotErr)
 	}
 	if s.publicationErr != nil {

@@ -254,7 +254,13 @@ func TestPollSwitch(t *testing.T) {
 	r := polled.start()
 	r.awaitPublished(100)
 
-	slot.must("init")
+	// A shell that only lacks the source is not led to a slot.
+	for _, command := range [][]string{{"status"}, {"recover", "--plan"}, {"init"}} {
+		if _, stderr, code := slot.run(command...); code != 2 || !strings.Contains(stderr, "add --source poll") || strings.Contains(stderr, "does not exist") {
+			t.Errorf("%s without a source: exit %d\n%s", command, code, stderr)
+		}
+	}
+	slot.must("init", "--source", "slot")
 	polled.awaitCount("order", load.count()+100)
 	r.stop()
 	r = slot.start()
@@ -263,7 +269,9 @@ func TestPollSwitch(t *testing.T) {
 
 	polled.exec("delete from walpost.poll_cursor")
 	polled.exec("update walpost.checkpoint set lsn = lsn - (lsn - '0/0') % 8 + 4") // the new cursor still counts as moved
-	polled.must("init")
+	if stdout, stderr, code := polled.run("init"); code != 0 || !strings.Contains(stderr, "walpost replay") || strings.Contains(stdout+stderr, "--snapshot") {
+		t.Errorf("init does not name one way to fill the gap: exit %d\n%s%s", code, stdout, stderr)
+	}
 	slot.must("drain")
 	r.stop()
 	r = polled.start()
