@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/metrics"
 	"github.com/walpost/walpost/internal/relay"
@@ -165,11 +166,17 @@ func (s *Server) handler() http.Handler {
 	return mux
 }
 
-// stdlog is the logger in the form that net/http and the metrics handler take.
+// stdlog is for the errors of the HTTP libraries. Clients decide how many there are, so it
+// writes one line a minute. The sampler counts by the message, which is always the same.
 func (s *Server) stdlog() *log.Logger {
-	l, err := zap.NewStdLogAt(s.log.Named("admin"), zap.WarnLevel)
-	if err != nil { // only for a level that does not exist
-		return log.New(io.Discard, "", 0)
-	}
-	return l
+	return log.New(errorLog{s.log.Named("admin").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(core, time.Minute, 1, 0)
+	}))}, "", 0)
+}
+
+type errorLog struct{ log *zap.Logger }
+
+func (l errorLog) Write(line []byte) (int, error) {
+	l.log.Warn("the admin listener could not answer; more of these within a minute are not logged", zap.String("error", strings.TrimSpace(string(line))))
+	return len(line), nil
 }
