@@ -559,3 +559,18 @@ func TestSourcePoll(t *testing.T) {
 		t.Errorf("slot %q, pooled %t, database %q", cfg.Postgres.Slot, pg.IsPooled(conn), conn.Database)
 	}
 }
+
+// TestPasswordAsAKey: a typing error makes a key of a password, or of its end.
+func TestPasswordAsAKey(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"kafka: {sasl: {password:hunter2}}", "kafka: {sasl: {password: a,hunter2}}", "kafka: {tls: {key_password: a,hunter2: b}}",
+		"kafka: {sasl.password: a,hunter2}", "kafka: {sasl.password:hunter2: b}", "postgres: {dsn: host=a,b password=hunter2}",
+		"kafka: {sasl: {password: a,hunter2,hunter2}}",
+	} {
+		_, err := world{args: []string{"--config=x"}, files: map[string]string{"x": text}}.load(t)
+		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "x:1: unknown key") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

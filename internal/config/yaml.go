@@ -90,7 +90,7 @@ func (f *file) section(prefix string, n *yaml.Node, options []Option) {
 		case isSection:
 			f.section(name+".", value, options)
 		default:
-			f.unknown(prefix, key, options)
+			f.unknown(prefix, key, value, options)
 		}
 	})
 }
@@ -116,7 +116,7 @@ func lookup(options []Option, name string) keyKind {
 	return isUnknown
 }
 
-func (f *file) unknown(prefix string, key *yaml.Node, options []Option) {
+func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
 	name := prefix + key.Value
 	if way, ok := refused(name); ok {
 		f.fail(key.Line, name+" cannot be set", way)
@@ -124,10 +124,12 @@ func (f *file) unknown(prefix string, key *yaml.Node, options []Option) {
 	}
 	var siblings, leaves []string
 	byLeaf := map[string]string{}
+	secret := noKey(key, value)
 	for i := range options {
 		full := options[i].Name
 		if rest, ok := strings.CutPrefix(full, prefix); ok {
-			sibling, _, _ := strings.Cut(rest, ".")
+			sibling, _, below := strings.Cut(rest, ".")
+			secret = secret || options[i].Secret && !below
 			siblings = append(siblings, sibling)
 		}
 		leaf := full[strings.LastIndex(full, ".")+1:]
@@ -140,7 +142,17 @@ func (f *file) unknown(prefix string, key *yaml.Node, options []Option) {
 	} else if s, ok := Closest(key.Value, leaves); ok {
 		way = fmt.Sprintf("did you mean %q?", byLeaf[s])
 	}
+	if secret {
+		f.fail(key.Line, fmt.Sprintf("unknown key at column %d; it is not shown, because it may be a part of a password", key.Column),
+			way+` (YAML needs a space after ":", and quotes around a value with ",")`)
+		return
+	}
 	f.fail(key.Line, fmt.Sprintf("unknown key %q", name), way)
+}
+
+// noKey says that a key looks like a piece of a value, as in {password:a} or {password: a,b}.
+func noKey(key, value *yaml.Node) bool {
+	return strings.ContainsAny(key.Value, ":=@ ") || value.ShortTag() == "!!null" && value.Value == ""
 }
 
 // mapping calls each for the pairs of n, which must be a mapping without
@@ -161,7 +173,10 @@ func (f *file) mapping(name string, n *yaml.Node, each func(key, value *yaml.Nod
 			f.fail(key.Line, what+": expected a plain key", "write key: value; anchors and merges are not used")
 			continue
 		}
-		if first, ok := seen[key.Value]; ok {
+		if first, ok := seen[key.Value]; ok && noKey(key, value) {
+			f.fail(key.Line, fmt.Sprintf("a key is given twice, first on line %d", first), "keep one of them")
+			continue
+		} else if ok {
 			f.fail(key.Line, fmt.Sprintf("key %q is given twice, first on line %d", strings.TrimPrefix(name+"."+key.Value, "."), first), "keep one of them")
 			continue
 		}
