@@ -2,7 +2,11 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -20,9 +24,11 @@ const (
        else false end`
 )
 
+var numberedTables = []string{"gap", "quarantine", "operator_log"}
+
 func ofNumbered(sql, separator string) string {
 	var list []string
-	for _, table := range []string{"gap", "quarantine", "operator_log"} {
+	for _, table := range numberedTables {
 		list = append(list, strings.ReplaceAll(sql, "TABLE", table))
 	}
 	return strings.Join(list, separator)
@@ -38,10 +44,12 @@ func NumbersBehind() string { return ofNumbered(behind, "\n    or ") }
 // transaction that is too late.
 func numbered(ctx context.Context, db Executor, statement func() error) error {
 	err := statement()
-	if pg.SQLState(err) != "23505" {
+	taken, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || taken.Code != "23505" || !slices.Contains(numberedTables, taken.TableName) {
 		return err
 	}
-	rows, failed := db.Query(ctx, Renumber())
+	// Only that sequence: the relay's role may not set the one of the log.
+	rows, failed := db.Query(ctx, "select "+strings.ReplaceAll(renumber, "TABLE", taken.TableName))
 	if failed == nil {
 		rows.Close()
 		failed = rows.Err()

@@ -52,8 +52,9 @@ func Grants(role string) []string {
 	return []string{
 		"grant usage on schema walpost to " + role,
 		"grant select, insert, update, delete on " + strings.Join(others, ", ") + " to " + role,
-		"grant select, insert on " + log + " to " + role,
-		"grant update on all sequences in schema walpost to " + role,
+		// Not the log's id, nor its sequence: with the last number there is, no command could be logged any more.
+		"grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on " + log + " to " + role,
+		"grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to " + role,
 	}
 }
 

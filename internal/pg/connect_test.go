@@ -189,3 +189,18 @@ func TestConnectUnreachable(t *testing.T) {
 		t.Error("an unreachable server does not pass")
 	}
 }
+
+// TestPasswordInTheUser: where the colon of a URL is escaped, the password is a part of the role's name.
+func TestPasswordInTheUser(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"u:" + secret, "u;pwd=" + secret, "u:" + secret + strings.Repeat("x", 70)} {
+		host, port, _ := net.SplitHostPort(refuse(t, "28000", fmt.Sprintf(`role "%.63s" does not exist`, user)))
+		cfg, err := ParseDSN("host=" + host + " port=" + port + " sslmode=disable user=" + user)
+		must.OK(t, err)
+		_, err = Connect(t.Context(), cfg, "walpost/x/test")
+		e := Describe(err)
+		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.Way); strings.Contains(text, secret) || !strings.Contains(text, "does not exist") {
+			t.Errorf("%s", text)
+		}
+	}
+}

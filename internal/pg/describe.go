@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"syscall"
 
@@ -62,10 +63,23 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 	default:
 		what, e.Way = describeNetwork(err)
 	}
-	names := unknown(cfg)
+	tails := userTails(cfg.User)
+	e.Way = scrub(e.Way, tails...)
+	names := append(tails, unknown(cfg)...)
 	e.Text = scrub("connect to PostgreSQL at "+addresses(cfg)+": "+scrub(what, names...), cfg.Password)
 	e.Err = &scrubbed{err: err, secrets: append(names, cfg.Password)}
 	return e
+}
+
+// userTails is what may be a password in the name of a role, as with user%3Apassword in a URL. It comes as it
+// is, as it is in quotes, and as the server cuts it off.
+func userTails(user string) []string {
+	const longestName = 63
+	i := strings.IndexAny(user, ":;=")
+	if i < 0 {
+		return nil
+	}
+	return []string{user[i:], strings.ReplaceAll(user[i:], `"`, `""`), user[i:min(len(user), max(longestName, i+1))]}
 }
 
 // unknown are the parameters that the DSN alone has named. One that the server does not know may be
@@ -80,6 +94,8 @@ func unknown(cfg *pgconn.Config) (names []string) {
 	}
 	return names
 }
+
+var ownSequence = regexp.MustCompile(`\b(gap|quarantine|operator_log)_id_seq\b`)
 
 func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, way string) {
 	what = fmt.Sprintf("%s (SQLSTATE %s)", pe.Message, pe.Code)
@@ -110,6 +126,10 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, way string) {
 			way = "raise max_wal_senders and restart the server, or end a replication client that is not needed"
 		} else {
 			way = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed"
+		}
+	case "2200H":
+		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {
+			way = "a role has set the sequence to its end. Set it back as the owner of the schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
 		}
 	case lockNotAvailable:
 		way = pe.Hint

@@ -348,8 +348,8 @@ reset search_path;
 -- the role, and the relay sslmode=verify-full, so that only this server gets it.
 --   grant usage on schema walpost to walpost_relay;
 --   grant select, insert, update, delete on walpost.checkpoint, walpost.checkpoint_offset, walpost.gap, walpost.quarantine, walpost.quarantine_part, walpost.maintenance, walpost.replay, walpost.kafka_only, walpost.cleaned, walpost.hold, walpost.readers to walpost_relay;
---   grant select, insert on walpost.operator_log to walpost_relay;
---   grant update on all sequences in schema walpost to walpost_relay;
+--   grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on walpost.operator_log to walpost_relay;
+--   grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to walpost_relay;
 -- With the right to read the tables it also publishes from them what a lost slot
 -- has kept back, and knows after a failover which events only Kafka has:
 --   grant select on "public"."outbox_events" to walpost_relay;
