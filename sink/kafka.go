@@ -433,9 +433,7 @@ func (k *Kafka) Status() Status {
 			cmp.Compare(a.Partition, b.Partition),
 		) < 0
 	})
-	if len(s.Holds) > MaxHolds {
-		s.Holds = s.Holds[:MaxHolds]
-	}
+	s.Holds = someOfEach(s.Holds)
 	return s
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -36,6 +37,7 @@ type liveStatus struct {
 	Protection admin.Protection `json:"protection"`
 
 	troubles    []*admin.Trouble // each may be nil
+	holds       []admin.Hold     // see otherHolds
 	publication string           // as the instance has seen it last
 	unwritten   bool             // it knows of a gap that is not in the database yet
 	streaming   bool             // it has the slot
@@ -50,6 +52,8 @@ type livePoison struct {
 	Topic     string    `json:"topic"`
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
+
+	way string // empty: the hint of the relay
 }
 
 // askInstance asks the running instance on this machine. It is nil when none
@@ -121,7 +125,27 @@ func liveFrom(s *admin.Status) *liveStatus {
 			EventID: p.EventID, Table: p.Table, CommitLSN: p.CommitLSN, Topic: orUnknown(text(p.Topic)), Reason: p.Reason, Since: p.Since,
 		}
 	}
+	live.otherHolds(s.Holds)
 	return live
+}
+
+// otherHolds keeps one hold of each reason that needs the operator, but for the one that problems names first.
+func (l *liveStatus) otherHolds(holds []admin.Hold) {
+	first := text(l.Detail)
+	if l.Poison != nil {
+		first = l.Poison.Reason
+	}
+	seen := map[string]bool{}
+	for _, h := range holds {
+		switch {
+		case l.State != string(relay.Holding) || h.Class == sink.Passing.String() || seen[h.Reason]:
+		case text(h.Detail) != first:
+			l.holds = append(l.holds, h)
+		case l.Poison != nil:
+			l.Poison.way = text(h.Hint) // the relay's hint is that of its worst hold
+		}
+		seen[h.Reason] = true
+	}
 }
 
 // addTo adds what the instance says to what is known already, but nothing twice.
@@ -142,7 +166,7 @@ func (l *liveStatus) problems() problems {
 	if p := l.Poison; p != nil {
 		list = append(list, &problem{
 			text: fmt.Sprintf("event %s of table %s at %s cannot be published: %s", p.EventID, p.Table, p.CommitLSN, p.Reason),
-			way:  text(l.Hint),
+			way:  cmp.Or(p.way, text(l.Hint)),
 		})
 	} else if l.Reason != nil && *l.Reason == "gap" {
 		if l.unwritten {
@@ -154,12 +178,15 @@ func (l *liveStatus) problems() problems {
 		case *l.Reason == sink.Moved, *l.Reason == "two_primaries" && l.streaming:
 			what = ""
 		case !strings.HasPrefix(text(l.Detail), "topic "):
-		case l.PublishedSec > 0:
+		case l.PublishedSec > 0 && len(l.holds) == 0:
 			what = "events wait, and others flow: "
 		default:
 			what = "events wait: "
 		}
 		list = append(list, &problem{what + orUnknown(text(l.Detail)), text(l.Hint), slices.Contains(explainedReasons, *l.Reason)})
+	}
+	for _, h := range l.holds {
+		list = append(list, &problem{text: "events wait: " + cmp.Or(text(h.Detail), h.Reason), way: text(h.Hint)})
 	}
 	for _, trouble := range l.troubles {
 		if trouble != nil {

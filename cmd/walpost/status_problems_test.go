@@ -153,3 +153,22 @@ func TestStatusOfWaitingInstance(t *testing.T) {
 		}
 	}
 }
+
+// TestStatusNamesEachKindOfHold: the relay's reason is that of the worst hold. Others stop other topics.
+func TestStatusNamesEachKindOfHold(t *testing.T) {
+	t.Parallel()
+	missing := admin.Hold{Class: "permanent", Reason: "UNKNOWN_TOPIC_OR_PARTITION", Detail: new("topic a is missing"), Hint: new("create it")}
+	large := admin.Hold{Class: "poison", Reason: "MESSAGE_TOO_LARGE", Detail: new("too large for b"), Hint: new("raise the limit")}
+	for _, poison := range []*admin.Poison{nil, {Reason: *large.Detail}} {
+		s := &admin.Status{State: "holding", Reason: new("topic_missing"), Detail: missing.Detail, Hint: missing.Hint, Holds: []admin.Hold{missing, missing, large, large}, Poison: poison}
+		s.Published.PerSecond = 1
+		var said string
+		list := liveFrom(s).problems()
+		for _, p := range list {
+			said += p.Error() + "; " + cli.Hint(p) + "\n"
+		}
+		if len(list) != 2 || !strings.Contains(said, "is missing; create it") || !strings.Contains(said, "for b; raise the limit") || strings.Contains(said, "others flow") {
+			t.Error(said)
+		}
+	}
+}
