@@ -549,6 +549,12 @@ func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Pu
 	if t.Always = readable; !readable {
 		return nil
 	}
+	if err := (pg.Work{Table: t.quoted()}).Check(ctx, conn); pg.IsNotPlain(err) {
+		t.Always = false // as where it cannot be read
+		return nil
+	} else if err != nil {
+		return err
+	}
 	return conn.QueryRow(ctx, fmt.Sprintf(firstRowsSQL, t.quoted()), int64(t.OID), made, entry).Scan(&t.Always)
 }
 

@@ -2,8 +2,6 @@ package pg
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -37,27 +35,6 @@ const powerful = ` and exists (select from pg_roles r, pg_database d where r.rol
 // CheckSchemaOwners fails where another role could run functions with the rights of this connection.
 func CheckSchemaOwners(ctx context.Context, conn *pgconn.PgConn) error {
 	return noStrangers(ctx, conn, SchemaOwners)
-}
-
-// deletionRuns gives what else a deletion from a table would run, with the rights of this role: functions of triggers,
-// and rules. It has the same form as SchemaOwners, and the same owners may have made them.
-const deletionRuns = `select regexp_replace(min(what || ' belongs to role ' || quote_ident(r.rolname)), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
-         || ': a deletion would run it with the rights of ' || current_user as wrong,
-       'delete as a role that has no more rights than select and delete on the table need' as way
-  from (select 'function ' || p.oid::regprocedure as what, proowner as owner from pg_trigger join pg_proc p on p.oid = tgfoid
-         where tgrelid = any (t.tables) and not tgisinternal and tgtype & 8 = 8 and tgenabled in ('O', 'A')
-        union all
-        select 'rule ' || quote_ident(rulename) || ' on ' || c.oid::regclass, relowner from pg_rewrite join pg_class c on c.oid = ev_class
-         where ev_class = any (t.tables) and ev_type = '4' and ev_enabled in ('O', 'A')) m
-  join pg_roles r on r.oid = m.owner join pg_database d on d.datname = current_database()
- where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member')
-having count(*) > 0`
-
-// CheckDeletion fails where a deletion from a table would run something of another role with more rights than a
-// relay needs.
-func CheckDeletion(ctx context.Context, conn *pgconn.PgConn, table uint32) error {
-	tables := fmt.Sprintf("array(select %d::oid union select relid::oid from pg_partition_tree(%[1]d::oid::regclass))", table)
-	return noStrangers(ctx, conn, strings.ReplaceAll(deletionRuns, "t.tables", tables)+powerful)
 }
 
 func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {

@@ -54,7 +54,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 	}
 	var gone Count
 	w.ledger.begin()
-	err = pgx.BeginFunc(ctx, w.Conn, func(tx pgx.Tx) error {
+	err = t.work(false).Do(ctx, w.Conn, func(tx pgx.Tx) error {
 		if !w.Plan {
 			if _, err := tx.Exec(ctx, "lock table "+t.from()+" in exclusive mode"); err != nil {
 				return err
@@ -174,6 +174,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil // partitioned by something else
 	}
+	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), Way: "make the partitions as an owner of the table who is no administrator, or leave retention.partitions_ahead away"}
 	for n := 1; err == nil; n++ {
 		var first, last, label string
 		var enough bool
@@ -183,9 +184,11 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		name := def.Name + "_p" + label
 		if !s.Plan {
 			err = s.again(ctx, func() error {
-				_, err := s.Conn.Exec(ctx, "create table "+pg.QuoteQualified(def.Schema, name)+" partition of "+pg.QuoteQualified(def.Schema, def.Name)+
-					" for values from ("+pg.QuoteLiteral(first)+") to ("+pg.QuoteLiteral(last)+")")
-				return err
+				return work.Do(ctx, s.Conn, func(tx pgx.Tx) error {
+					_, err := tx.Exec(ctx, "create table "+pg.QuoteQualified(def.Schema, name)+" partition of "+work.Table+
+						" for values from ("+pg.QuoteLiteral(first)+") to ("+pg.QuoteLiteral(last)+")")
+					return err
+				})
 			})
 		}
 		if pg.SQLState(err) == "42P07" {

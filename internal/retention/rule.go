@@ -207,7 +207,11 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, way string) {
 // publishes says whether the publication is as that relay has seen it last. left says that the table is not one of
 // another relay's any more: what that relay has published tells of the rows from before, and no later ones come to it.
 func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition) (left bool, err error) {
-	now, err := slot.CheckPublication(ctx, s.Conn, slot.MarkedName(p.Publication), []slot.Table{def.Table})
+	var now *slot.Published
+	err = (&Table{Def: def}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
+		now, err = slot.CheckPublication(ctx, s.Conn, slot.MarkedName(p.Publication), []slot.Table{def.Table})
+		return err
+	})
 	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && slot.MarkedWithout(p.Publication, def.OID) {
 		return true, nil
 	}
@@ -307,7 +311,9 @@ func (s *Sweeper) lastOf(ctx context.Context, t *Table, r *rule) error {
 		}
 	}
 	var xid string
-	err := s.Conn.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.Age("xmin")+" limit 1").Scan(&xid)
+	err := t.work(false).Do(ctx, s.Conn, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.Age("xmin")+" limit 1").Scan(&xid)
+	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}

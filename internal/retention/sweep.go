@@ -53,6 +53,15 @@ func (t *Table) from() string {
 	return "only " + pg.QuoteQualified(t.Def.Schema, t.Def.Name)
 }
 
+// work is a statement of a sweep on what from names.
+func (t *Table) work(deletes bool) pg.Work {
+	name, only := strings.CutPrefix(t.from(), "only ")
+	return pg.Work{
+		Table: name, Partitions: !only, Deletes: deletes,
+		Way: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --print" shows the grants`,
+	}
+}
+
 // Count is a number of rows, and when the oldest and the newest of them were written.
 type Count struct {
 	Rows           int64
@@ -235,8 +244,8 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	r := &Result{Table: t.Def.Table.String(), Kept: make(map[Kept]*Count)}
 	finite := *t
 	finite.Written, t = slot.Finite(t.Written), &finite
-	if err := pg.CheckDeletion(ctx, s.Conn.PgConn(), t.Def.OID); err != nil {
-		return r, err
+	if err := t.work(true).Check(ctx, s.Conn); err != nil {
+		return r, s.refused(ctx, t, err)
 	}
 	gaps, err := s.openGaps(ctx)
 	if err != nil {
@@ -248,6 +257,10 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	rule, err := s.look(ctx, t)
 	if err == nil {
 		err = s.lastOf(ctx, t, &rule)
+	}
+	if pg.SQLState(err) == "55P03" {
+		r.Blocked, r.Way = "another session has a lock on the table", `the next cleanup tries again. An administrator's role also waits for a vacuum of another role's table, and the relay's role does not`
+		return r, nil
 	}
 	if err != nil {
 		return r, s.refused(ctx, t, err)
@@ -456,7 +469,7 @@ select '' as fate, id, 1::bigint, written, written, unpublished from gone union 
 	var gone Count
 	counts := make(map[string]Count)
 	w.ledger.begin()
-	do := func(tx checkpoint.Executor) error {
+	do := func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+piece))
 		if err != nil {
 			return err
@@ -478,15 +491,12 @@ select '' as fate, id, 1::bigint, written, written, unpublished from gone union 
 		}
 		return w.ledger.save(ctx, tx)
 	}
-	if w.Plan {
-		err = do(w.Conn)
-	} else {
+	if !w.Plan {
 		// To its end: the server counts deletions also where they are taken back, and a gap
 		// would stay open because of them.
 		ctx = context.WithoutCancel(ctx)
-		err = pgx.BeginFunc(ctx, w.Conn, func(tx pgx.Tx) error { return do(tx) })
 	}
-	if err != nil {
+	if err := t.work(!w.Plan).Do(ctx, w.Conn, do); err != nil {
 		return false, err
 	}
 	w.ledger.committed()

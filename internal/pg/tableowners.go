@@ -1,0 +1,127 @@
+package pg
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A statement runs code of the table's owner with the rights of its own role, and "set role" does not help: that
+// code can reset it. Even the planner does so, for the expressions of indexes, checks and statistics. So a
+// powerful role works only on plain tables, where a less trusted role decides about no code. SchemaOwners says
+// which roles are trusted.
+
+// tablesAndOthers names the table with its partitions and parents, and the roles that are less trusted.
+const tablesAndOthers = `with recursive tables (id) as (
+  select $1::text::regclass::oid union select relid::oid from pg_partition_tree($1::text::regclass) union select relid::oid from pg_partition_ancestors($1::text::regclass)),
+others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datname = current_database()
+            where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member'))`
+
+// ownedByOthers gives no row for a role that is not powerful.
+const ownedByOthers = tablesAndOthers + `
+select exists (select from tables join pg_class c on c.oid = id join others o on o.oid = relowner) where true` + powerful
+
+// notPlain gives the first thing that is not plain, in the form of SchemaOwners.
+//
+// It knows no list of dangers. Each part of the table counts, unless it is known not to run: defaults, policies
+// (the caller turns row_security off), and triggers and rules for other statements. A part may use nothing that
+// belongs to a less trusted role. Triggers, rules and foreign keys can do harm with the server's own functions,
+// so such a role may not even be able to make them.
+const notPlain = tablesAndOthers + `,
+reached (id, events) as (
+  select id, 8 from tables
+  union select conrelid, 28 from reached join pg_constraint on confrelid = id where DELETES),
+acting (class, id, rel) as (
+  select 'pg_trigger'::regclass::oid, t.oid, tgrelid from reached join pg_trigger t on tgrelid = id
+   where DELETES and tgtype & events <> 0 and tgenabled <> 'D' and not exists (select from pg_constraint k where k.oid = tgconstraint and contype <> 't')
+  union select 'pg_rewrite'::regclass, w.oid, ev_class from reached join pg_rewrite w on ev_class = id
+   where ev_type = '1' or DELETES and ev_enabled <> 'D' and (ev_type = '4' or events <> 8)
+  union select 'pg_constraint'::regclass, k.oid, conrelid from reached join pg_constraint k on confrelid = id where DELETES
+  union select 'pg_class'::regclass, id, id from reached join pg_class c on c.oid = id where relkind not in ('r', 'p')),
+parts (class, id) as (
+  select 'pg_class'::regclass::oid, id from reached union select class, id from acting
+  union select classid, objid from parts join pg_depend on refclassid = class and refobjid = id
+   where deptype <> 'n' and classid <> all ('{pg_attrdef,pg_policy,pg_trigger,pg_rewrite,pg_type}'::regclass[]))
+select regexp_replace(o.type || ' ' || o.identity || how || quote_ident(rolname), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
+         || ': table ' || $1 || ' could run code of that role with the rights of ' || current_user, $2
+  from (select d.refclassid as class, d.refobjid as id, s.refobjid as role, ' belongs to role ' as how
+          from parts join pg_depend d on d.classid = class and d.objid = id
+          join pg_shdepend s on s.dbid = (select oid from pg_database where datname = current_database()) and s.classid = d.refclassid and s.objid = d.refobjid and s.deptype = 'o'
+         where d.refclassid <> all ('{pg_class,pg_namespace,pg_publication}'::regclass[])
+        union all
+        select class, a.id, relowner, ' belongs to role ' from acting a join pg_class c on c.oid = rel or c.oid = any (array(select id from tables))
+        union all
+        select class, id, r.oid, ' can be replaced by role ' from acting, others r
+         where class = 'pg_trigger'::regclass and has_table_privilege(r.oid, rel, 'trigger')) found
+  join others r on r.oid = role, pg_identify_object(class, id, 0) o
+ where true` + powerful + ` order by how, class, id limit 1`
+
+// Work is what a transaction does to a table that may belong to another role.
+type Work struct {
+	Table      string // quoted, with its schema
+	Partitions bool   // it reads them, too
+	Deletes    bool
+	Way        string // names the role that can do it in place of a powerful one
+}
+
+// Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
+func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
+	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.Way), "DELETES", strconv.FormatBool(w.Deletes)).Replace(notPlain)
+	// The planner expects very many rows of recursive queries, and would compile this one.
+	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
+}
+
+// Do runs the work in a transaction. For a powerful role it checks first, under a lock that keeps other roles from
+// changing what it has seen.
+func (w Work) Do(ctx context.Context, conn *pgx.Conn, do func(pgx.Tx) error) error {
+	isPowerful, owned, err := w.roles(ctx, conn)
+	if err != nil {
+		return err
+	}
+	var mode string
+	switch {
+	case owned: // the weakest lock that "create statistics" waits for. Writers do not wait for it.
+		mode = "share update exclusive"
+	case isPowerful && w.Deletes: // against roles that may make triggers or foreign keys
+		mode = "row exclusive"
+	case isPowerful:
+		if err := w.Check(ctx, conn); err != nil {
+			return err
+		}
+	}
+	if mode == "" {
+		return pgx.BeginFunc(ctx, conn, do)
+	}
+	only := "only "
+	if w.Partitions {
+		only = ""
+	}
+	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "lock table "+only+w.Table+" in "+mode+" mode"); err != nil {
+			return err
+		}
+		if err := w.Check(ctx, conn); err != nil {
+			return err
+		}
+		return do(tx)
+	})
+}
+
+// roles says whether this role is powerful, and then whether a less trusted role owns the table.
+func (w Work) roles(ctx context.Context, conn *pgx.Conn) (isPowerful, owned bool, err error) {
+	rows, err := conn.Query(ctx, ownedByOthers, w.Table)
+	if err != nil {
+		return false, false, err
+	}
+	_, err = pgx.ForEachRow(rows, []any{&owned}, func() error { isPowerful = true; return nil })
+	return isPowerful, owned, err
+}
+
+// IsNotPlain says that Check has refused, and that the server has not failed.
+func IsNotPlain(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Err == nil
+}
