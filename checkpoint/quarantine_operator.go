@@ -34,7 +34,7 @@ type QuarantineReason struct {
 	// What the topic would have to take:
 	Largest   int64 // bytes of an event
 	Partition int32
-	Future    bool   // an event is too new for the broker, and not too old: see TooNew
+	Future    bool   // by its age, an event is too new for the broker, and not too old: see TooNew
 	Detail    string // of one of them; if there is, of one that was not tried
 }
 

@@ -74,6 +74,20 @@ func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
 
 var allowedTimes = regexp.MustCompile(`\[(-?\d+), (-?\d+)\]`)
 
+var refusedTime = regexp.MustCompile(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)
+
+// TooNew reads out of the text of an INVALID_TIMESTAMP whether the record was too new, and not too old. known is
+// false where the broker does not name the times.
+func TooNew(refusal string) (tooNew, known bool) {
+	found := refusedTime.FindStringSubmatch(refusal)
+	if found == nil {
+		return false, false
+	}
+	refused, _ := strconv.ParseInt(found[1], 10, 64)
+	earliest, _ := strconv.ParseInt(found[2], 10, 64)
+	return refused >= earliest, true // the latest may have overflowed
+}
+
 // readClock reads the broker's time, and the latest that it takes, out of its refusal. That names
 // the times between which a record may be: its own, less message.timestamp.before.max.ms, and
 // more message.timestamp.after.max.ms. Mostly the first is the largest number, for no limit. Where

@@ -94,7 +94,7 @@ func mend(r checkpoint.QuarantineReason) string {
 		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers, and restart them", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
 	case "INVALID_TIMESTAMP":
 		side := "before"
-		if r.Future {
+		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
 			side = "after"
 		}
 		return "set message.timestamp." + side + ".max.ms=9223372036854775807 of topic " + r.Topic +

@@ -49,3 +49,26 @@ func TestMendLeavesTheTopic(t *testing.T) {
 		}
 	}
 }
+
+// TestSettingForARefusedTime: the broker's words say which limit it was. The event's age counts only without them.
+func TestSettingForARefusedTime(t *testing.T) {
+	t.Parallel()
+	refusal := func(limits string) string {
+		return `topic "t" partition 0: Timestamp 1798223441846 of message with offset 0 is out of range. The timestamp should be within [` + limits + "] (INVALID_TIMESTAMP)"
+	}
+	for name, c := range map[string]struct {
+		recent       bool
+		detail, want string
+	}{
+		"some seconds too old":  {true, refusal("1798223464664, -9223370238631281145"), "before"},
+		"too new":               {true, refusal("-9223370238631281145, 1798223400000"), "after"},
+		"a slow broker's clock": {false, refusal("1798220000000, 1798220040000"), "after"},
+		"recent, and no words":  {true, "", "after"},
+		"old, and no words":     {false, "", "before"},
+	} {
+		got := mend(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
+		if !strings.HasPrefix(got, "set message.timestamp."+c.want+".max.ms=") {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
