@@ -182,7 +182,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case err != nil && noRight(err):
 		r.log.Warn("not known whether somebody has advanced the slot before this start", zap.Error(err), zap.String("hint", pg.Hint(err, `"walpost verify" compares the events with Kafka`)))
 	case err != nil || missing > 0:
-		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: somebody has advanced it while no relay was running", missing)
+		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, or Kafka has lost them", missing)
 		if err != nil {
 			gap.Detail = "the last relay was killed, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
 			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))

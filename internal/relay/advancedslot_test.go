@@ -88,6 +88,18 @@ func TestI9NothingCompared(t *testing.T) {
 	}
 }
 
+// TestMissingEventsProveNoAdvance: events that Kafka has lost are missing in the same way.
+func TestMissingEventsProveNoAdvance(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &Relay{log: zap.NewNop(), now: time.Now, recovery: &recovery{}, opt: Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }}}
+		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot { return Snapshot{Ready: true} })
+		if gaps := r.recovery.gaps.all(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
+			t.Errorf("gaps %+v, want one that names both causes", gaps)
+		}
+	})
+}
+
 // TestI9ComparisonOutlivesTheRelay: a relay is stopped before it knows whether the slot was advanced, and its checkpoint is
 // already past the slot's old position. The next relay compares the events from before that.
 func TestI9ComparisonOutlivesTheRelay(t *testing.T) {
