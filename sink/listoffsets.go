@@ -78,7 +78,7 @@ func (k *Kafka) allBounds(ctx context.Context, partitions []Partition) (map[Part
 	all := make(map[Partition]bounds, len(last))
 	for p, o := range last {
 		if o.err != nil {
-			return nil, o.err
+			return nil, fmt.Errorf("topic %q, partition %d: %w", p.Topic, p.Number, o.err)
 		}
 		all[p] = bounds{first[p].at, o.at, o.leader}
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/segmentio/kafka-go"
 	"golang.org/x/sync/errgroup"
@@ -20,7 +22,7 @@ var ErrNoTopic = errors.New("the topic does not exist")
 // LastValues reads a compacted topic, such as Kafka Connect's offsets, up to its
 // present end, and gives the last value of every key that keep wants; nil is one
 // that was deleted. Only those are held in memory. Of opt it uses what says how to
-// connect. It tries again after passing failures, until ctx ends. A record of a
+// connect. It tries again after passing failures, as Scan does. A record of a
 // transaction that was aborted counts like any other.
 func LastValues(ctx context.Context, opt Options, topic string, keep func(key []byte) bool) (map[string][]byte, error) {
 	opt.Acked = func([]Ack) {}
@@ -73,9 +75,24 @@ func (unreadableError) Hint() string {
 	return "grant READ on the topic to the principal, or log in as one that has it (kafka.sasl)"
 }
 
+// StalledError ends the reading of topics: a failure that should pass has lasted longer than a
+// change of leaders takes.
+type StalledError struct{ err error }
+
+func (e *StalledError) Error() string { return errorText(e.err) }
+
+// Unwrap gives the cause.
+func (e *StalledError) Unwrap() error { return e.err }
+
+// Hint says what to do.
+func (e *StalledError) Hint() string {
+	return strings.TrimPrefix(classify(e.err).way, "nothing, unless it lasts: then ")
+}
+
 // again repeats a call while its failure passes and ctx lasts; the error is the
-// call's own.
+// call's own, or a StalledError. It waits for a quota as long as that takes: the reading goes on then.
 func (l *topicReader) again(ctx context.Context, call func(context.Context) error) error {
+	var failed time.Time
 	for attempt := 1; ; attempt++ {
 		err := l.k.responseTimeout.ask(ctx, call)
 		if errors.Is(err, kafka.TopicAuthorizationFailed) {
@@ -83,6 +100,14 @@ func (l *topicReader) again(ctx context.Context, call func(context.Context) erro
 		}
 		if err == nil || errors.Is(err, ErrNoTopic) || classify(err).class != Passing {
 			return err
+		}
+		switch _, quota := errors.AsType[*quotaError](err); {
+		case quota:
+			failed = time.Time{}
+		case failed.IsZero():
+			failed = time.Now()
+		case time.Since(failed) > l.k.timing.protect:
+			return &StalledError{err}
 		}
 		if retry.Wait(ctx, pause(err, l.k.timing.backoff(Passing, attempt))) != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,5 +83,22 @@ func TestLastValuesWithoutABroker(t *testing.T) {
 	_, err := LastValues(ctx, Options{Brokers: []string{"127.0.0.1:1"}}, "offsets", func([]byte) bool { return true })
 	if err == nil || !strings.Contains(err.Error(), `read topic "offsets"`) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestScanWithoutALeader: the user of a command waits. So the reading ends, and names the partition.
+func TestScanWithoutALeader(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	withoutLeader(c, new(atomic.Bool))
+	r := newRig(t, c, nil)
+	t.Cleanup(r.CloseIdle)
+	_, err := r.Scan(r.ctx, ScanOptions{Topics: func(string) bool { return true }}, func([]Scanned) error { return nil })
+	var hinted interface{ Hint() string }
+	if !errors.As(err, &hinted) || r.ctx.Err() != nil {
+		t.Fatalf("Scan() = %v; the test's time: %v", err, r.ctx.Err())
+	}
+	if !strings.Contains(err.Error(), `topic "t", partition 1: no broker leads`) || !strings.Contains(hinted.Hint(), "start the broker") {
+		t.Errorf("error %q, hint %q", err, hinted.Hint())
 	}
 }

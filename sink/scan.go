@@ -65,7 +65,7 @@ const (
 // Scan reads topics, and hands over their records, some at a time and each partition in its
 // order. What a transaction has not committed is left out. It is called from several goroutines,
 // for different partitions; the records are good until it returns. After passing failures it
-// goes on until ctx ends.
+// tries again; where they last, its error is a StalledError.
 func (k *Kafka) Scan(ctx context.Context, opt ScanOptions, each func([]Scanned) error) (map[Partition]*Span, error) {
 	defer k.disconnect()
 	s := &scan{topicReader: topicReader{k: k}, opt: opt, each: each, spans: make(map[Partition]*Span)}
@@ -163,7 +163,7 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 				b := found[p]
 				switch {
 				case o.err != nil:
-					return o.err
+					return fmt.Errorf("topic %q, partition %d: %w", p.Topic, p.Number, o.err)
 				case o.at >= 0:
 					limit.cut(&b, o.at)
 				case limit.at == s.opt.From: // no record is as new

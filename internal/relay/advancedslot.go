@@ -25,6 +25,7 @@ import (
 //	nothing is missing                            it is over
 //	events are missing, also at a second look     a gap, and it is over
 //	the relay still catches up                    it is tried on, however long that takes
+//	a partition cannot be read now                the same
 //	another error, and the relay is not ready     the same
 //	another error, missingTries times             a gap, and it is over
 //	a missing right, missingTries times           a warning, and it is over
@@ -140,6 +141,12 @@ func (r *Relay) checkAdvancedSlots(ctx context.Context) {
 // ErrNotConfirmed is the error of Options.CountMissing while the relay is still catching up.
 var ErrNotConfirmed = errors.New("the slot has not confirmed what was committed when the comparison began")
 
+// comesLater says that the comparison waits for the relay, or for a partition of Kafka.
+func comesLater(err error) bool {
+	_, stalled := errors.AsType[*sink.StalledError](err)
+	return stalled || errors.Is(err, ErrNotConfirmed)
+}
+
 // noRight says that this relay may not compare: it runs without, as without other rights that protect.
 func noRight(err error) bool {
 	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == "42501" || sink.IsDenied(err)
@@ -169,7 +176,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 		if err == nil && (missing == 0 || found) {
 			break
 		}
-		if found = err == nil; found || noRight(err) || now().Ready && !errors.Is(err, ErrNotConfirmed) {
+		if found = err == nil; found || noRight(err) || now().Ready && !comesLater(err) {
 			try++
 		}
 		if try < missingTries && retry.Wait(ctx, backoff.Next()) != nil {
