@@ -48,6 +48,13 @@ func (p *patience) soFar() time.Duration {
 	return p.spent
 }
 
+// left is how much longer a protection may fail.
+func (p *patience) left() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.limit - p.spent
+}
+
 // over is called after each failure. The time of the last one is the caller's, and zero
 // before the first.
 func (p *patience) over(last *time.Time) bool {

@@ -128,6 +128,20 @@ func refuseIDs(c *kfake.Cluster, why kafka.Error) {
 	})
 }
 
+// TestI10UnknownAnswerOfTheCoordinator: the long pause after an unknown error ends when the time for the fence does.
+func TestI10UnknownAnswerOfTheCoordinator(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	refuseIDs(c, kafka.Unknown)
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
+	r.timing.permanentMin, r.timing.permanentMax = time.Hour, time.Hour // longer than the test
+	r.start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0}}))
+	if r.Status().Protection.Fence == "" {
+		t.Error("the status does not say that the fence is off")
+	}
+}
+
 // TestShortTransactions: the brokers allow less time for a transaction than is asked for first.
 func TestShortTransactions(t *testing.T) {
 	t.Parallel()

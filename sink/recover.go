@@ -445,6 +445,9 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 			f.k.askMetadata() // the coordinator may be on a broker that is new
 		}
 		wait := f.k.timing.backoff(v.class, attempt)
+		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
+			wait = min(wait, max(f.patience.left(), f.k.timing.retryMin))
+		}
 		if errors.Is(err, kafka.ConcurrentTransactions) {
 			wait = min(wait, 20*time.Millisecond)
 		}
