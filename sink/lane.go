@@ -83,12 +83,18 @@ type broker struct {
 // answer is what lets batches grow.
 func (b *broker) open() bool { return b.underWay == 0 || b.cut && b.underWay < 2 }
 
+// awaitsCount says that the lane may begin no new batch, because its records may belong into other
+// partitions. updateTopic offers it again. A batch that may have been stored goes again all the same.
+func (l *lane) awaitsCount() bool {
+	return (l.topic.repartitioning || l.topic.countDoubted) && l.maybeStored == 0
+}
+
 // offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 || l.noPartition {
 		return
 	}
-	if l.topic.repartitioning && l.maybeStored == 0 {
+	if l.awaitsCount() {
 		return
 	}
 	if l.topic.hold != nil {

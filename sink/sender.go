@@ -156,7 +156,7 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 		return false // repartition emptied it, or it is in the list twice
 	}
 	l.state = idle
-	if l.leader != b.id || l.troubled != troubled || l.topic.hold != nil || l.topic.repartitioning && l.maybeStored == 0 {
+	if l.leader != b.id || l.troubled != troubled || l.topic.hold != nil || l.awaitsCount() {
 		k.offer(l)
 		return false
 	}

@@ -28,6 +28,7 @@ type topic struct {
 	epochs            map[int32]int32 // of the partitions' leaders
 	waiting           queue           // records that have no lane yet
 	repartitioning    bool
+	countDoubted      bool      // the cluster says another number of partitions, and is not believed yet
 	looked            bool      // whether we may read it
 	partCount         int       // what the cluster says now
 	fewer             time.Time // since when the cluster says a lower number of partitions than before
@@ -339,6 +340,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		t.maxBatch = 0
 	}
 	if k.isOlder(t, partitions) {
+		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
 		return true
 	}
 	if t.hold != nil {
@@ -382,7 +384,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 			incomplete = true
 		}
 	}
-	t.partCount = len(leaders)
+	t.partCount, t.countDoubted = len(leaders), len(leaders) != len(partitions)
 	if t.partCount != len(t.lanes) {
 		if len(t.lanes) > 0 && !t.repartitioning {
 			k.log.Warn("partition count changed", zap.String("topic", t.name),

@@ -309,6 +309,40 @@ func TestTopicMadeAnewSequence(t *testing.T) {
 	})
 }
 
+// TestI2MadeAnewWithFewerPartitions: while the sink doubts the lower number, it sends no record by the old one.
+// The key of such a record would be in two partitions.
+func TestI2MadeAnewWithFewerPartitions(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
+	r := newRig(t, c, nil).start(t)
+	r.send(t, "t", 0, "k")
+	r.drained(t)
+	must.OK(t, c.DeleteTopic("t"))
+	r.send(t, "t", 0, "k") // it may have reached the old topic
+	r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION")
+	for i := range 100 {
+		r.send(t, "t", ByKey, fmt.Sprint(i%20))
+	}
+	must.OK(t, c.CreateTopic("t", 2, nil))
+	r.drained(t)
+	n, last := 0, make(map[string]int)
+	for p, records := range readTopic(t, c, "t") {
+		for _, rec := range records {
+			if want := partitionOf(rec.Key, 2); string(rec.Key) != "k" && int(want) != p {
+				t.Fatalf("key %s is in partition %d, want %d", rec.Key, p, want)
+			}
+			if number(t, rec) <= last[string(rec.Key)] {
+				t.Fatalf("record %d behind %d", number(t, rec), last[string(rec.Key)])
+			}
+			last[string(rec.Key)] = number(t, rec)
+			n++
+		}
+	}
+	if n != 101 {
+		t.Errorf("%d records in the new topic, want 101", n)
+	}
+}
+
 // TestLaggingMetadata: a broker that knows fewer partitions than we do is not
 // believed at once.
 func TestLaggingMetadata(t *testing.T) {
