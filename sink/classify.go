@@ -1,11 +1,13 @@
 package sink
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -113,7 +115,7 @@ var (
 	foreignCluster  = verdict{class: Passing, reason: "another_kafka", refresh: true, way: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
 	movedAway       = verdict{class: Passing, reason: Moved, way: "restart walpost to publish to the new cluster: it shows what is missing there; if you have not moved, make the addresses lead to the cluster of before"}
 	twoClusters     = verdict{class: Permanent, reason: "two_clusters", way: "name the brokers of one cluster in kafka.brokers"}
-	throttled       = verdict{class: Passing, reason: Throttled, way: "raise the quota of walpost's principal or client id: producer_byte_rate, or request_percentage"}
+	throttled       = verdict{class: Passing, reason: Throttled, way: "raise the quota of walpost's principal or client id: producer_byte_rate, or request_percentage; the wait that the broker has announced goes on after that: restart walpost to end it"}
 	throttledReads  = verdict{class: Passing, reason: Throttled, way: "raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage"}
 )
 
@@ -146,11 +148,15 @@ func classify(err error) verdict {
 		return verdict{class: Passing, reason: "dns", refresh: true, way: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return verdict{class: Passing, reason: "connection_refused", refresh: true, way: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
-	default:
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
-			way: "if this lasts, the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl); or the port is that of a controller, and not of a broker"}
+			way: "if this lasts, look whether the broker hangs, or the network drops its packets; if it has never answered, " + wrongListener}
+	default:
+		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, way: "if this lasts, " + wrongListener}
 	}
 }
+
+const wrongListener = "the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl); or the port is that of a controller, and not of a broker"
 
 // notRegisteredFor is notRegistered with the error's own hint where the server is gone: no lock and no disk is at fault then.
 func notRegisteredFor(err error) verdict {

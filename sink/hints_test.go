@@ -1,15 +1,19 @@
 package sink
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol/metadata"
+	"github.com/twmb/franz-go/pkg/kfake"
 )
 
 // TestEveryErrorHasAHint: whatever holds records says what to do about it.
@@ -40,5 +44,32 @@ func TestTooFewReplicas(t *testing.T) {
 		if !strings.Contains(way, "min.insync.replicas") || strings.Contains(way, "delete") {
 			t.Errorf("the hint does not help: %s", way)
 		}
+	}
+}
+
+// TestWayOut: a hint has the step without which delivery does not go on.
+func TestWayOut(t *testing.T) {
+	t.Parallel()
+	running := []metadata.ResponseBroker{{NodeID: 1}}
+	for name, c := range map[string]struct{ way, want string }{
+		"the wait for a quota that is gone": {throttled.way, "restart walpost"},
+		"a broker that hangs":               {classify(os.ErrDeadlineExceeded).way, "hangs"},
+		"a request that gets no answer":     {classify(context.DeadlineExceeded).way, "hangs"},
+		"the only replica is gone for good": {toLeader([]int32{3}, running), "empty broker with the same id"},
+		"the last in sync is gone for good": {toLeader([]int32{1, 3}, running), "--election-type unclean"},
+	} {
+		if !strings.Contains(c.way, c.want) {
+			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.way)
+		}
+	}
+}
+
+// TestRefusedTopicName: an operator cannot create that topic either.
+func TestRefusedTopicName(t *testing.T) {
+	t.Parallel()
+	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
+	k.holdTopic(tp, kafka.InvalidTopic)
+	if way := hintOf(*tp.hold); way != verdictOf(kafka.InvalidTopic).way {
+		t.Errorf("hint %q", way)
 	}
 }

@@ -420,7 +420,11 @@ func toLeader(replicas []int32, brokers []metadata.ResponseBroker) string {
 	case len(away) == 0:
 		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
 	}
-	return "start " + brokersNamed(away) + ": no other has all of the partition"
+	instead := "start an empty broker with the same id"
+	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
+		instead = "let a replica that runs lead (kafka-leader-election.sh --election-type unclean)"
+	}
+	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
 }
 
 // isOlder says whether an answer names leaders of before those that are known, as a
@@ -584,6 +588,8 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.way
 		case v.reason == "TOPIC_AUTHORIZATION_FAILED", v.reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
+		case v.reason == verdictOf(kafka.InvalidTopic).reason:
+			by = v.way // Kafka refuses the name to an operator, too
 		case v.class != Passing:
 			by = v.way + "; or " + by
 		}
