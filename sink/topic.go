@@ -28,6 +28,7 @@ type topic struct {
 	epochs            map[int32]int32 // of the partitions' leaders
 	waiting           queue           // records that have no lane yet
 	repartitioning    bool
+	countDoubted      bool      // the cluster says another number of partitions, and is not believed yet
 	looked            bool      // whether we may read it
 	partCount         int       // what the cluster says now
 	fewer             time.Time // since when the cluster says a lower number of partitions than before
@@ -339,6 +340,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		t.maxBatch = 0
 	}
 	if k.isOlder(t, partitions) {
+		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
 		return true
 	}
 	if t.hold != nil {
@@ -382,7 +384,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 			incomplete = true
 		}
 	}
-	t.partCount = len(leaders)
+	t.partCount, t.countDoubted = len(leaders), len(leaders) != len(partitions)
 	if t.partCount != len(t.lanes) {
 		if len(t.lanes) > 0 && !t.repartitioning {
 			k.log.Warn("partition count changed", zap.String("topic", t.name),
@@ -418,7 +420,11 @@ func toLeader(replicas []int32, brokers []metadata.ResponseBroker) string {
 	case len(away) == 0:
 		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
 	}
-	return "start " + brokersNamed(away) + ": no other has all of the partition"
+	instead := "start an empty broker with the same id"
+	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
+		instead = "let a replica that runs lead (kafka-leader-election.sh --election-type unclean)"
+	}
+	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
 }
 
 // isOlder says whether an answer names leaders of before those that are known, as a
@@ -582,6 +588,8 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.way
 		case v.reason == "TOPIC_AUTHORIZATION_FAILED", v.reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
+		case v.reason == verdictOf(kafka.InvalidTopic).reason:
+			by = v.way // Kafka refuses the name to an operator, too
 		case v.class != Passing:
 			by = v.way + "; or " + by
 		}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -61,6 +62,7 @@ func TestI9NothingCompared(t *testing.T) {
 		"no room":                    {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 1, true},
 		"no right to the table":      {Snapshot{}, errors.New("Kafka is away"), noRight, 0, true},
 		"a long time to catch up":    {Snapshot{Ready: true}, ErrNotConfirmed, nil, 0, true},
+		"a partition has no leader":  {Snapshot{Ready: true}, &sink.StalledError{}, nil, 0, true},
 		"another relay has the slot": {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -86,6 +88,18 @@ func TestI9NothingCompared(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestMissingEventsProveNoAdvance: events that Kafka has lost are missing in the same way.
+func TestMissingEventsProveNoAdvance(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &Relay{log: zap.NewNop(), now: time.Now, recovery: &recovery{}, opt: Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }}}
+		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot { return Snapshot{Ready: true} })
+		if gaps := r.recovery.gaps.all(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
+			t.Errorf("gaps %+v, want one that names both causes", gaps)
+		}
+	})
 }
 
 // TestI9ComparisonOutlivesTheRelay: a relay is stopped before it knows whether the slot was advanced, and its checkpoint is
