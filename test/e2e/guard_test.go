@@ -86,7 +86,7 @@ func TestGuardNamesOthers(t *testing.T) {
 	r = o.start(append(budget, "--poll-interval", "1s")...)
 	r.awaitReady()
 	testkit.Await(t, "the relay's last stage", func() bool { return r.metric("walpost_wal_guard_stage") == 4 })
-	if stdout, stderr, code := o.run("status", "--admin-listen", r.admin); code != 3 || !strings.Contains(stdout, "release") || !strings.Contains(stderr, "archiving fails, which holds") {
+	if stdout, stderr, code := o.run("status", "--admin-listen", r.Admin()); code != 3 || !strings.Contains(stdout, "release") || !strings.Contains(stderr, "archiving fails, which holds") {
 		t.Errorf("status beside a relay that has a budget: exit code %d\n%s%s", code, stdout, stderr)
 	}
 	r.stop()
