@@ -217,7 +217,7 @@ kept as (
          record_time = case when q.is_row and not g.is_row then g.record_time else q.record_time end
     from mine, unnest($3::bigint[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[], $9::integer[], $10::bytea[], $11::bytea[], $12::boolean[],
                       $13::text[], $14::timestamptz[])
-               as g (id, state, reason, detail, retry_at, topic, partition, key, value, is_row, headers, record_time)
+               with ordinality as g (id, state, reason, detail, retry_at, topic, partition, key, value, is_row, headers, record_time, n)
    where q.slot = mine.slot and q.id = g.id and q.` + openStates + `)
 select count(*) from mine`
 
@@ -229,6 +229,9 @@ func (s *Store) Keep(ctx context.Context, list []Quarantined) error {
 		if q.ID == 0 {
 			fresh = append(fresh, q)
 		} else {
+			if q.Row { // the table has them
+				q.Value, q.Headers = nil, nil
+			}
 			again = append(again, q)
 		}
 	}
@@ -256,13 +259,25 @@ func (s *Store) keep(ctx context.Context, conn *pgx.Conn, fresh, again []Quarant
 		if err != nil {
 			return err
 		}
-		if err := s.guarded(ctx, conn, keepAgainSQL,
+		pieces, err := s.keepValues(ctx, conn, again)
+		if err != nil {
+			return err
+		}
+		sql := keepAgainSQL
+		if pieces {
+			sql = strings.Replace(sql, "g.value", joinedValue, 1)
+		}
+		err = s.guarded(ctx, conn, sql,
 			column(again, func(q *Quarantined) int64 { return q.ID }), column(again, func(q *Quarantined) string { return string(q.State) }),
 			column(again, func(q *Quarantined) string { return q.Reason }), column(again, func(q *Quarantined) string { return storable(conn, q.Detail) }),
 			column(again, func(q *Quarantined) *time.Time { return known(q.RetryAt) }),
 			column(again, func(q *Quarantined) string { return q.Topic }), column(again, func(q *Quarantined) int32 { return q.Partition }),
 			column(again, func(q *Quarantined) []byte { return q.Key }), column(again, func(q *Quarantined) []byte { return q.Value }),
-			column(again, func(q *Quarantined) bool { return q.Row }), headers, column(again, func(q *Quarantined) time.Time { return storableTime(q.Time) })); err != nil {
+			column(again, func(q *Quarantined) bool { return q.Row }), headers, column(again, func(q *Quarantined) time.Time { return storableTime(q.Time) }))
+		if err == nil && pieces {
+			err = s.guarded(ctx, conn, forgetValuesSQL)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -382,14 +397,14 @@ type header struct {
 func encodeHeaders(list []Header) (string, error) {
 	out := make([]header, len(list))
 	for i, h := range list {
-		if isPlain(h.Name) {
+		if staysShort(h.Name) {
 			out[i].Name = h.Name
 		} else {
 			out[i].NameBase64 = []byte(h.Name)
 		}
 		switch text := string(h.Value); {
 		case h.Value == nil:
-		case isPlain(text) && len(text) <= 4096: // in JSON a control character takes six bytes
+		case len(text) <= 4096 && staysShort(text):
 			out[i].Text = &text
 		default:
 			out[i].Base64 = h.Value
@@ -397,6 +412,17 @@ func encodeHeaders(list []Header) (string, error) {
 	}
 	text, err := json.Marshal(out)
 	return string(text), err
+}
+
+// staysShort says whether each database can store a text, and JSON makes it not much longer. Some characters take six bytes there.
+func staysShort(text string) bool {
+	long := 0
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c == '<' || c == '>' || c == '&' {
+			long++
+		}
+	}
+	return long <= 4+len(text)/8 && isPlain(text)
 }
 
 func decodeHeaders(text []byte) ([]Header, error) {

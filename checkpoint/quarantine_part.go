@@ -3,9 +3,12 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // A row that is too large to be an event is kept as it came, in pieces: neither the relay
@@ -72,17 +75,61 @@ func (s *Store) Parts(ctx context.Context, at Position) (row []byte, err error) 
 
 // ReadParts is the method Parts, on a connection of the caller.
 func ReadParts(ctx context.Context, db Executor, slot string, at Position) (row []byte, err error) {
-	rows, err := db.Query(ctx, `select data from walpost.quarantine_part where slot = $1 and commit_lsn = $2::pg_lsn and ordinal = $3 order by number`,
-		slot, at.Commit.String(), int64(at.Ordinal))
-	if err != nil {
-		return nil, noStore(err)
+	const these = `from walpost.quarantine_part where slot = $1 and commit_lsn = $2::pg_lsn and ordinal = $3`
+	rows, err := db.Query(ctx, `select data, (select sum(length(data)) `+these+`) `+these+` order by number`, slot, at.Commit.String(), int64(at.Ordinal))
+	if err == nil {
+		row, err = joinPieces(rows)
 	}
-	var part []byte
-	_, err = pgx.ForEachRow(rows, []any{&part}, func() error {
-		row = append(row, part...)
+	return row, noStore(err)
+}
+
+// joinPieces reads rows that have a piece and the length of all pieces. It makes room once, and no other copy.
+func joinPieces(rows pgx.Rows) (whole []byte, err error) {
+	var piece pgtype.DriverBytes
+	var length int
+	_, err = pgx.ForEachRow(rows, []any{&piece, &length}, func() error {
+		if whole == nil {
+			whole = make([]byte, 0, min(max(length, 0), longestValue))
+		}
+		whole = append(whole, piece...)
 		return nil
 	})
-	return row, noStore(err)
+	return whole, err
+}
+
+// longestValue is more than any event may have.
+const longestValue = 128 << 20
+
+// valuePiecesSQL gives the value of an event in pieces. The server unpacks it once.
+const valuePiecesSQL = `
+with whole as materialized (select value || ''::bytea as value from walpost.quarantine where slot = $1 and id = $2)
+select substring(value from start for $3), length(value) from whole, generate_series(1, length(value), $3::integer) start order by start`
+
+// marked reads events that are being released. Large values come in pieces: the client library would keep another copy.
+// That takes several statements, and no operator changes such an event between them.
+func (s *Store) marked(ctx context.Context, conn *pgx.Conn, where string, args ...any) ([]Quarantined, error) {
+	columns := strings.Replace(quarantinedColumns, " value,", fmt.Sprintf(" case when length(value) <= %d then value end,", valuePiece), 1)
+	list, err := readQuarantined(ctx, conn, `select `+columns+` from walpost.quarantine where slot = $1 and `+where+` order by id`, append([]any{s.slot}, args...)...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range list {
+		q := &list[i]
+		if q.Bytes <= valuePiece {
+			continue
+		}
+		rows, err := conn.Query(ctx, valuePiecesSQL, s.slot, q.ID, valuePiece)
+		if err == nil {
+			q.Value, err = joinPieces(rows)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(q.Value) != q.Bytes {
+			return nil, fmt.Errorf("event %d was changed while it was read", q.Number)
+		}
+	}
+	return list, nil
 }
 
 // A large value of an event goes to the server in pieces, too, which that puts together: the client
@@ -90,7 +137,8 @@ func ReadParts(ctx context.Context, db Executor, slot string, at Position) (row 
 const (
 	valuePiece  = 1 << 20
 	givenValue  = `value, is_row, headers::jsonb`
-	givenPieces = `coalesce(value, (select string_agg(data, '' order by number) from walpost.quarantine_part where slot = $1 and commit_lsn = '0/0' and ordinal = -n)) as value, is_row, headers::jsonb`
+	joinedValue = `coalesce(g.value, (select string_agg(data, '' order by number) from walpost.quarantine_part where slot = $1 and commit_lsn = '0/0' and ordinal = -g.n))`
+	givenPieces = joinedValue + ` as value, is_row, headers::jsonb`
 )
 
 // forgetValuesSQL deletes the pieces. One that has a successor must not delete those of that.
@@ -130,6 +178,9 @@ func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantin
 // partsSize is what the row of an event q takes there: the server compresses it. A row of 30 kB can
 // have 400 MB when it is printed, and these are zeros.
 const partsSize = `coalesce((select sum(pg_column_size(data)) from walpost.quarantine_part p where p.slot = q.slot and p.commit_lsn = q.commit_lsn and p.ordinal = q.ordinal), 0)`
+
+// partsLength is what that row takes in memory.
+const partsLength = `coalesce((select sum(length(data)) from walpost.quarantine_part p where p.slot = q.slot and p.commit_lsn = q.commit_lsn and p.ordinal = q.ordinal), 0)`
 
 // mayComeBack is a discarded event q that an operator can still retry, and so needs its row.
 const mayComeBack = `q.state = 'discarded' and q.is_row and q.reason <> 'row_too_large'`

@@ -163,7 +163,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		}); err != nil {
 			return err
 		}
-		if q.Releasing, err = s.quarantined(ctx, conn, releasing+` and `+openStates); err != nil {
+		if q.Releasing, err = s.marked(ctx, conn, releasing+` and `+openStates); err != nil {
 			return err
 		}
 		return s.forgetParts(ctx, conn)
@@ -293,17 +293,18 @@ func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err e
 	return keys, err
 }
 
-// bytesOf is what an event takes in memory.
-const bytesOf = `coalesce(length(value), 0) + coalesce(length(key), 0) + length(headers::text) + case when is_row then ` + partsSize + ` else 0 end`
+// bytesOf is what an event q takes in memory. A header takes some 128 bytes beside its text, here and in its record.
+const bytesOf = `coalesce(length(value), 0)::bigint + coalesce(length(key), 0) + length(headers::text) + 128 * jsonb_array_length(headers)
+  + case when is_row then ` + partsLength + ` else 0 end`
 
 // Both give the oldest events of a topic or of some keys, and one more than are wanted. Events without a topic
 // have no order among each other: those are released whose time has come. Those of a key come
 // after what waits for their topic, and is older.
 const (
-	oldestOfTopic = `select id, ` + bytesOf + ` as bytes from walpost.quarantine q where slot = $1 and topic = $3 and state = 'topic' order by id limit $4::bigint + 1`
+	oldestOfTopic = `select id from walpost.quarantine q where slot = $1 and topic = $3 and state = 'topic' order by id limit $4::bigint + 1`
 	oldestOfKeys  = `
-      select o.id, o.bytes from unnest($6::bytea[]) k(key), lateral (
-        select id, ` + bytesOf + ` as bytes from walpost.quarantine q
+      select o.id from unnest($6::bytea[]) k(key), lateral (
+        select id from walpost.quarantine q
          where slot = $1 and topic = $3 and ` + keyedStates + ` and coalesce(sha256(key), '') = coalesce(sha256(k.key), '') and ($3 <> '' or retry_at <= now())
            and id < coalesce((select min(t.id) from walpost.quarantine t where t.slot = $1 and t.topic = $3 and t.state = 'topic' and t.key is not distinct from k.key),
                              9223372036854775807)
@@ -311,20 +312,25 @@ const (
        order by id limit $4::bigint + 1`
 )
 
-// releaseSQL marks events, as many as there is memory for.
+// releaseSQL marks events, as many as there is memory for. It measures one after the other, and stops when
+// there are enough: to measure an event, the server has to print its headers.
 func releaseSQL(oldest string) string {
 	return `
-with oldest as (
-  select id, row_number() over (order by id) as n, sum(bytes) over (order by id) - bytes as before from (` + oldest + `) o),
+with recursive oldest as materialized (select array(` + oldest + `) as ids),
+sums (n, bytes) as (
+  select 0, 0::bigint
+  union all
+  select n + 1, bytes + (select ` + bytesOf + ` from walpost.quarantine q where id = ids[n + 1])
+    from sums, oldest where n < least(cardinality(ids), $4) and bytes < $5),
 marked as (
-  update walpost.checkpoint set releasing = array(select id from oldest where n <= $4 and before < $5), ` + setWrittenBy + `
+  update walpost.checkpoint set releasing = (select ids[1:(select max(n) from sums where n <= 1 or bytes <= $5)] from oldest), ` + setWrittenBy + `
    where slot = $1 and epoch = $2 and ` + noOperator + `
   returning releasing)
-select releasing, cardinality(releasing) = (select count(*) from oldest) from marked`
+select releasing, cardinality(releasing) = (select cardinality(ids) from oldest) from marked`
 }
 
-// releaseBytes bounds the payloads that are released at once; one event may be larger.
-const releaseBytes = 4 << 20
+// ReleaseBytes bounds the memory of the events that are released at once. A larger one is released alone.
+const ReleaseBytes = 4 << 20
 
 // ErrHeld says that the oldest events of some groups cannot be had now: those of a key wait for
 // their topic, or an operator is changing some.
@@ -350,7 +356,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 	for i := range groups {
 		keys[i] = groups[i].Key
 	}
-	sql, args := releaseSQL(oldestOfKeys), []any{s.slot, s.epoch, topic, limit, releaseBytes, keys}
+	sql, args := releaseSQL(oldestOfKeys), []any{s.slot, s.epoch, topic, limit, ReleaseBytes, keys}
 	if whole {
 		sql, args = releaseSQL(oldestOfTopic), args[:5]
 	}
@@ -378,7 +384,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 				continue // others take their places
 			}
 		}
-		list, err = s.quarantined(ctx, conn, `id = any ($2) and `+openStates, ids)
+		list, err = s.marked(ctx, conn, `id = any ($2) and `+openStates, ids)
 		list = slices.DeleteFunc(list, func(q Quarantined) bool {
 			return q.Topic != topic || (q.State == StateTopic) != whole ||
 				!whole && !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(q.Key, key) })

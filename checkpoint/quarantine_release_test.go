@@ -98,6 +98,24 @@ func waits(id string, state checkpoint.State) checkpoint.Quarantined {
 
 var topicT = checkpoint.Group{Topic: "t", All: true}
 
+// TestLargeEventIsReleasedAlone: also one that is large by the number of its headers. Its value is as it was kept.
+func TestLargeEventIsReleasedAlone(t *testing.T) {
+	t.Parallel()
+	large, headers := waits("a2", checkpoint.StateTopic), waits("a4", checkpoint.StateTopic)
+	large.Value, headers.Headers = []byte(strings.Repeat("1234567", 700_000)), make([]checkpoint.Header, 40_000)
+	q := newQuarantine(t, waits("a1", checkpoint.StateTopic), large, waits("a3", checkpoint.StateTopic), headers)
+	for _, want := range []string{"a1 and more", "a2 and more", "a3 and more", "a4"} {
+		list, text := q.release(topicT, 9)
+		if text != want {
+			t.Fatalf("released %q, want %q", text, want)
+		}
+		if list[0].EventID == "a2" && string(list[0].Value) != string(large.Value) {
+			t.Error("the large value is not as it was kept")
+		}
+		must.OK(t, q.Published(t.Context(), []int64{list[0].ID}, "published"))
+	}
+}
+
 // TestRelease: an operator changes nothing that is on its way, and a successor knows all of it,
 // also when some of it was refused once more.
 func TestRelease(t *testing.T) {

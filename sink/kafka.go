@@ -297,9 +297,10 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 		// What waits for a place is older, and comes into quarantine first.
 		held := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.goesAside(k.topics[r.Topic]))
 		if held {
-			need = r.cost()
+			need = r.Cost()
 		}
-		if need == 0 || k.pool.charged(need, k.opt.LimitBytes) <= k.opt.LimitBytes || k.records == 0 {
+		fits := need == 0 || k.pool.charged(need, k.opt.LimitBytes) <= k.opt.LimitBytes || k.records == 0
+		if fits && (need <= maxKept || k.quarantine.admitsHuge()) {
 			if l != nil && k.replay.open() && k.replay.takeDelivered(r) {
 				k.mu.Unlock()
 				k.observer.AlreadyThere(1)

@@ -65,7 +65,7 @@ type quarantine struct {
 	Quarantine
 	seed   maphash.Seed
 	groups map[uint64]*release // groups with records in quarantine
-	list   []Quarantined
+	list   []unkept
 	tx     uint32            // of the records that are being released; 0: none are
 	work   chan struct{}     // a token when there is something in list
 	room   chan struct{}     // a token when a release may have made room for it
@@ -76,6 +76,8 @@ type quarantine struct {
 	settling bool   // see Settling
 	awaited  string // the topic of SettleTopic
 	stopping bool   // the relay waits for what is in flight
+	reserved bool   // see Reserve
+	inVain   bool   // Reserve has waited in vain, and no huge record has come since
 
 	reason     string              // of the last refusals
 	inARow     map[uint64]struct{} // keys of the records that were refused in a row
@@ -152,30 +154,6 @@ func (q *quarantine) holds(r *Record) bool {
 	return held
 }
 
-// recordOverhead is what a record takes beside its bytes.
-const recordOverhead = 256
-
-func (r *Record) cost() int64 { return int64(bodySize(r)) + recordOverhead }
-
-// hugeCost is the cost of a huge record, and zero for others. While it waits to be kept, the others need not wait: see pool.charged.
-func (r *Record) hugeCost() int64 {
-	if cost := r.cost(); cost > maxKept {
-		return cost
-	}
-	return 0
-}
-
-// clone copies a record that the caller will use again.
-func (r *Record) clone() *Record {
-	c := *r
-	c.Key, c.Value = slices.Clone(r.Key), slices.Clone(r.Value)
-	c.Headers = slices.Clone(r.Headers)
-	for i := range c.Headers {
-		c.Headers[i].Value = slices.Clone(c.Headers[i].Value)
-	}
-	return &c
-}
-
 // divert takes a record of a group that is in quarantine, and charges its memory. It is
 // false for others. The mutex is held.
 func (k *Kafka) divert(r *Record) bool {
@@ -183,7 +161,7 @@ func (k *Kafka) divert(r *Record) bool {
 	if !held {
 		return false
 	}
-	k.pool.used += r.cost()
+	k.pool.used += r.Cost()
 	if rel != nil {
 		rel.waiting = append(rel.waiting, r)
 		return true
@@ -198,8 +176,10 @@ func (k *Kafka) divert(r *Record) bool {
 
 // keep hands a record over to be kept. Its memory is charged already. The mutex is held.
 func (k *Kafka) keep(r Quarantined) {
-	k.quarantine.list = append(k.quarantine.list, r)
-	k.pool.huge += r.hugeCost()
+	u := pack(r)
+	k.quarantine.list = append(k.quarantine.list, u)
+	k.pool.used += u.charged() - u.unpackedCost
+	k.pool.huge += u.hugeCost()
 	select {
 	case k.quarantine.work <- struct{}{}:
 	default:
@@ -284,7 +264,7 @@ func (k *Kafka) takeOut(q *queue, topic string, take func(body []byte) bool, eac
 		m, body := c.next()
 		if take(body) {
 			r := parse(topic, m, body)
-			k.pool.used += r.cost()
+			k.pool.used += r.Cost()
 			each(r)
 		} else {
 			q.appendRaw(&k.pool, m, body)
@@ -301,7 +281,7 @@ const RowTooLarge = "row_too_large"
 // InARowError it has not set the record aside.
 func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) error {
 	set := Quarantined{Record: r.clone(), Scope: Refused, Reason: reason, Detail: detail, Row: true}
-	cost := set.cost()
+	cost := set.Cost()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	name := k.quarantine.name(r.Topic, r.Key, false)
@@ -417,7 +397,7 @@ func (k *Kafka) keepQuarantined(ctx context.Context) error {
 			if len(list) == 0 {
 				break
 			}
-			err := keep(ctx, list)
+			err := keep(ctx, unpacked(list))
 			if err == nil {
 				backoff.Reset()
 				k.kept(list)
@@ -444,11 +424,11 @@ func (q *quarantine) releases(tag Tag) bool { return q.tx != 0 && tag.Tx == q.tx
 
 // next gives what was to be released alone, and first: it needs no room where there is none, and its
 // release waits for it.
-func (q *quarantine) next() []Quarantined {
-	released := func(r Quarantined) bool { return q.releases(r.Tag) }
+func (q *quarantine) next() []unkept {
+	released := func(r unkept) bool { return q.releases(r.Tag) }
 	among := slices.ContainsFunc(q.list, released)
 	if among {
-		slices.SortStableFunc(q.list, func(a, b Quarantined) int {
+		slices.SortStableFunc(q.list, func(a, b unkept) int {
 			switch {
 			case released(a) == released(b):
 				return 0
@@ -460,7 +440,7 @@ func (q *quarantine) next() []Quarantined {
 	}
 	n, bytes := 0, int64(0)
 	for n < min(len(q.list), keepAtOnce) && bytes < keepBytes && released(q.list[n]) == among {
-		bytes += q.list[n].cost()
+		bytes += q.list[n].unpackedCost
 		n++
 	}
 	return q.list[:n:n]
@@ -481,12 +461,12 @@ func (k *Kafka) unkept(err error) {
 }
 
 // kept acks what is durable.
-func (k *Kafka) kept(list []Quarantined) {
+func (k *Kafka) kept(list []unkept) {
 	acks := make([]Ack, 0, len(list))
 	k.mu.Lock()
 	k.quarantine.hold = nil
 	for i := range list {
-		k.pool.used -= list[i].cost()
+		k.pool.used -= list[i].charged()
 		k.pool.huge -= list[i].hugeCost()
 		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
 	}
@@ -530,6 +510,7 @@ func (k *Kafka) there(c content) bool {
 func (k *Kafka) Release(list []*Record) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	defer k.unreserve() // the pool counts the records now
 	t := k.topics[list[0].Topic]
 	if t == nil {
 		t = &topic{name: list[0].Topic}
@@ -621,7 +602,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 		k.lanes--
 	}
 	for _, r := range rel.waiting {
-		k.pool.used -= r.cost()
+		k.pool.used -= r.Cost()
 		if k.divert(r) {
 			continue
 		}
@@ -661,7 +642,7 @@ func (k *Kafka) Settled(g Group) bool {
 
 // unkeptOf says whether records of a group still wait to be stored in quarantine. The mutex is held.
 func (k *Kafka) unkeptOf(g Group) bool {
-	return slices.ContainsFunc(k.quarantine.list, func(r Quarantined) bool {
+	return slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {
 		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))
 	})
 }

@@ -339,7 +339,13 @@ func appendBody(b []byte, r *Record) []byte {
 
 // parse turns a queued record back into a Record that owns its bytes.
 func parse(topic string, m meta, body []byte) *Record {
-	body = append(allocate(len(body))[:0], body...)
+	r := &Record{Topic: topic, Partition: m.partition, Time: time.UnixMilli(m.millis), Dated: m.dated, Tag: m.tag}
+	r.setBody(append(allocate(len(body))[:0], body...))
+	return r
+}
+
+// setBody gives a record without headers what appendBody has encoded. The record refers to these bytes.
+func (r *Record) setBody(body []byte) {
 	bytes := func() []byte {
 		n, w := binary.Varint(body)
 		body = body[w:]
@@ -350,15 +356,14 @@ func parse(topic string, m meta, body []byte) *Record {
 		body = body[n:]
 		return v
 	}
-	r := &Record{Topic: topic, Partition: m.partition, Time: time.UnixMilli(m.millis), Dated: m.dated, Tag: m.tag}
 	r.Key, r.Value = bytes(), bytes()
 	n, w := binary.Varint(body)
 	body = body[w:]
+	r.Headers = slices.Grow(r.Headers, int(n))
 	for range n {
 		name := string(bytes())
 		r.Headers = append(r.Headers, Header{Name: name, Value: bytes()})
 	}
-	return r
 }
 
 // bodyKey is the key of an encoded body.

@@ -540,7 +540,7 @@ func (k *Kafka) placeWaiting(t *topic, key []byte) {
 		return
 	}
 	k.takeOut(&t.waiting, t.name, func(body []byte) bool { return string(bodyKey(body)) == string(key) }, func(r *Record) {
-		k.pool.used -= r.cost()
+		k.pool.used -= r.Cost()
 		if k.needsNoPlace(r) {
 			return
 		}

@@ -66,6 +66,8 @@ type quarantiningSink interface {
 	Delivered([]*sink.Record) []bool
 	DeliveredDigest(digest [16]byte) bool
 	SendBehind(func(*sink.Record) bool)
+	Reserve(context.Context)
+	Unreserve()
 	Release([]*sink.Record) error
 	Stored(context.Context, []*sink.Record) ([]bool, error)
 	Resolved([]*sink.Record)
@@ -446,6 +448,7 @@ func digest(r *sink.Record, row bool) [16]byte {
 func RecordOf(q *checkpoint.Quarantined) *sink.Record {
 	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
 	r.Dated = !q.Time.Equal(q.Committed)
+	r.Headers = slices.Grow(r.Headers, len(q.Headers))
 	for _, h := range q.Headers {
 		r.Headers = append(r.Headers, sink.Header(h))
 	}
@@ -507,6 +510,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			Topic: in.Topic, Partition: in.Partition, Key: in.Key, Value: in.Value, Time: in.Time,
 			Unplaced: q.relay.opt.Polls && q.beyond.Load(),
 		}
+		out.Headers = slices.Grow(out.Headers, len(in.Headers))
 		for _, h := range in.Headers {
 			out.Headers = append(out.Headers, checkpoint.Header(h))
 		}
@@ -520,9 +524,9 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			was := &q.releaseBatch[in.Tag.Ordinal]
 			out.ID, out.Committed, attempts = was.ID, was.Committed, was.Attempts+1
 			stay++
-			staying += int64(len(was.Value))
+			staying += int64(was.Bytes)
 			if !was.Row {
-				out.Value = nil // it is there
+				out.Value, out.Headers = nil, nil // they are there
 			}
 			groupWaits, topicWaits = true, topicWaits || out.State == checkpoint.StateTopic
 			// The first one of a key that stays is what the others wait for.

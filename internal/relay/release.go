@@ -283,7 +283,8 @@ func (q *quarantine) release(delivery, intake context.Context, groups []checkpoi
 	if groups[0].All {
 		most = 1 // the first one shows whether the topic takes it
 	}
-	for intake.Err() == nil {
+	defer q.sink.Unreserve()
+	for q.sink.Reserve(intake); intake.Err() == nil; q.sink.Reserve(intake) {
 		list, all, err := q.opt.Store.Release(delivery, groups, most)
 		if errors.Is(err, checkpoint.ErrHeld) {
 			return false, nil // it stays due
@@ -357,8 +358,12 @@ func (q *quarantine) free(groups []checkpoint.Group, held []sink.Group) {
 // one of the groups has to wait again.
 func (q *quarantine) publish(ctx context.Context, groups []checkpoint.Group, list []checkpoint.Quarantined) (goesOn bool, err error) {
 	ids, records, rest, stays := make([]int64, 0, len(list)), make([]*sink.Record, 0, len(list)), []checkpoint.Quarantined(nil), error(nil)
-	again := time.Duration(0)
+	again, size := time.Duration(0), int64(0)
 	for i := range list {
+		if size > checkpoint.ReleaseBytes {
+			rest = list[i:] // the store cannot tell how large the record of a row is
+			break
+		}
 		r, needed, failed := q.made(ctx, &list[i])
 		if failed != nil {
 			stays = errors.Join(stays, failed)
@@ -378,6 +383,9 @@ func (q *quarantine) publish(ctx context.Context, groups []checkpoint.Group, lis
 		if needed {
 			r.Tag = sink.Tag{Ordinal: uint32(i)}
 			records = append(records, r)
+			if list[i].Row {
+				size += r.Cost()
+			}
 		}
 	}
 	if len(rest) > 0 {
@@ -417,7 +425,8 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 	if err := q.sink.Outlived(ctx, records); err != nil {
 		return false, q.notReleased(ctx, groups, list, ids, err)
 	}
-	tx, ok := q.relay.beginRelease(len(records))
+	events := len(records)
+	tx, ok := q.relay.beginRelease(events)
 	if !ok {
 		return false, q.opt.Store.Unreleased(context.WithoutCancel(ctx), ids, 0)
 	}
@@ -428,13 +437,16 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 		}
 		q.releaseTx.Store(0)
 		q.sink.Released(!q.wentBack)
-		if _, moved := q.relay.tracker.Done(tx, len(records)); moved {
+		if _, moved := q.relay.tracker.Done(tx, events); moved {
 			q.relay.confirm()
 		}
 		q.relay.signal()
 	}()
 	for _, r := range records {
 		r.Tag.Tx = tx
+	}
+	for i := range list { // the sink copies the records, and then this copy can go
+		list[i].Value, list[i].Headers = nil, nil
 	}
 	q.releaseBatch, q.refusedKeys = list, make(map[string]bool)
 	q.releaseRefused.Store(false)
@@ -483,7 +495,7 @@ func (q *quarantine) published(ctx context.Context, list []checkpoint.Quarantine
 	q.events -= int64(len(ids))
 	for i := range list {
 		if len(ids) > 0 && ids[0] == list[i].ID {
-			q.bytes -= int64(len(list[i].Value))
+			q.bytes -= int64(list[i].Bytes)
 			ids = ids[1:]
 		}
 	}

@@ -101,6 +101,8 @@ type usable struct {
 	freed, held []sink.Group
 }
 
+func (*usable) Reserve(context.Context)  {}
+func (*usable) Unreserve()               {}
 func (*usable) TopicUsable(string) bool  { return true }
 func (*usable) Settled(sink.Group) bool  { return true }
 func (*usable) HoldBack(sink.Group) bool { return true }

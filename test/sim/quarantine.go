@@ -264,7 +264,7 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 			case len(r.list) == limit:
 				r.all = false
 			default:
-				k.releasing = true
+				k.releasing, k.Bytes = true, len(k.Value)
 				r.list = append(r.list, k.Quarantined)
 			}
 		}
