@@ -38,6 +38,10 @@ func fetchRefs(ctx context.Context, conn *pgx.Conn, def *Definition, cursor stri
 	reader := conn.PgConn().ExecParams(ctx, fmt.Sprintf("fetch forward %d from %s", n, cursor), nil, nil, nil, nil)
 	for reader.NextRow() {
 		v := reader.Values()
+		if err := pg.Columns(3, v); err != nil {
+			_ = conn.Close(context.WithoutCancel(ctx)) // the rest would have to be read
+			return nil, err
+		}
 		refs = append(refs, ref{string(v[0]), string(v[1]), string(v[2])})
 	}
 	if _, err := reader.Close(); err != nil {
@@ -155,7 +159,7 @@ func (p *rowReader) batch(ctx context.Context, refs []ref, each func([][]byte, *
 		" from unnest('{" + tables.String() + "}'::oid[], '{" + at.String() + "}'::tid[], '{" + xids.String() + "}'::xid[])" +
 		" with ordinality u (walpost_o, walpost_c, walpost_x, walpost_n)" +
 		", " + p.def.from() + " t where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x order by u.walpost_n"
-	err = p.query(ctx, statement, func(row [][]byte) {
+	err = p.query(ctx, statement, len(p.columns)+1, func(row [][]byte) {
 		if failed == nil {
 			_, _ = fmt.Sscan(string(row[len(p.columns)]), &passed)
 			failed = each(row[:len(p.columns)], nil)
@@ -187,7 +191,7 @@ func (p *rowReader) shortened(ctx context.Context, r *ref, each func([][]byte, *
 		there := false
 		size := "octet_length((" + c + ")::text)"
 		err := p.query(ctx, fmt.Sprintf("select %s, case when %s <= %d then %s end from %s t where t.ctid = '%s' and t.tableoid = %s and t.xmin = '%s'",
-			size, size, longValue, c, p.def.from(), r.place, r.table, r.xid), func(v [][]byte) {
+			size, size, longValue, c, p.def.from(), r.place, r.table, r.xid), 2, func(v [][]byte) {
 			var n int64
 			if there = true; v[0] != nil {
 				_, _ = fmt.Sscan(string(v[0]), &n)
@@ -210,7 +214,7 @@ func (p *rowReader) shortened(ctx context.Context, r *ref, each func([][]byte, *
 	return each(row, long)
 }
 
-func (p *rowReader) query(ctx context.Context, statement string, each func([][]byte)) error {
+func (p *rowReader) query(ctx context.Context, statement string, columns int, each func([][]byte)) error {
 	if p.inside {
 		if _, err := p.conn.Exec(ctx, "savepoint walpost_row"); err != nil {
 			return err
@@ -218,6 +222,10 @@ func (p *rowReader) query(ctx context.Context, statement string, each func([][]b
 	}
 	reader := p.conn.PgConn().ExecParams(ctx, statement, nil, nil, nil, nil)
 	for reader.NextRow() {
+		if err := pg.Columns(columns, reader.Values()); err != nil {
+			_ = p.conn.Close(context.WithoutCancel(ctx)) // the rest would have to be read
+			return err
+		}
 		each(reader.Values())
 	}
 	_, err := reader.Close()

@@ -40,7 +40,7 @@ func walSender(ctx context.Context, conn *pgconn.PgConn) (timeout time.Duration,
 	if err != nil {
 		return 0, 0, fmt.Errorf("read wal_sender_timeout: %w", err)
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 {
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < 2 {
 		return 0, 0, errors.New("read wal_sender_timeout: unexpected answer")
 	}
 	row := results[0].Rows[0]

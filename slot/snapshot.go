@@ -277,7 +277,12 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 	}
 	reader := s.conn.PgConn().ExecParams(ctx, statement, nil, nil, nil, nil)
 	for reader.NextRow() {
-		if err := each(reader.Values(), nil); err != nil {
+		if row := reader.Values(); len(row) == len(def.Columns) {
+			err = each(row, nil)
+		} else {
+			err = pg.WrongAnswer()
+		}
+		if err != nil {
 			// Waiting for the rest would read it all; the connection goes.
 			s.Close(context.WithoutCancel(ctx))
 			return err

@@ -71,6 +71,9 @@ func (t *Translator) namedIn(ctx context.Context, conn *pgx.Conn, table int, def
 	}
 	defer rows.Close()
 	for n := 0; rows.Next(); n++ {
+		if err := pg.Columns(1, rows.RawValues()); err != nil {
+			return false, err
+		}
 		row.New[at] = decoder.Value{Kind: decoder.Text, Data: rows.RawValues()[0]}
 		topic, _, ok := of.Place(row)
 		if !ok || n == maxTopics {

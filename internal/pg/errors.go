@@ -40,6 +40,24 @@ func Hint(err error, otherwise string) string {
 	return otherwise
 }
 
+// WrongAnswer is the error for an answer that does not have the form that its query gives.
+func WrongAnswer() error {
+	return &Error{
+		Text: "the server's answer does not fit the query",
+		Way:  "check that --dsn leads to PostgreSQL itself; sslmode=verify-full and sslrootcert keep other programs out",
+	}
+}
+
+// Columns fails unless each row has at least n columns. The client library checks that only where it scans a row.
+func Columns(n int, rows ...[][]byte) error {
+	for _, row := range rows {
+		if len(row) < n {
+			return WrongAnswer()
+		}
+	}
+	return nil
+}
+
 // SQLState is the code of the server's error in err, or empty.
 func SQLState(err error) string {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {

@@ -67,8 +67,8 @@ func timelineOf(ctx context.Context, s *session, application string) int32 {
 		return 0
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	row, err := ask(ctx, conn, "IDENTIFY_SYSTEM")
-	if err != nil || len(row) < 2 {
+	row, err := ask(ctx, conn, "IDENTIFY_SYSTEM", 2)
+	if err != nil || row == nil {
 		return 0
 	}
 	n, _ := strconv.ParseInt(string(row[1]), 10, 32)

@@ -106,6 +106,42 @@ func TestPasswordGoesToNobody(t *testing.T) {
 	}
 }
 
+// TestShortRows: a false server lets the client in, and answers each query with a row of one column.
+func TestShortRows(t *testing.T) {
+	t.Parallel()
+	port := pretend(t, nil, func(backend *pgproto3.Backend, conn net.Conn) {
+		defer context.AfterFunc(t.Context(), func() { _ = conn.Close() })() // a client that fails may leave it open
+		backend.Send(&pgproto3.AuthenticationOk{})
+		for {
+			backend.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
+			if backend.Flush() != nil {
+				return
+			}
+			message, _ := backend.Receive()
+			if _, asks := message.(*pgproto3.Query); !asks {
+				return
+			}
+			backend.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("a")}}})
+			backend.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("x")}})
+			backend.Send(&pgproto3.CommandComplete{CommandTag: []byte("SELECT 1")})
+		}
+	})
+	cfg, err := ParseDSN("postgres://relay@127.0.0.1:" + port + "/app?sslmode=disable")
+	must.OK(t, err)
+	if _, err := Connect(t.Context(), cfg, "test"); !strings.Contains(Hint(err, ""), "verify-full") {
+		t.Errorf("Connect: %v", err)
+	}
+	conn, err := ConnectReplication(t.Context(), ReplicationConfig(cfg, "test"))
+	must.OK(t, err)
+	defer func() { _ = conn.Close(t.Context()) }()
+	if _, err := identify(t.Context(), conn); err == nil {
+		t.Error("identify takes the answer")
+	}
+	if err := new(Server).control(t.Context(), conn); err == nil {
+		t.Error("control takes the answer")
+	}
+}
+
 // TestFewIterations: a false server gets no proof of the password from which
 // that is quickly guessed, also where the question comes in pieces.
 func TestFewIterations(t *testing.T) {

@@ -60,7 +60,7 @@ func locked(ctx context.Context, cfg *pgconn.Config) (who, way string) {
 	}
 	defer func() { _ = conn.Close(ctx) }()
 	result := conn.ExecParams(ctx, lockedSQL, nil, nil, nil, nil).Read()
-	if result.Err != nil || len(result.Rows) == 0 {
+	if result.Err != nil || len(result.Rows) == 0 || Columns(6, result.Rows...) != nil {
 		return "", ""
 	}
 	var list, ends []string

@@ -67,6 +67,9 @@ func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 	}
 	for _, r := range results {
 		for _, row := range r.Rows {
+			if err := Columns(2, row); err != nil {
+				return err
+			}
 			return &Error{Text: string(row[0]), Way: string(row[1]), permanent: true}
 		}
 	}

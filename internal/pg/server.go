@@ -70,7 +70,7 @@ const controlSQL = `select s.system_identifier::text,
 
 // identify asks a server which one it is. Where it refuses to say, the Server is nil.
 func identify(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
-	row, err := ask(ctx, conn, identitySQL)
+	row, err := ask(ctx, conn, identitySQL, 5)
 	if err != nil || row == nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func identify(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 
 // control adds what the control file says.
 func (s *Server) control(ctx context.Context, conn *pgconn.PgConn) error {
-	row, err := ask(ctx, conn, controlSQL)
+	row, err := ask(ctx, conn, controlSQL, 2)
 	if err != nil || row == nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (s *Server) control(ctx context.Context, conn *pgconn.PgConn) error {
 
 // ask returns the one row of a query. It is nil when the server refuses the query:
 // a role may not have the right, and a managed service not the function.
-func ask(ctx context.Context, conn *pgconn.PgConn, sql string) ([][]byte, error) {
+func ask(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) ([][]byte, error) {
 	results, err := conn.Exec(ctx, sql).ReadAll()
 	if state := SQLState(err); state != "" && !passingStates[state] {
 		return nil, nil
@@ -108,7 +108,7 @@ func ask(ctx context.Context, conn *pgconn.PgConn, sql string) ([][]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 {
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < columns {
 		return nil, errors.New("ask the server which one it is: unexpected answer")
 	}
 	return results[0].Rows[0], nil

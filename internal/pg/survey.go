@@ -145,7 +145,7 @@ func look(ctx context.Context, t target, application, slot string) found {
 	f.server = s
 	if wanted != nil {
 		if slot != "" {
-			row, err := ask(ctx, conn, fmt.Sprintf(slotSQL, QuoteLiteral(slot)))
+			row, err := ask(ctx, conn, fmt.Sprintf(slotSQL, QuoteLiteral(slot)), 2)
 			if err != nil {
 				return found{target: t, err: err}
 			}

@@ -294,6 +294,8 @@ func (c *cursor) update(ctx context.Context, sql string) error {
 	switch {
 	case err != nil:
 		return pg.Describe(err)
+	case len(results) < 3 || len(results[2].Rows) == 0 || len(results[2].Rows[0]) == 0:
+		return pg.WrongAnswer()
 	case string(results[2].Rows[0][0]) != c.server:
 		return errAnotherServer
 	case results[len(results)-1].CommandTag.RowsAffected() == 0:

@@ -102,6 +102,7 @@ func (s *Stream) valuesOf(conn *pgx.Conn, sql string) (values [][]byte, err erro
 		}
 		if result.Err == nil {
 			values = result.Rows[0]
+			return pg.Columns(2, values)
 		}
 		return result.Err
 	})
@@ -136,6 +137,9 @@ func (p *pieces) Read(b []byte) (int, error) {
 	if len(p.now) == 0 {
 		if !p.rows.NextRow() {
 			return 0, p.end()
+		}
+		if err := pg.Columns(1, p.rows.Values()); err != nil {
+			return 0, err
 		}
 		p.now = p.rows.Values()[0]
 		p.left -= int64(len(p.now))

@@ -137,11 +137,14 @@ func (c *cursor) mark(ctx context.Context) {
 	published := c.marking.published
 	n, what := len(published), "another transaction keeps it locked, or a trigger takes the mark away"
 	results, err := c.conn.PgConn().Exec(ctx, c.markSQL()).ReadAll()
+	if err == nil && (len(results) == 0 || pg.Columns(1, results[len(results)-1].Rows...) != nil) {
+		err = pg.WrongAnswer()
+	}
 	if err != nil {
 		n, what = 0, pg.Describe(err).Error()
 	} else {
 		for _, row := range results[len(results)-1].Rows {
-			n = min(n, slices.IndexFunc(published, func(number int64) bool { return strconv.FormatInt(number, 10) == string(row[0]) }))
+			n = min(n, max(0, slices.IndexFunc(published, func(number int64) bool { return strconv.FormatInt(number, 10) == string(row[0]) })))
 		}
 	}
 	if n == len(published) {

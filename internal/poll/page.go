@@ -46,6 +46,7 @@ type page struct {
 	keep     []int
 	kept     []string // their names
 	numberAt int
+	width    int // columns of a row
 	relation []byte
 	before   snapshot // from right before the query: what it shows, the query has seen
 	taken    snapshot // snapshot of the query
@@ -113,6 +114,9 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 		}
 		for rows.NextRow() {
 			values := rows.Values()
+			if err := pg.Columns(4, values); err != nil {
+				return err
+			}
 			p.now = micros(values[len(values)-1])
 			p.before = snapshot(values[len(values)-4])
 			p.server = string(values[len(values)-3])
@@ -126,7 +130,7 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 }
 
 func (p *page) describe(columns []pgconn.FieldDescription) {
-	p.keep, p.kept = p.keep[:0], nil
+	p.keep, p.kept, p.width = p.keep[:0], nil, len(columns)
 	for i := meta; i < len(columns); i++ {
 		if !slices.Contains(p.generated, columns[i].Name) {
 			p.keep, p.kept = append(p.keep, i), append(p.kept, columns[i].Name)
@@ -149,7 +153,10 @@ func (p *page) read() error {
 	for len(p.arena) < mostBytes && p.rows.NextRow() {
 		values := p.rows.Values()
 		r := row{}
-		var err error
+		err := pg.Columns(max(meta, p.numberAt+1, p.width), values)
+		if err != nil {
+			return err
+		}
 		if p.taken == "" && values[0] != nil {
 			p.taken = snapshot(values[0])
 			xmax, _, err := p.taken.parts()

@@ -123,6 +123,9 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 	n := len(t.def.Columns)
 	var f found // one for all rows
 	take := func(row [][]byte, long *slot.Long) (failed error) {
+		if len(row) < len(t.columns) || len(row[n+4]) == 0 {
+			return pg.WrongAnswer()
+		}
 		relay.Fill(&t.change, row[:n], long)
 		f = found{Record: &t.record, heap: row[n+2], place: row[n+3], behind: row[n+4][0] == 't'}
 		if micros, err := strconv.ParseInt(string(row[n]), 10, 64); err == nil {

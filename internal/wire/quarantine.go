@@ -166,6 +166,9 @@ func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
 	if len(read.Rows) != 1 {
 		return fmt.Errorf("the row is not in %s any more: replace or discard its event", table)
 	}
+	if len(read.Rows[0]) != len(c.New) {
+		return pg.WrongAnswer()
+	}
 	for i, v := range read.Rows[0] {
 		if c.New[i].Kind == decoder.Unchanged {
 			c.New[i] = decoder.Value{Kind: decoder.Text, Data: v}
