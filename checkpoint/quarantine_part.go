@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -89,6 +90,9 @@ func joinPieces(rows pgx.Rows) (whole []byte, err error) {
 	var length int
 	_, err = pgx.ForEachRow(rows, []any{&piece, &length}, func() error {
 		if whole == nil {
+			if length > ReleaseBytes { // the copies of the event before go first: the collector would free them too late
+				debug.FreeOSMemory()
+			}
 			whole = make([]byte, 0, min(max(length, 0), longestValue))
 		}
 		whole = append(whole, piece...)
