@@ -35,7 +35,7 @@ type Verified struct {
 }
 
 const (
-	cleanupRounds = 3
+	cleanupRounds = 3 // at least
 	cleanupRate   = 5 * latencyRate
 	cleanupWarmUp = 2 * time.Second
 	cleanupTime   = 7 * time.Second
@@ -84,7 +84,7 @@ func (r *rig) begin(ctx context.Context, name string) error {
 
 // cleanup measures the application's inserts with and without it, in turns. The rows are two
 // hours old when they are written, so that they may go at once.
-func (r *rig) cleanup(ctx context.Context) (*Cleanup, error) {
+func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	const name = "bench_cleanup"
 	if err := errors.Join(r.begin(ctx, name), r.exec(ctx,
 		"alter system set autovacuum = on", "alter system set autovacuum_naptime = '1s'", "select pg_reload_conf()",
@@ -96,7 +96,7 @@ func (r *rig) cleanup(ctx context.Context) (*Cleanup, error) {
 	result := &Cleanup{Rate: cleanupRate}
 	p99 := map[bool][]float64{}
 	written := 0
-	for turn := range 2 * cleanupRounds {
+	for turn := range 2 * rounds {
 		with := turn%4 == 0 || turn%4 == 3
 		var more []string
 		if with {
