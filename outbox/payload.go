@@ -2,7 +2,10 @@ package outbox
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
+	"io"
+	"reflect"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -53,6 +56,22 @@ func encodedTwice(b []byte) bool {
 	}
 	text = strings.TrimSpace(text)
 	return (strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")) && json.Valid([]byte(text))
+}
+
+// misread says why b, which Marshal has made of the payload, cannot be what the caller means; empty: it can.
+func misread(payload any, b []byte) string {
+	if _, reader := payload.(io.Reader); reader && string(b) == "{}" {
+		return "it is a reader, whose content would not be written"
+	}
+	v := reflect.ValueOf(payload)
+	if v.Kind() == reflect.Pointer && v.IsNil() && string(b) == "null" {
+		return "it is a nil pointer"
+	}
+	if v = reflect.Indirect(v); v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8 &&
+		string(b) == `"`+base64.StdEncoding.EncodeToString(v.Bytes())+`"` {
+		return "its bytes would be written as base64"
+	}
+	return ""
 }
 
 func deep(b []byte) bool {

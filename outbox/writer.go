@@ -305,6 +305,9 @@ func (w *Writer) payload(e *Event, fault func(field, text, way string) error) ([
 		if b, err = w.opt.Marshal(p); err != nil {
 			return nil, fault("Payload", err.Error(), "set a value that can be marshalled")
 		}
+		if why := misread(p, b); why != "" {
+			return nil, fault("Payload", why, "pass the bytes as []byte, or a value that is not nil")
+		}
 		if encodedTwice(b) {
 			return nil, fault("Payload", "it is a text that holds JSON, which would be encoded twice", "pass json.RawMessage(text), which is written as it is")
 		}

@@ -90,7 +90,8 @@ func TestBadEventIsParked(t *testing.T) {
 	t.Parallel()
 	a := newArena(t, named(t, "Python psycopg").prepare(t))
 	a.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		values (gen_random_uuid(), 'account', 'bad', 'Deposited', to_jsonb('{"amount": 1}'::text), now())`)
+		values (gen_random_uuid(), 'account', 'bad', 'Deposited', to_jsonb('{"amount": 1}'::text), now()),
+		       (gen_random_uuid(), 'account', 'bad too', 'Deposited', '{"amount": 1e30}', now())`)
 	a.start("write", "20", "0").must(0)
 	a.relay()
 	consumer := a.start("consume")
@@ -98,7 +99,7 @@ func TestBadEventIsParked(t *testing.T) {
 		return strings.Contains(consumer.output(), "is tried again") || int(a.committed()) == a.number(`select count(*) from outbox_events`)
 	}))
 	must.OK(t, consumer.stop())
-	if n := a.number(`select count(*) from parked_events where reason = 'failed' and aggregate_id = 'bad' and error <> ''`); n != 1 {
+	if n := a.number(`select count(*) from parked_events where reason = 'failed' and aggregate_id like 'bad%' and error <> ''`); n != 2 {
 		t.Errorf("%d events are parked:\n%s", n, consumer.output())
 	}
 	must.OK(t, a.checkView())

@@ -125,7 +125,10 @@ def process(db: psycopg.Connection[Any], record: Message) -> None:
     )
     for event in events.fetchall():
         if event.outcome == "apply":
-            apply(db, event)
+            try:
+                apply(db, event)
+            except psycopg.DataError as error:  # such as a number that is out of range
+                raise NeverWorks(event.event_id, str(error)) from error
         elif event.outcome != "duplicate":  # gap: kept until the missing version comes; stale: never applied
             logging.warning("%s: %s %s version %s", event.outcome, event.aggregate_type, event.aggregate_id, event.aggregate_version)
 
