@@ -102,6 +102,16 @@ func (p *Plan) MayGive(header string) bool {
 	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
 }
 
+// Absent are the configured headers whose columns the relation lacks.
+func (p *Plan) Absent() (headers []string) {
+	for _, h := range p.table.Headers {
+		if !slices.ContainsFunc(p.headers, func(given planHeader) bool { return given.name == h.Name }) {
+			headers = append(headers, h.Name)
+		}
+	}
+	return headers
+}
+
 // addHeaders lists the header columns in the order that the package documents.
 func (p *Plan) addHeaders(at map[string]int, s shape) {
 	p.headers = append(p.headers, planHeader{"aggregate_type", p.aggregateType, false})

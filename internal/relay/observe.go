@@ -257,7 +257,7 @@ func (s *Snapshot) findPoison(r *Relay, t *status) {
 func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) {
 	connected := s.State == CatchingUp || s.State == Streaming
 	if connected {
-		hold := worst(s.Sink.Holds)
+		hold := worst(s.Sink.Holds, now)
 		waited := events > 0 && now.Sub(later(t.lastAck, s.OldestPending.Add(-s.ClockSkew))) > stuck
 		switch {
 		case t.poison != nil:
@@ -321,9 +321,16 @@ func stands(h *sink.Hold, now time.Time, recovering bool) bool {
 	return held > silence && h.Reason != sink.Throttled
 }
 
-func worst(holds []sink.Hold) *sink.Hold {
+// worst is the hold that the operator has to mend first. A whole cluster that does not answer comes before
+// what is wrong with one of its topics.
+func worst(holds []sink.Hold, now time.Time) *sink.Hold {
 	if len(holds) == 0 {
 		return nil
+	}
+	for i := range holds {
+		if h := &holds[i]; h.Topic == "" && h.Class == sink.Passing && holds[0].Topic != "" && stands(h, now, false) {
+			return h
+		}
 	}
 	return &holds[0] // the sink sorts them
 }

@@ -186,3 +186,19 @@ func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.CleanupErr)
 	}
 }
+
+func TestOutageComesBeforeAMissingTopic(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for away, want := range map[time.Duration]string{time.Second: "topic_missing", time.Minute: "kafka_unreachable"} {
+		s := Snapshot{State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now}
+		s.Sink.LastContact = now.Add(-away)
+		s.Sink.Holds = []sink.Hold{
+			{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION", Since: now.Add(-time.Hour), Err: &sink.DeliveryError{}},
+			{Partition: -1, Class: sink.Passing, Reason: "connection_refused", Since: now.Add(-away), Err: &sink.DeliveryError{}},
+		}
+		if s.judge(now, &status{lastAck: now}, 0, false); s.Reason != want {
+			t.Errorf("Kafka is away for %s: reason %q, want %q", away, s.Reason, want)
+		}
+	}
+}

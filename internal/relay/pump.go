@@ -583,7 +583,12 @@ func (p *pump) adopt(ctx context.Context, adopter route.Adopter, rel *decoder.Re
 // compile makes a plan. For that, a connector's translator asks the catalog, until it has an answer.
 func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
 	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
-	return p.relay.opt.Translator.Compile(ctx, rel, table)
+	plan, err := p.relay.opt.Translator.Compile(ctx, rel, table)
+	if absent := route.AbsentHeaders(plan); len(absent) > 0 {
+		p.relay.log.Warn("events come without headers whose columns the table lacks", zap.String("table", rel.Namespace+"."+rel.Name), zap.Strings("headers", absent),
+			zap.String("hint", "if a column was renamed, give both names in the configuration: [new, old]; with required: true, no event is published without the header"))
+	}
+	return plan, err
 }
 
 // findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an

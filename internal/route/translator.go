@@ -158,6 +158,14 @@ type rowPlan struct {
 	plan *event.Plan
 }
 
+// AbsentHeaders are the configured headers that no record of a plan has, because the table lacks their columns.
+func AbsentHeaders(plan Plan) []string {
+	if p, ok := plan.(*rowPlan); ok {
+		return p.plan.Absent()
+	}
+	return nil
+}
+
 // Record implements Plan.
 func (p *rowPlan) Record(c *decoder.Change, rec *sink.Record) (bool, error) {
 	ev := &p.rows.event

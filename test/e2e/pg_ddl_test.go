@@ -232,3 +232,23 @@ func TestTableLocked(t *testing.T) {
 	o.awaitCount("order", 20)
 	r.stop()
 }
+
+// TestHeaderColumnIsRenamed: the events flow on without the header, and the log says so.
+func TestHeaderColumnIsRenamed(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.exec(`alter table outbox_events add column region text`)
+	r := o.startMapped("{}\n      headers: [region]")
+	const warning = "without headers whose columns"
+	o.insertMany("order", 1, 1, 1)
+	if r.awaitPublished(1); strings.Contains(r.logText(), warning) {
+		t.Error("a warning while the column is there")
+	}
+	o.exec(`alter table outbox_events rename region to area`)
+	o.insertMany("order", 2, 1, 1)
+	r.awaitPublished(2)
+	if r.stop(); !strings.Contains(r.logText(), warning) {
+		t.Error("no warning")
+	}
+}
