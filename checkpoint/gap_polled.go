@@ -25,13 +25,13 @@ func (g Gap) polledHint() string {
 	if anyAge {
 		way = "events of any age may be missing: " + way
 	} else if !g.NotedAt.IsZero() {
-		way += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339)
+		way += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339) + ", and began before"
 	}
 	if g.Reason == AnotherKafka {
 		way = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + way
 	}
 	if g.Marks.Column == "" { // verify cannot read rows with marks
-		way += `. Check that "walpost verify" finds no event missing`
+		way += `. Check that "walpost verify --settle 0s" finds no event missing`
 	}
 	return way + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
 }

@@ -51,8 +51,8 @@ func TestHintOfWhatKafkaLacks(t *testing.T) {
 	t.Parallel()
 	lost := map[checkpoint.Partition]int64{{Topic: "b"}: 0, {Topic: "a"}: 0, {Topic: "a", Number: 1}: 0}
 	for want, g := range map[string]checkpoint.Gap{
-		`"walpost replay --in-topic a,b".*"walpost verify".*--give-up`:  {Reason: checkpoint.KafkaLost, Lost: lost},
-		`"walpost replay --in-topic '\*'".*"walpost verify".*--give-up`: {Reason: checkpoint.AnotherKafka, Offsets: lost},
+		`"walpost replay --in-topic a,b".*"walpost verify --settle 0s".*--give-up`:  {Reason: checkpoint.KafkaLost, Lost: lost},
+		`"walpost replay --in-topic '\*'".*"walpost verify --settle 0s".*--give-up`: {Reason: checkpoint.AnotherKafka, Offsets: lost},
 		`any age.*take -infinity.*--give-up`:                            {Reason: checkpoint.KafkaLost, Marks: checkpoint.Marks{Table: "t", Column: "sent"}},
 	} {
 		if g.Polled = true; !regexp.MustCompile(want).MatchString(g.Hint()) || strings.Contains(g.Hint(), "take one before") {

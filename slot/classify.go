@@ -166,7 +166,8 @@ func WithoutTable(err error) error {
 		e.Way = `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew; ` + lost
 	case isSkipping(err):
 		e.Way = `run "walpost init", which makes it if it does not exist; if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, ` +
-			`"walpost slot advance --leave-gap", and start it again; the services have to write again what was committed up to there`
+			`"walpost slot advance --leave-gap --to LSN" with the LSN that init has printed, and start it again; the services have to write again what was committed up to there. ` +
+			`Without --to, the events since then are passed over, too`
 	}
 	return err
 }

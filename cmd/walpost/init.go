@@ -153,6 +153,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 			`"walpost verify" names them: it finds no row for them (unknown)`)
 	}
 	a.warnOfColumns(cmd.Context(), cfg, opt.Tables)
+	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
+		a.tellPublicationIsBack(cmd.Context(), cfg)
+	}
 	if a.connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
@@ -160,6 +163,20 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
 	return a.printSetup(result, followUp(cmd, cfg))
+}
+
+// tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
+// these events, so an operator must not pass over more of them than the server cannot read.
+func (a *app) tellPublicationIsBack(ctx context.Context, cfg *config.Config) {
+	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
+	if err != nil {
+		return
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if end, _, err := slot.Ended(ctx, conn); err == nil {
+		a.warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
+			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
+	}
 }
 
 // refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.

@@ -139,6 +139,7 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 		return err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
+	a.warnOfUnknownSlot(cmd.Context(), conn, cfg)
 	return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {

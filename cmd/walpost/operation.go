@@ -21,6 +21,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/slot"
 )
 
 // operation is what an operator tells walpost to do. --plan only prints the plan. Without
@@ -156,6 +158,14 @@ func arguments(cmd *cobra.Command) []string {
 		}
 	})
 	return list
+}
+
+// warnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
+// never existed, as if all were well.
+func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, cfg.Postgres.Slot, a.namedTables(cfg))); ok && unknown.Kind == slot.ErrNotFound {
+		a.warn(unknown.Text, unknown.Way)
+	}
 }
 
 // operatorConn connects to the newest primary, for a command that writes.

@@ -137,6 +137,7 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 		return err
 	}
 	defer func() { _ = r.conn.Close(context.WithoutCancel(ctx)) }()
+	a.warnOfUnknownSlot(ctx, r.conn, cfg)
 	if err = do(r, ctx); errors.Is(err, checkpoint.ErrNoStore) {
 		return &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the table; "walpost init --print" shows the grants`}
 	}

@@ -52,7 +52,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 		_, rows := writtenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
-	why := "the server could not count them within " + r.flags.wait.String()
+	why := "the server could not count them within " + r.flags.wait.String() + ", or cannot read a part of them"
 	if r.noPublication {
 		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.cfg.Postgres.Publication)
 	}

@@ -18,6 +18,7 @@ func (w *wiring) guard(ctx context.Context) {
 	defer tick.Stop()
 	watch := &guard.Watch{Budget: int64(w.opt.Config.Guard.WALBudget)}
 	var seen time.Time
+	var blamed guard.Fault // in the last warning
 	for {
 		select {
 		case <-ctx.Done():
@@ -36,7 +37,8 @@ func (w *wiring) guard(ctx context.Context) {
 		own := *o.Info
 		own.Active = true // also while it does not stream, this relay runs
 		switch {
-		case v.Stage > before:
+		case v.Stage > before, v.Stage > guard.Calm && v.Fault != blamed && v.ByOther():
+			blamed = v.Fault
 			w.opt.Log.Warn("more and more WAL is held back", zap.Stringer("stage", v.Stage), zap.String("detail", v.String()),
 				zap.String("held_by", string(v.Fault)), zap.String("hint", v.Hint(&own)))
 		case v.Stage < before && v.Lost:

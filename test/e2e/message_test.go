@@ -419,7 +419,11 @@ func TestMessagesWithoutPublication(t *testing.T) {
 		o.exec(`insert into other values (1)`)
 		o.emitMany(o.db, "order", 11, 10, 3)
 		r.awaitReason("publication")
-		o.must("init")
+		_, said, code := o.run("init")
+		to := regexp.MustCompile(`--to ([0-9A-F/]+)`).FindStringSubmatch(said)
+		if code != 0 || to == nil {
+			t.Fatalf("init: exit %d\n%s", code, said)
+		}
 		o.emitMany(o.db, "order", 21, 10, 3)
 		if major >= 17 {
 			r.awaitReady()
@@ -437,11 +441,11 @@ func TestMessagesWithoutPublication(t *testing.T) {
 		}
 		r.signal(syscall.SIGTERM)
 		r.wait()
-		o.must("slot", "advance", "--leave-gap")
+		o.must("slot", "advance", "--leave-gap", "--to", to[1])
 		r = o.start()
 		r.awaitReason("gap")
 		o.emitMany(o.db, "order", 31, 10, 3)
-		o.awaitCount("order", 20)
+		o.awaitCount("order", 30) // all but those without a publication
 		o.must("recover", "--give-up", "the shop has written them again")
 		r.awaitReady()
 		o.must("status")

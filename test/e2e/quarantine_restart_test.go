@@ -48,6 +48,9 @@ func TestQuarantineAnotherSlotName(t *testing.T) {
 	if _, stderr, code := o.run("recover"); code != 4 || !strings.Contains(stderr, "--slot "+old.slot) {
 		t.Errorf("recover with a name that never existed: exit %d\n%s", code, stderr)
 	}
+	if _, stderr, _ := o.run("quarantine", "list"); !strings.Contains(stderr, "--slot "+old.slot) {
+		t.Errorf("quarantine list with a name that never existed:\n%s", stderr)
+	}
 	if out := o.must("init"); !strings.Contains(out, `1 event stays in quarantine of slot "`+old.slot) {
 		t.Errorf("init while the old slot exists:\n%s", out)
 	}
