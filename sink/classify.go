@@ -143,7 +143,7 @@ func classify(err error) verdict {
 		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), unknown: true,
 			way: "look at the broker's log for this answer, and please report it"}
 	case isTLS(err):
-		return verdict{class: Permanent, reason: "tls", unknown: true, way: "check kafka.tls: the CA, the server name and the listener's port"}
+		return verdict{class: Permanent, reason: "tls", unknown: true, way: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
 	case errors.As(err, &dns):
 		return verdict{class: Passing, reason: "dns", refresh: true, way: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):

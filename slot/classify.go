@@ -43,6 +43,11 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 			}
 		}
 		return e
+	case unreadable(pe):
+		e := pg.Describe(err)
+		e.Way = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
+			`"walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
+		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == "55000":
 		// One code and one routine (CreateDecodingContext) for all that can be wrong
 		// with a slot, and the text is in the server's language: the slot tells.
@@ -56,6 +61,14 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		}
 	}
 	return fmt.Errorf("replication stream: %w", pg.Describe(err))
+}
+
+// unreadable says that the server cannot read its WAL, or cannot use the slot's folder. The classes are those of internal
+// errors and of the operating system. A file without permission has the code of a missing grant.
+func unreadable(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (strings.HasPrefix(pe.Code, "XX") || strings.HasPrefix(pe.Code, "58") ||
+		pe.Code == "42501" && (strings.Contains(pe.Message, "pg_replslot/") || strings.Contains(pe.Message, "pg_wal/")))
 }
 
 // IsPassing says whether an error of this package goes away by itself. What it

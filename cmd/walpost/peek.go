@@ -166,7 +166,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 			}
 		} else {
 			e.WaitsFor = mend(checkpoint.QuarantineReason{
-				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail,
+				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
 			})
 		}
 		p.out.Events = append(p.out.Events, e)

@@ -43,8 +43,8 @@ func newSlotCommand(a *app) *cobra.Command {
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.to, "to", "", "the new position; default the end of the WAL")
-			flags.BoolVar(&f.gap, "leave-gap", false, "also when there are events that are not published; \"walpost recover\" publishes them from the table")
 		}
+		flags.BoolVar(&f.gap, "leave-gap", false, "also when there are events that are not published; \"walpost recover\" publishes them from the table")
 		flags.BoolVar(&f.skip, "skip-undelivered", false, "also when events are given up; their rows stay in the table as long as published ones")
 		flags.StringVar(&f.reason, "reason", "", "why; it is kept with what is given up")
 		flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
@@ -78,7 +78,8 @@ It refuses while a relay uses the slot, or there are events that are not publish
 walpost.gap with the reason. Events that are written later are in no slot:
 "walpost init" makes a new one, and shows them as a gap. What another slot has
 published since it took the place of this one is not given up. Nor does it drop a slot
-that has events in quarantine.
+that has events in quarantine. With --leave-gap, events that are not published stay a gap
+until "walpost recover" has made the slot anew and published them from the table.
 
 Run it also for a slot that somebody has dropped in SQL: then "walpost init" gives what
 that one had in quarantine to the slot that has taken its place.`,

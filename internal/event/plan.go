@@ -102,14 +102,21 @@ func (p *Plan) MayGive(header string) bool {
 	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
 }
 
-// Absent are the configured headers whose columns the relation lacks.
-func (p *Plan) Absent() (headers []string) {
+// Absent are the headers whose columns the relation lacks: those that are configured, and those of an earlier
+// plan of the table, which may be nil.
+func (p *Plan) Absent(earlier *Plan) (headers []string) {
 	for _, h := range p.table.Headers {
-		if !slices.ContainsFunc(p.headers, func(given planHeader) bool { return given.name == h.Name }) {
-			headers = append(headers, h.Name)
+		headers = append(headers, h.Name)
+	}
+	if earlier != nil {
+		for _, h := range earlier.headers {
+			headers = append(headers, h.name)
 		}
 	}
-	return headers
+	slices.Sort(headers)
+	return slices.DeleteFunc(slices.Compact(headers), func(name string) bool {
+		return slices.ContainsFunc(p.headers, func(given planHeader) bool { return given.name == name })
+	})
 }
 
 // addHeaders lists the header columns in the order that the package documents.

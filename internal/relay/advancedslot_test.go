@@ -22,7 +22,7 @@ func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var calls []string
-		r := &Relay{log: zap.NewNop(), opt: Options{
+		r := &Relay{log: zap.NewNop(), recovery: &recovery{}, opt: Options{
 			KeepRows: func(context.Context) (func(), error) {
 				calls = append(calls, "keep")
 				return func() { calls = append(calls, "release") }, nil

@@ -41,13 +41,14 @@ type pump struct {
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	receiving      atomic.Bool // in Receive
 	turns          atomic.Uint64
-	whole          []byte          // the message under way, if it was read as a whole
-	rowKept        bool            // all of the long row under way is beside the quarantine
-	tableDescribed bool            // the server has described a table since the last row
-	saidUnasked    bool            // it was said that logical messages are left out
-	ownNames       bool            // partitions of an outbox table are published under their own names
-	onlyTopics     map[string]bool // topics to which rows are published that come before the stream; nil: all
-	onlyTables     map[string]bool // tables of which they are, by their names; nil: all
+	whole          []byte             // the message under way, if it was read as a whole
+	rowKept        bool               // all of the long row under way is beside the quarantine
+	tableDescribed bool               // the server has described a table since the last row
+	saidUnasked    bool               // it was said that logical messages are left out
+	ownNames       bool               // partitions of an outbox table are published under their own names
+	onlyTopics     map[string]bool    // topics to which rows are published that come before the stream; nil: all
+	lastPlans      map[int]route.Plan // by table, for warnOfHeaders
+	onlyTables     map[string]bool    // tables of which they are, by their names; nil: all
 }
 
 // position of the newest event submitted.
@@ -584,9 +585,8 @@ func (p *pump) adopt(ctx context.Context, adopter route.Adopter, rel *decoder.Re
 func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
 	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
 	plan, err := p.relay.opt.Translator.Compile(ctx, rel, table)
-	if absent := route.AbsentHeaders(plan); len(absent) > 0 {
-		p.relay.log.Warn("events come without headers whose columns the table lacks", zap.String("table", rel.Namespace+"."+rel.Name), zap.Strings("headers", absent),
-			zap.String("hint", "if a column was renamed, give both names in the configuration: [new, old]; with required: true, no event is published without the header"))
+	if err == nil {
+		p.warnOfHeaders(rel, table, plan)
 	}
 	return plan, err
 }

@@ -424,8 +424,12 @@ func (r *Relay) publishRows(intake, delivery context.Context, rows Missing) (n i
 
 // notRefilled tells the operator why, and the stream goes on without.
 func (r *Relay) notRefilled(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	r.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", hint(err)))
-	return r.refillFailed(ctx, gaps, fmt.Errorf("what is missing cannot be published: %w", err))
+	way := pg.Hint(err, "mend that")
+	if !strings.Contains(way, "walpost recover") { // the relay does not try again by itself
+		way += `; then "walpost recover"`
+	}
+	r.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", way))
+	return r.refillFailed(ctx, gaps, &slot.Error{Text: "what is missing cannot be published: " + err.Error(), Way: way})
 }
 
 // notCompared is for partitions that do not tell what they have: all their events would be published again.

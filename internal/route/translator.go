@@ -158,12 +158,17 @@ type rowPlan struct {
 	plan *event.Plan
 }
 
-// AbsentHeaders are the configured headers that no record of a plan has, because the table lacks their columns.
-func AbsentHeaders(plan Plan) []string {
-	if p, ok := plan.(*rowPlan); ok {
-		return p.plan.Absent()
+// AbsentHeaders are the headers that no record of a plan has, though they are configured, or an earlier plan
+// of the table gave them. That one may be nil.
+func AbsentHeaders(plan, earlier Plan) []string {
+	p, ok := plan.(*rowPlan)
+	if !ok {
+		return nil
 	}
-	return nil
+	if before, ok := earlier.(*rowPlan); ok {
+		return p.plan.Absent(before.plan)
+	}
+	return p.plan.Absent(nil)
 }
 
 // Record implements Plan.

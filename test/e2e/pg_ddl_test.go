@@ -245,10 +245,10 @@ func TestHeaderColumnIsRenamed(t *testing.T) {
 	if r.awaitPublished(1); strings.Contains(r.logText(), warning) {
 		t.Error("a warning while the column is there")
 	}
-	o.exec(`alter table outbox_events rename region to area`)
+	o.exec(`alter table outbox_events rename region to area; alter table outbox_events rename tenant_id to org_id`)
 	o.insertMany("order", 2, 1, 1)
 	r.awaitPublished(2)
-	if r.stop(); !strings.Contains(r.logText(), warning) {
-		t.Error("no warning")
+	if r.stop(); !strings.Contains(r.logText(), `"headers":["region","tenant_id"]`) {
+		t.Error("no warning of both headers")
 	}
 }

@@ -1,12 +1,16 @@
 package e2e
 
 import (
+	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -183,4 +187,33 @@ func TestSlotWithoutItsWAL(t *testing.T) {
 		r.awaitReady()
 		r.stop()
 	})
+}
+
+// TestDamagedWAL: the server cannot read a part of the WAL that the slot needs. The commands of the hint
+// work without reading it, and all events arrive.
+func TestDamagedWAL(t *testing.T) {
+	t.Parallel()
+	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
+	o.publishTen().stop()
+	file, offset := "", int64(0)
+	must.OK(t, o.db.QueryRow(t.Context(), `select file_name, file_offset from pg_walfile_name_offset(pg_current_wal_insert_lsn())`).Scan(&file, &offset))
+	o.insertMany("order", 11, 10, 3)
+	o.exec(`select pg_switch_wal()`)
+	o.exec(`checkpoint`)
+	segment, err := os.OpenFile(filepath.Join(server.Dir(), "pg_wal", file), os.O_WRONLY, 0)
+	must.OK(t, err)
+	_, err = segment.WriteAt([]byte(strings.Repeat("damaged ", 8)), offset+200)
+	must.OK(t, errors.Join(err, segment.Close()))
+
+	r := o.start()
+	r.await("the way out", func(s admin.Status) bool { return strings.Contains(value(s.Hint), "slot drop --leave-gap") })
+	r.signal(syscall.SIGTERM)
+	r.wait()
+	o.must("slot", "drop", "--leave-gap", "--reason", "damaged WAL")
+	o.recoverAlone()
+	r = o.start()
+	o.awaitCount("order", 20)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 20)
 }
