@@ -169,6 +169,9 @@ func describeNetwork(err error) (what, way string) {
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
 		return fmt.Sprintf("a message of %d bytes came, and %d are read at once", long.ActualBodyLen, long.MaxExpectedBodyLen), "look for a row of that size"
 	}
+	if what, way, ok := refusedLogin(err); ok {
+		return what, way
+	}
 	// sslmode=prefer tries twice, and the second error is the one that counts.
 	if what := tlsFault(err); what != "" && !isNetwork(err) {
 		if strings.Contains(what, "refused TLS") {
@@ -204,6 +207,25 @@ func describeNetwork(err error) (what, way string) {
 func isTimeout(err error) bool {
 	ne, ok := errors.AsType[net.Error](err)
 	return ok && ne.Timeout()
+}
+
+// refusedLogin recognises a login that the driver has ended, because the server did not prove enough. The error
+// may have a line for another attempt as well, as for TLS with sslmode=prefer. That one is not the reason.
+func refusedLogin(err error) (what, way string, ok bool) {
+	const check = "check that host and port in --dsn lead to the right server"
+	for line := range strings.Lines(err.Error()) {
+		for _, refusal := range []struct{ mark, way string }{
+			{"require_auth check failed", check + "; if they do, let its pg_hba.conf ask for a method that require_auth names"},
+			{"channel binding required", check + "; if they do, turn TLS on there (ssl=on), and let its pg_hba.conf ask for scram-sha-256"},
+			{"SCRAM iteration count from server too high", check + "; if they do, lower scram_iterations there, and set the role's password again"},
+			{"invalid SCRAM", check},
+		} {
+			if i := strings.Index(line, refusal.mark); i >= 0 {
+				return "walpost refuses this login: " + oneLine(strings.TrimSpace(line[i:])), refusal.way, true
+			}
+		}
+	}
+	return "", "", false
 }
 
 // tlsFault says what is wrong with TLS, or nothing.

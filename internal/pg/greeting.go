@@ -123,8 +123,10 @@ func keepSecret(cfg *pgconn.Config) {
 	}
 }
 
+// verified is true for verify-full, and for verify-ca with sslrootcert. Without that file, verify-ca takes
+// a certificate that any public authority has issued for any name.
 func verified(c *tls.Config) bool {
-	return c != nil && (!c.InsecureSkipVerify || c.VerifyPeerCertificate != nil)
+	return c != nil && (!c.InsecureSkipVerify || c.VerifyPeerCertificate != nil && c.RootCAs != nil)
 }
 
 // Unverified says whether a connection uses TLS without checking the server's certificate.

@@ -106,6 +106,52 @@ func TestPasswordGoesToNobody(t *testing.T) {
 	}
 }
 
+// TestPublicAuthorityProvesNothing: without sslrootcert, verify-ca takes a certificate that was issued for any name.
+func TestPublicAuthorityProvesNothing(t *testing.T) {
+	t.Parallel()
+	for options, kept := range map[string]bool{"sslmode=verify-ca": true, "sslmode=verify-full": false, "sslmode=verify-ca&sslrootcert=system": false} {
+		cfg, err := ParseDSN("postgres://relay:" + secret + "@db.example/app?" + options)
+		must.OK(t, err)
+		keepSecret(&cfg.Config)
+		if (cfg.RequireAuth == secretKept) != kept || Unverified(&cfg.Config) != kept {
+			t.Errorf("%s: require_auth is %q, unverified %v", options, cfg.RequireAuth, Unverified(&cfg.Config))
+		}
+	}
+}
+
+// TestRefusedLoginIsNamed: the server has no TLS, which sslmode=prefer accepts. So that is not the reason.
+func TestRefusedLoginIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct{ options, iterations, text, way string }{
+		{"require_auth=scram-sha-256", "", "require_auth", "pg_hba.conf"},
+		{"channel_binding=require", "", "channel binding", "ssl=on"},
+		{"channel_binding=require", "4096", "channel binding", "ssl=on"},
+		{"sslmode=prefer", "2147483647", "iteration count", "scram_iterations"},
+		{"sslmode=prefer", "many", "invalid SCRAM", "the right server"},
+	} {
+		port := pretend(t, nil, func(backend *pgproto3.Backend, _ net.Conn) {
+			if test.iterations == "" {
+				backend.Send(&pgproto3.AuthenticationOk{})
+			} else {
+				backend.Send(&pgproto3.AuthenticationSASL{AuthMechanisms: []string{"SCRAM-SHA-256"}})
+				_, _ = backend.Flush(), backend.SetAuthType(pgproto3.AuthTypeSASL)
+				message, _ := backend.Receive()
+				if first, ok := message.(*pgproto3.SASLInitialResponse); ok {
+					_, nonce, _ := strings.Cut(string(first.Data), ",r=")
+					backend.Send(&pgproto3.AuthenticationSASLContinue{Data: []byte("r=" + nonce + "x,s=c2FsdA==,i=" + test.iterations)})
+				}
+			}
+			_ = backend.Flush()
+		})
+		cfg, err := ParseDSN("postgres://relay:" + secret + "@127.0.0.1:" + port + "/app?" + test.options)
+		must.OK(t, err)
+		_, err = Connect(t.Context(), cfg, "test")
+		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.Way, test.way) || strings.Contains(e.Text+e.Way, "refused TLS") || strings.Contains(e.Way, "disable") {
+			t.Errorf("%+v: %v; hint %q", test, err, Hint(err, ""))
+		}
+	}
+}
+
 // TestShortRows: a false server lets the client in, and answers each query with a row of one column.
 func TestShortRows(t *testing.T) {
 	t.Parallel()
