@@ -9,8 +9,10 @@ var (
 	notSecret = regexp.MustCompile(`(?i)\.(location|type|algorithm|class)$|token\.endpoint`)
 	// header is one that a converter sends to its schema registry: any can say who asks.
 	header = regexp.MustCompile(`(?i)(^|\.)request\.headers?\.`)
-	// userInfo is the user and password in a URL.
-	userInfo = regexp.MustCompile(`(://)[^/@\s]*@`)
+	// userInfo is the user and password in a URL, also with an @ or / that was not encoded, and in Oracle's form.
+	userInfo = regexp.MustCompile(`(://|jdbc:oracle:\w+:)(?:[^/\s]*|[^/\s:]*[:/][^\s:]*)@`)
+	// parameter is a name inside a value, as in a URL, a DSN or JSON.
+	parameter = regexp.MustCompile(`([\w.-]+)(?:\s*=|["']\s*:)\s*`)
 )
 
 // IsSecretName says whether what has this name in a connector's configuration is to be masked.
@@ -18,10 +20,28 @@ func IsSecretName(name string) bool {
 	return header.MatchString(name) || secretName.MatchString(name) && !notSecret.MatchString(name)
 }
 
-// Mask gives a value for people. If it is no secret, only user and password in a URL are masked.
+// Mask gives a value for people. If it is no secret, user and password in a URL are masked, and all
+// that follows a parameter with a secret's name: each syntax ends a password in another way.
 func Mask(value string, secret bool) string {
 	if secret && value != "" {
 		return Masked
 	}
-	return userInfo.ReplaceAllString(value, "${1}"+Masked+"@")
+	// Both look at the value as it came: what one of them masks may be the mark that the other one needs.
+	end := len(value)
+	for _, at := range parameter.FindAllStringSubmatchIndex(value, -1) {
+		if IsSecretName(value[at[2]:at[3]]) {
+			end = at[1]
+			break
+		}
+	}
+	for _, at := range userInfo.FindAllStringSubmatchIndex(value, -1) {
+		if at[3] < end && end < at[1] {
+			end = at[3]
+		}
+	}
+	shown := userInfo.ReplaceAllString(value[:end], "${1}"+Masked+"@")
+	if end < len(value) {
+		shown += Masked
+	}
+	return shown
 }

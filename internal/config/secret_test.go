@@ -24,3 +24,21 @@ func TestPropertiesAreMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestPasswordInsideAValue(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]string{
+		"jdbc:postgresql://h/d?user=u&password=hunter2": "jdbc:postgresql://h/d?user=u&password=" + Masked,
+		"jdbc:sqlserver://h;PWD={hun;ter2};user=u":      "jdbc:sqlserver://h;PWD=" + Masked,
+		"jdbc:oracle:thin:u/hunter2@h:1521:d":           "jdbc:oracle:thin:" + Masked + "@h:1521:d",
+		"host=h sslpassword = 'hun ter2'":               "host=h sslpassword = " + Masked,
+		`{"user": "u", "password": "hunter2"}`:          `{"user": "u", "password": ` + Masked,
+		"http://u:hun@ter2@a,http://u:hun/ter2@b":       "http://" + Masked + "@a,http://" + Masked + "@b",
+		"http://secrets:8081/?a=b":                      "http://secrets:8081/?a=b",
+		"token:header:token":                            "token:header:token",
+	} {
+		if got := Mask(value, false); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
