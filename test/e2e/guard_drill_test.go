@@ -46,7 +46,12 @@ func TestGuardDrill(t *testing.T) {
 		fill(.26 + .25*float64(i))
 		r.awaitSaid(`"stage":"` + stage + `"`)
 	}
+	o.exec(`create role stranger login password 'x'`)
+	stranger := testkit.Connect(t, server.DSNAs("postgres", "stranger", "x"))
 	for releases := 1; releases <= 2; releases++ {
+		if releases == 2 { // every role may take this lock
+			testkit.ExecOn(t, stranger, `select pg_advisory_lock(hashtextextended('walpost release `+o.slot+`', 0))`)
+		}
 		fill(.86)
 		testkit.Await(t, "a release", func() bool {
 			if query[int](o, `select count(*)::int from walpost.gap where reason = 'released'`) >= releases {
