@@ -51,9 +51,31 @@ func preflight(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Info, e
 const snapshotSQL = `
 select a.pid, a.application_name from pg_locks l join pg_stat_activity a using (pid)
  where ` + pg.AdvisoryLock + ` = ` + snapshotLock + `
-   and not exists (select from pg_class c where c.relnamespace = (select oid from pg_namespace where nspname = 'walpost')
-                    and c.relname = 'checkpoint' and not has_table_privilege(a.usesysid, c.oid, 'update'))
+   and not ` + ofAStranger + `
    and not starts_with($2, a.application_name) limit 1`
+
+// ofAStranger is true for a session a whose role may not write the checkpoint.
+const ofAStranger = `exists (select from pg_class c where c.relnamespace = (select oid from pg_namespace where nspname = 'walpost')
+                    and c.relname = 'checkpoint' and not has_table_privilege(a.usesysid, c.oid, 'update'))`
+
+// strangersLockSQL also finds a prepared transaction, which has no session.
+const strangersLockSQL = `
+select exists (select from pg_locks l left join pg_stat_activity a using (pid)
+ where ` + pg.AdvisoryLock + ` = ` + snapshotLock + ` and (l.pid is null or ` + ofAStranger + `))`
+
+// SnapshotLocked names a session that is no relay and has the lock of the snapshot. It gives nil if it finds none. A relay
+// waits for that session, too: without the lock, another instance could publish newer events before the rows of the table.
+func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
+	var locked bool
+	if err := conn.QueryRow(ctx, strangersLockSQL, name).Scan(&locked); err != nil || !locked {
+		return nil
+	}
+	who, way := pg.Holder(ctx, conn, snapshotLockName+name)
+	if who == "" {
+		return nil
+	}
+	return &Error{Kind: ErrInUse, Text: "no relay can publish rows of the table for slot " + quote(name) + ", and new events wait behind these: " + who, Way: way}
+}
 
 // checkSnapshot refuses the slot while another instance publishes rows of the tables, which come before the
 // stream. That instance does not use the slot meanwhile.

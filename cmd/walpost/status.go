@@ -120,6 +120,7 @@ type statusView struct {
 	inDoubt        error // the database may be a copy
 	gaps           []checkpoint.Gap
 	gapsDenied     error                         // see openGaps; nil: they are known
+	locked         *slot.Error                   // a stranger keeps the relay from reading the table
 	quarantine     *checkpoint.QuarantineSummary // nil: there is none
 	stranded       []*slot.Error                 // events in quarantine of slots that are gone
 	maintenance    *checkpoint.Maintenance       // nil: none is announced
@@ -180,6 +181,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		return nil, err
 	}
 	ofSource(c, s.gaps)
+	if !s.info.Exists || len(s.gaps) > 0 && !s.info.Active {
+		s.locked = slot.SnapshotLocked(ctx, conn, c.Postgres.Slot)
+	}
 	if s.quarantine, err = checkpoint.ReadQuarantine(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
@@ -297,6 +301,9 @@ func (s *statusView) problems() problems {
 	}
 	if e := slot.Stranger(s.info); e != nil {
 		list = append(list, e)
+	}
+	if s.locked != nil {
+		list = append(list, s.locked)
 	}
 	if s.gapsDenied != nil {
 		list = append(list, s.gapsDenied)

@@ -13,7 +13,7 @@ import (
 // and the next relay publishes from the table what it had.
 func TestGuardReleases(t *testing.T) {
 	t.Parallel()
-	o, _ := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
+	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	o.createTopic("order")
 	r := o.start("--poll-interval", "1s")
 	o.insertMany("order", 1, 100, 7)
@@ -45,6 +45,15 @@ func TestGuardReleases(t *testing.T) {
 	if stdout, stderr, code := o.run(append([]string{"guard", "--once"}, budget...)...); code != 0 || !strings.HasPrefix(stdout, "calm: ") {
 		t.Errorf("afterwards exit code %d: %s%s", code, stdout, stderr)
 	}
+
+	// The relay would wait for this lock, which every role may take.
+	o.exec(`create role stranger login password 'x'`)
+	stranger := testkit.Connect(t, server.DSNAs(query[string](o, `select current_database()::text`), "stranger", "x"))
+	testkit.ExecOn(t, stranger, `select pg_advisory_lock(hashtextextended('walpost snapshot `+o.slot+`', 0))`)
+	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "(role stranger) has the lock") || !strings.Contains(stderr, "pg_terminate_backend") {
+		t.Errorf("beside a stranger, exit code %d: %s", code, stderr)
+	}
+	testkit.ExecOn(t, stranger, `select pg_advisory_unlock_all()`)
 
 	r = o.start("--poll-interval", "1s")
 	testkit.Await(t, "a closed gap", func() bool {
