@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // Gap is a range of the WAL from which committed events may be missing in Kafka.
@@ -200,7 +201,7 @@ func (g Gap) hint() string {
 		return `if it was a copy, nothing is missing; if it was an outbox, let the services write its events again. Then: "walpost recover --give-up REASON"`
 	}
 	if g.Unconfigured() {
-		return "if it is an outbox, name it in the configuration as well (--table " + strings.Join(g.Tables, " --table ") +
+		return "if it is an outbox, name it in the configuration as well (" + shell.Flags("--table", g.Tables) +
 			`) and restart walpost; if not: "walpost recover --give-up REASON"`
 	}
 	if g.Messages {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // otherSlots finds the slots that have published the tables last, oldest position first. A slot that
@@ -98,9 +100,9 @@ func (n *Neighbour) Polls() bool { return strings.Contains(n.Slot, ".") }
 func RelayFlags(slot string) string {
 	name, _, polls := strings.Cut(slot, ".") // behind it comes .poll, and a slot's name has no dot
 	if polls {
-		return "--source poll --slot " + name
+		return "--source poll --slot " + shell.Quote(name)
 	}
-	return "--slot " + name
+	return "--slot " + shell.Quote(name)
 }
 
 // Neighbours gives them, the furthest first. The tables are given by their OIDs and names.

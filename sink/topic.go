@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // topic knows its lanes, one per partition, once the cluster has told how many
@@ -576,7 +577,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	v := classify(err)
 	detail := errorText(err)
 	if missing := verdictOf(kafka.UnknownTopicOrPartition); v.reason == missing.reason || t.uncreatable {
-		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s)", t.name)
+		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s)", shell.Quote(t.name))
 		switch {
 		case !t.uncreatable:
 			detail = "the topic does not exist"

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/shell"
 )
 
 const ownTablesSQL = `
@@ -59,7 +61,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	return &Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: those events would be lost", name, strings.Join(list, ", "), before.Name),
-		Way: fmt.Sprintf(`if you mean that outbox: --publication %s --table %s; if not, this one needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
-			before.Name, strings.Join(list, " --table ")),
+		Way: fmt.Sprintf(`if you mean that outbox: --publication %s %s; if not, this one needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
+			shell.Quote(before.Name), shell.Flags("--table", list)),
 	}
 }

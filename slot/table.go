@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // Table names a table exactly as the catalogue has it: upper case stays upper
@@ -180,7 +181,7 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 	return &Error{
 		Kind: ErrTable,
 		Text: t.String() + " is " + now.String() + " now",
-		Way:  "name it in the configuration of the relay and of every command, and start the relay again: --table " + now.String(),
+		Way:  "name it in the configuration of the relay and of every command, and start the relay again: --table " + shell.Quote(now.String()),
 	}
 }
 

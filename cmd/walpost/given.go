@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // given are the flags that tell which relay is meant. The commands that walpost names in a hint get them, so that they do what the
@@ -55,7 +56,7 @@ func (g *given) missing(command string) string {
 	makes := makesSlot.MatchString(command) && g.polls == (named["source"] == config.SourcePoll)
 	for _, flag := range g.flags {
 		if _, there := named[flag.name]; !there && (!other || makes || flag.name == config.FileFlag) {
-			b.WriteString(" --" + flag.name + " " + shellQuote(flag.value))
+			b.WriteString(" --" + flag.name + " " + shell.Quote(flag.value))
 		}
 	}
 	if other && g.polls && !sourced {

@@ -322,16 +322,6 @@ func followUp(cmd *cobra.Command, cfg *config.Config) string {
 	return next
 }
 
-func shellQuote(s string) string {
-	plain := s != "" && strings.IndexFunc(s, func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:-", r)
-	}) < 0
-	if plain {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 // setupExit gives an error of slot, publication or server its exit code. An error that
 // passes can be tried again. A wrong setting has to be corrected. When an object exists
 // but does not fit, the operator has to decide.

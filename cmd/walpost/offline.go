@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -54,7 +55,7 @@ func (a *app) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 	}
 	return &cli.Exit{
 		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", cfg.Postgres.Slot, last, cfg.Topic),
-		Way: "add --topic " + shellQuote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
+		Way: "add --topic " + shell.Quote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
 	}
 }
 
@@ -82,7 +83,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 	if next != "" {
 		return nil, &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q took the place of slot %q: a relay of the old slot would publish again what the new one has published", next, info.Name),
-			Way: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and says what to do when it has events in quarantine`, info.Name),
+			Way: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and says what to do when it has events in quarantine`, shell.Quote(info.Name)),
 		}
 	}
 	if cfg, err = a.load(cmd, config.NeedPostgres|config.NeedSink); err != nil {

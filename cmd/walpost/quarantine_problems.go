@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -69,15 +70,16 @@ const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
 
 // mend says what to do about a reason. docs/quarantine.md has the same.
 func mend(r checkpoint.QuarantineReason) string {
-	retry := "walpost quarantine retry --code " + r.Reason
+	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
+	retry := "walpost quarantine retry --code " + code
 	if r.Topic != "" {
-		retry += " --in-topic " + r.Topic
+		retry += " --in-topic " + topic
 	} else {
 		retry += " --without-topic"
 	}
 	then := `, then "` + retry + `"`
 	const other = `; or give the event another form with "walpost quarantine replace"`
-	set := func(setting string) string { return "set " + setting + " of topic " + r.Topic + then }
+	set := func(setting string) string { return "set " + setting + " of topic " + topic + then }
 	switch r.Reason {
 	case sink.Unavailable:
 		_, way := r.Words()
@@ -85,7 +87,7 @@ func mend(r checkpoint.QuarantineReason) string {
 	case "UNKNOWN_TOPIC_OR_PARTITION":
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
-			r.Topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
+			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
 	case "MESSAGE_TOO_LARGE":
 		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + other
 	case "RECORD_LIST_TOO_LARGE":
@@ -97,17 +99,17 @@ func mend(r checkpoint.QuarantineReason) string {
 		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
 			side = "after"
 		}
-		return "set message.timestamp." + side + ".max.ms=9223372036854775807 of topic " + r.Topic +
+		return "set message.timestamp." + side + ".max.ms=9223372036854775807 of topic " + topic +
 			" (brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead)" + then
 	case "INVALID_RECORD":
 		// Kafka would delete the last events of all keys if the topic were not compacted.
 		return fmt.Sprintf(`give each event a key with "%s"; or publish them to a topic that is not compacted: "walpost quarantine replace --code %s --in-topic %s --to-topic TOPIC --reason WHY"`,
-			replaceKey, r.Reason, r.Topic)
+			replaceKey, code, topic)
 	case "TOPIC_AUTHORIZATION_FAILED":
-		return "grant WRITE and DESCRIBE on topic " + r.Topic + " to the principal of walpost" + then
+		return "grant WRITE and DESCRIBE on topic " + topic + " to the principal of walpost" + then
 	case "no_such_partition":
 		return fmt.Sprintf(`let the key of each event give its partition with "%s"; or, if topic %s is to have %d partitions, add them%s (nobody can remove partitions, and later events of other keys go to other partitions)`,
-			replaceKey, r.Topic, int64(r.Partition)+1, then)
+			replaceKey, topic, int64(r.Partition)+1, then)
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
 	case "not_mappable":
@@ -117,7 +119,7 @@ func mend(r checkpoint.QuarantineReason) string {
 		}
 		return way + `; "walpost quarantine discard" gives events up`
 	}
-	return `"walpost quarantine list --code ` + r.Reason + `" shows them; mend the reason` + then
+	return `"walpost quarantine list --code ` + code + `" shows them; mend the reason` + then
 }
 
 // roomFor is a limit that an event of so many bytes passes, with what goes around it.

@@ -50,6 +50,21 @@ func TestMendLeavesTheTopic(t *testing.T) {
 	}
 }
 
+// TestForgedTextIsNoCommand: the relay's role writes what these hints name, and an administrator gives them to a shell.
+func TestForgedTextIsNoCommand(t *testing.T) {
+	t.Parallel()
+	const forged = "a;touch x;#"
+	hints := []string{checkpoint.RelayFlags(forged), checkpoint.RelayFlags(forged + ".poll")}
+	for _, reason := range []string{forged, "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TIMESTAMP", "INVALID_RECORD", "TOPIC_AUTHORIZATION_FAILED", "no_such_partition"} {
+		hints = append(hints, mend(checkpoint.QuarantineReason{Reason: reason, Topic: forged}))
+	}
+	for _, hint := range hints {
+		if n := strings.Count(hint, forged); n == 0 || n != strings.Count(hint, " '"+forged+"'") {
+			t.Errorf("not quoted: %s", hint)
+		}
+	}
+}
+
 // TestSettingForARefusedTime: the broker's words say which limit it was. The event's age counts only without them.
 func TestSettingForARefusedTime(t *testing.T) {
 	t.Parallel()

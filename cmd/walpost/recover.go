@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -247,7 +248,7 @@ func (r *recovering) ask() error {
 	done, way := "published", checkpoint.Gap.Hint
 	if r.flags.giveUp != "" {
 		done, way = "given up", func(g checkpoint.Gap) string {
-			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shellQuote(r.flags.giveUp), g.ID)
+			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shell.Quote(r.flags.giveUp), g.ID)
 		}
 	}
 	if len(r.gaps) < 2 || r.flags.giveUp == "" && (!r.gaps[0].Apart || r.cfg.Messages()) {

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // publish does what the plan says.
@@ -73,7 +74,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 		return outcome, nil
 	}
-	way := "go on with: walpost replay --resume " + name
+	way := "go on with: walpost replay --resume " + shell.Quote(name)
 	if !resumable {
 		way = ""
 	}

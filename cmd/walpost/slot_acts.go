@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -151,7 +152,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 		return err
 	}
 	if next != "" {
-		publish = fmt.Sprintf(`give them to slot %[1]q, which took the place of this one: run this with --skip-undelivered, stop the relay of that slot, run "walpost init --slot %[1]s", and start its relay again`, next)
+		publish = fmt.Sprintf(`give them to slot %[1]q, which took the place of this one: run this with --skip-undelivered, stop the relay of that slot, run "walpost init --slot %[2]s", and start its relay again`, next, shell.Quote(next))
 	}
 	waiting, err := r.quarantined(ctx, publish)
 	if err != nil {

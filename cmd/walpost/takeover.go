@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -240,9 +241,9 @@ func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.Conn
 		ReadFile: a.readFile, ReadTopic: a.readTopic(cfg), Terminate: f.terminate, Settle: f.settle,
 		Snapshot: f.snapshot,
 	}
-	files := shellQuote(cfg.Debezium.Config)
+	files := shell.Quote(cfg.Debezium.Config)
 	if cfg.Debezium.Worker != "" {
-		files += " --worker " + shellQuote(cfg.Debezium.Worker)
+		files += " --worker " + shell.Quote(cfg.Debezium.Worker)
 	}
 	opt.Command, opt.Run = "walpost debezium takeover "+files, "walpost run --debezium "+files
 	if f.snapshot != "" {

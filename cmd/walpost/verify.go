@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -244,7 +245,7 @@ func mendGap(g checkpoint.Gap) string {
 
 // mendFinding says what to do about one. refill: see refilled. polls is true where no slot can be drained.
 func mendFinding(f *verify.Finding, refill, polls bool) string {
-	again := "walpost replay --event " + shellQuote(f.ID)
+	again := "walpost replay --event " + shell.Quote(f.ID)
 	if f.Last {
 		again += " --overwrite"
 	}
@@ -299,7 +300,7 @@ func replayFound(r *verify.Report, refill bool) string {
 	var b strings.Builder
 	b.WriteString("walpost replay")
 	for _, id := range r.Replay {
-		b.WriteString(" --event " + shellQuote(id))
+		b.WriteString(" --event " + shell.Quote(id))
 	}
 	if r.Overwrite {
 		b.WriteString(" --overwrite")

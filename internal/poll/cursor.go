@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -210,7 +211,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slo
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
 		Way: fmt.Sprintf(`--table %s; if that table has the name %s now: %s; for another table choose another name, and run "walpost init --source poll --slot NAME"`,
-			outbox, table, RenameSQL(name, table)),
+			shell.Quote(outbox), table, RenameSQL(name, table)),
 	}
 }
 

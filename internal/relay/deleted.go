@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -237,7 +238,7 @@ func (r *Relay) unconfigured(ctx context.Context, gaps []checkpoint.Gap, from Mi
 			}
 			doubt := &slot.Error{
 				Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it",
-				Way:  "name it there (--table " + name + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`,
+				Way:  "name it there (--table " + shell.Quote(name) + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`,
 			}
 			if !known { // all its events may be old, and gone from Kafka: named, it would publish them again
 				doubt.Text += "; the relay could not look at its rows in time, or has no right to"
@@ -246,7 +247,7 @@ func (r *Relay) unconfigured(ctx context.Context, gaps []checkpoint.Gap, from Mi
 			}
 			if !known && gap.Asked { // it would take as long again
 				doubt.Way = "look yourself whether it has rows from since the gap began, which stops no events: " + newRowsSQL(name, checkpoint.OldestOf(gaps)) +
-					`; if it has none, or all of these were published, or nobody wants them: "walpost recover --give-up REASON"; if some are missing, name the table in the configuration (--table ` + name +
+					`; if it has none, or all of these were published, or nobody wants them: "walpost recover --give-up REASON"; if some are missing, name the table in the configuration (--table ` + shell.Quote(name) +
 					`), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first)`
 			}
 			if len(others) > 0 { // naming it here, too, would publish all its events twice
@@ -261,6 +262,11 @@ func (r *Relay) unconfigured(ctx context.Context, gaps []checkpoint.Gap, from Mi
 
 // newRowsSQL looks for rows that a transaction or later ones have written.
 func newRowsSQL(table, xid string) string {
+	if t, err := slot.ParseTable(table); err == nil { // the name comes from walpost.gap
+		table = t.String()
+	} else {
+		table = pg.QuoteIdent(table)
+	}
 	if xid == "" {
 		return "select exists (select from " + table + ")"
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -164,7 +165,7 @@ func idle(p *checkpoint.Publisher) string {
 	if p.NoSlot {
 		return "if nobody publishes from slot " + p.Slot + " any more: delete from walpost.checkpoint where slot = " + pg.QuoteLiteral(p.Slot)
 	}
-	return `if nobody publishes from slot ` + p.Slot + ` any more: "walpost slot drop --slot ` + p.Slot + `"`
+	return `if nobody publishes from slot ` + p.Slot + ` any more: "walpost slot drop --slot ` + shell.Quote(p.Slot) + `"`
 }
 
 // giveUp is that for its gaps.

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -320,7 +321,7 @@ func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool
 		r.Blocked, r.Way = `"walpost replay" publishes events from the table: run `+run, "wait until it has ended, or stop it: it can be resumed"
 	case refills.Slot != "":
 		r.Blocked = "the relay of slot " + refills.Slot + " publishes from the table what a gap lacks"
-		r.Way = `wait until the gap is closed: "walpost status --slot ` + refills.Slot + `" shows it; ` + giveUp(refills)
+		r.Way = `wait until the gap is closed: "walpost status --slot ` + shell.Quote(refills.Slot) + `" shows it; ` + giveUp(refills)
 	case begun != "":
 		r.Blocked, r.Way = begun+" has begun meanwhile", "the next cleanup keeps only the rows that it needs"
 	case waits != 0:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -71,7 +72,7 @@ func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, ex
 			notes = append(notes, e.Text+"; "+e.Way)
 		case there:
 			notes = append(notes, fmt.Sprintf(`%s in quarantine of slot %q, which has published these tables, too: only a relay of that slot publishes them; `+
-				`if this slot takes its place, drop that one ("walpost slot drop --slot %[2]s"), and run this again before the relay starts`, staying(other.Events), other.Slot))
+				`if this slot takes its place, drop that one ("walpost slot drop --slot %s"), and run this again before the relay starts`, staying(other.Events), other.Slot, shell.Quote(other.Slot)))
 		default:
 			e := stranded(opt.Slot, other)
 			notes = append(notes, e.Text+"; "+e.Way)
@@ -156,7 +157,7 @@ func stranded(name string, other checkpoint.Neighbour) *slot.Error {
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("%s in quarantine of slot %q, which does not exist any more: no relay publishes what is there", staying(other.Events), other.Slot),
 		Way: fmt.Sprintf(`if %s %q has taken its place, stop the relay, run "walpost slot drop --slot %s --reason WHY" and "walpost init", and start it again; `+
-			`if that slot was lost, "walpost recover --slot %[3]s" makes it anew`, kind(name), name, other.Slot),
+			`if that slot was lost, "walpost recover --slot %[3]s" makes it anew`, kind(name), name, shell.Quote(other.Slot)),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -304,7 +305,7 @@ func addTables(ctx context.Context, conn *pgx.Conn, opt Options, known bool) (st
 		Way:  "choose another name with --publication",
 	}
 	if len(others) > 0 {
-		e.Way = "if " + others[0].String() + ", which it publishes, is the outbox: --table " + others[0].String() + "; if not, " + e.Way
+		e.Way = "if " + others[0].String() + ", which it publishes, is the outbox: --table " + shell.Quote(others[0].String()) + "; if not, " + e.Way
 	}
 	return nil, e
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -97,7 +98,7 @@ func (w *wiring) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 				Kind: slot.ErrUnfit,
 				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which has no reader now", name, other.Slot),
 				Way: fmt.Sprintf("--slot %s goes on with that one. If a new slot is wanted, --snapshot initial makes it and publishes all rows of the table that Kafka lacks, "+
-					"and --snapshot none makes it and begins with the next row", other.Slot),
+					"and --snapshot none makes it and begins with the next row", shell.Quote(other.Slot)),
 			}
 		}
 	}

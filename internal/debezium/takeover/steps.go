@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // steps says who does what, in order.
@@ -60,10 +61,10 @@ func (p *Plan) steps(opt *Options) {
 // flags name the slot and the publication where the connector's file names others.
 func flags(opt *Options, slot string) (text string) {
 	if opt.Spec.SlotName != "" && slot != opt.Spec.SlotName {
-		text = " --slot " + slot
+		text = " --slot " + shell.Quote(slot)
 	}
 	if opt.Spec.PublicationName != "" && opt.Publication != opt.Spec.PublicationName {
-		text += " --publication " + opt.Publication
+		text += " --publication " + shell.Quote(opt.Publication)
 	}
 	return text
 }
