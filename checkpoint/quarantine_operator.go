@@ -46,7 +46,7 @@ const ofNoTable = `source_table = '' and not is_row`
 const summarySQL = `
 select case when state = 'behind' then '' else reason end, case when state = 'behind' then '' else topic end, count(*), min(noted_at),
        coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
-       coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(detail)), coalesce(sum(length(value)), 0), min(record_time),
+       coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(length(value)), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0)
   from walpost.quarantine where slot = $1 and ` + openStates + ` group by 1, 2 order by 3 desc, 1, 2`
 

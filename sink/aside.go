@@ -26,6 +26,9 @@ const Unavailable = "partition_unavailable"
 // NoLeader is the Reason of a hold whose partition no broker leads, while the cluster answers.
 const NoLeader = "LEADER_NOT_AVAILABLE"
 
+// CannotBeMade stands before the refusal of Kafka in the detail of a missing topic that the sink has tried to make.
+const CannotBeMade = "cannot be made:"
+
 // topicAtFault says whether a reason to hold a partition is one of the whole topic.
 func topicAtFault(reason string) bool {
 	switch reason {

@@ -686,6 +686,6 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			continue // the broker that was asked for it may not know of it yet
 		}
 		t.uncreatable = true
-		k.holdTopic(t, fmt.Errorf("the topic does not exist, and cannot be made: %w", err))
+		k.holdTopic(t, fmt.Errorf("the topic does not exist, and "+CannotBeMade+" %w", err))
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 			where = " for topic " + r.Topic
 		}
 		why, way := meaning(&r), mend(r)
-		if now := checkpoint.NotTriedReason(r.Detail); now != "" { // the first reason may be mended
+		if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == "UNKNOWN_TOPIC_OR_PARTITION" && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
 			why, way, _ = strings.Cut(now, "; ")
 			why, way = "they cannot be sent now: "+oneLine(why), way+"; these events are published by themselves then"
 		}
@@ -85,6 +86,11 @@ func mend(r checkpoint.QuarantineReason) string {
 		_, way := r.Words()
 		return way + "; these events are published by themselves then"
 	case "UNKNOWN_TOPIC_OR_PARTITION":
+		why, way, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
+		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way
+			return fmt.Sprintf(`%s; %s; the events are published by themselves when the topic is there. They keep this topic also with another template: `+
+				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(why), way, topic)
+		}
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
 			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))

@@ -87,3 +87,15 @@ func TestSettingForARefusedTime(t *testing.T) {
 		}
 	}
 }
+
+// TestTopicThatCannotBeMade: once its events are in quarantine, status still says why Kafka has refused the topic.
+func TestTopicThatCannotBeMade(t *testing.T) {
+	t.Parallel()
+	hint := mend(checkpoint.QuarantineReason{
+		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
+		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
+	})
+	if !strings.Contains(hint, "collides with e_f") || !strings.Contains(hint, "replace --in-topic e.f --to-topic") || strings.Contains(hint, "create topic") {
+		t.Errorf("hint %q", hint)
+	}
+}
