@@ -259,6 +259,20 @@ func (q *quarantine) heldTopic(topic string) bool {
 	return held
 }
 
+// ForgetMissing frees the memory of topics that have no records in quarantine any more, if they have never had a partition and
+// nothing waits for them. What is held stays held. The next record looks its topic up again, as after a start.
+func (k *Kafka) ForgetMissing(names []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range names {
+		if t := k.topics[name]; t != nil && t.hold != nil && len(t.lanes) == 0 && !t.waits() {
+			k.topicHolds--
+			delete(k.topics, name)
+			delete(k.quarantine.why, name)
+		}
+	}
+}
+
 // leads says whether any partition has a leader. The mutex is held.
 func (k *Kafka) leads() bool {
 	for _, t := range k.topics {

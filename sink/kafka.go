@@ -296,8 +296,12 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 		need := q.cost(body)
 		// What waits for a place is older, and comes into quarantine first.
 		held := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.goesAside(k.topics[r.Topic]))
+		var extra int64
 		if held {
 			need = r.Cost()
+		} else if l == nil && q.count == 0 && need <= blockSize+blockOverhead {
+			extra = topicOverhead
+			need += extra
 		}
 		fits := need == 0 || k.pool.charged(need, k.opt.LimitBytes) <= k.opt.LimitBytes || k.records == 0
 		if fits && (need <= maxKept || k.quarantine.admitsHuge()) {
@@ -321,6 +325,8 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 				k.replay.waiting[r.Tag.Commit] = r.Committed
 			}
 			q.append(&k.pool, r, body)
+			q.tail.extra += extra
+			k.pool.used += extra
 			switch {
 			case l == nil:
 			case l.noPartition && l.hold == nil:

@@ -151,6 +151,28 @@ func TestI2TopicMissingBehindAKey(t *testing.T) {
 	}
 }
 
+// TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when its records have left the quarantine. One for which
+// records wait is not forgotten, and nothing passes what is held.
+func TestI2ForgottenTopicStaysHeld(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1))
+	var q kept
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", All: true}}}}))
+	r.ReplayOver(1)
+	r.send(t, "t", ByKey, "a")
+	r.send(t, "waits", ByKey, "a")
+	r.until(t, "the record set aside", func() bool { return len(q.values()) == 1 })
+	r.holdOf(t, "waits", -1, "UNKNOWN_TOPIC_OR_PARTITION")
+	r.ForgetMissing([]string{"t", "waits", "unknown"})
+	if r.KnowsTopic("t") || !r.KnowsTopic("waits") {
+		t.Errorf("known: the topic without records %t, that with one %t", r.KnowsTopic("t"), r.KnowsTopic("waits"))
+	}
+	must.OK(t, c.CreateTopic("t", 1, nil))
+	r.send(t, "t", ByKey, "a")
+	r.until(t, "the next record set aside", func() bool { return len(q.values()) == 2 })
+}
+
 // TestI2KeyHeldInATopicThatGoesOn: a topic was missing, and an operator has replaced an event that waited for it. So what waits for
 // the end of the release, and what comes later, is held behind that event. Other keys go on.
 func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) {

@@ -37,13 +37,18 @@ func classOf(size int) (class int, ok bool) {
 // blockOverhead is the Go allocation around a block's bytes, charged with it.
 const blockOverhead = 64
 
+// topicOverhead is what a topic may take that does not exist: its name, its hold, and the texts of that. The writers of events
+// choose the topics. So it is charged with the first small block of a topic whose partitions are not known.
+const topicOverhead = 1536
+
 type block struct {
-	next *block
-	buf  []byte // all of it; never resliced, so that readers need no mutex
-	used int    // guarded by the sink's mutex
+	next  *block
+	buf   []byte // all of it; never resliced, so that readers need no mutex
+	used  int    // guarded by the sink's mutex
+	extra int64  // charged with it until it is given back; guarded by the sink's mutex
 }
 
-func (b *block) cost() int64 { return int64(len(b.buf)) + blockOverhead }
+func (b *block) cost() int64 { return int64(len(b.buf)) + blockOverhead + b.extra }
 
 func (b *block) left() int { return len(b.buf) - b.used }
 
@@ -158,7 +163,7 @@ func (p *pool) drop(size int) {
 func (p *pool) put(b *block) {
 	overwrite.Freed(b.buf)
 	p.used -= b.cost()
-	b.next, b.used = nil, 0
+	b.next, b.used, b.extra = nil, 0, 0
 	if class, ok := classOf(len(b.buf)); ok {
 		p.free[class] = append(p.free[class], b)
 	} else if len(b.buf) <= maxKept {

@@ -675,7 +675,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			k.log.Info("topic created", zap.String("topic", name))
 		}
 		t := k.topics[name]
-		if err == nil {
+		if err == nil || t == nil { // see ForgetMissing
 			continue
 		}
 		moved = moved || errors.Is(err, kafka.NotController)

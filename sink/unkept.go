@@ -55,12 +55,12 @@ func unpacked(list []unkept) []Quarantined {
 	return whole
 }
 
-// charged is what the record takes while it waits.
+// charged is what the record takes while it waits. The reason in words may be longer than the record: it names the topic several times.
 func (u *unkept) charged() int64 {
 	if u.body != nil {
-		return int64(len(u.body)) + recordOverhead
+		return int64(len(u.body)+len(u.Detail)) + recordOverhead
 	}
-	return u.unpackedCost
+	return u.unpackedCost + int64(len(u.Detail))
 }
 
 // hugeCost is the cost of a huge record, and zero for others. While it waits to be kept, the others need not wait: see pool.charged.

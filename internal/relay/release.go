@@ -167,6 +167,8 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 	q.mu.Lock()
 	kept, messages, empty := q.events, q.unasked, q.summary.Events+q.events == 0
 	wanted := broken || began.Sub(q.readAt) >= emptyInterval || !empty && !began.Before(q.nextRead)
+	q.counted.looks++
+	look := q.counted.looks
 	q.mu.Unlock()
 	if !wanted {
 		return nil
@@ -181,13 +183,17 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 		return err
 	}
 	q.mu.Lock()
-	defer q.mu.Unlock()
 	q.summary, q.readAt = *summary, q.relay.now()
 	q.nextRead = q.readAt.Add(max(quarantineInterval, 20*q.readAt.Sub(began)))
 	q.events -= kept
 	q.bytes = 0
 	q.unasked.events -= messages.events
 	q.unasked.bytes -= messages.bytes
+	gone := q.counted.update(summary, look)
+	q.mu.Unlock()
+	if len(gone) > 0 {
+		q.sink.ForgetMissing(gone)
+	}
 	return nil
 }
 

@@ -125,6 +125,17 @@ func (r *rig) start(flags ...string) {
 // stop ends the relay, and demands that it never took more memory than it may.
 func (r *rig) stop() {
 	r.t.Helper()
+	r.measure()
+	_ = r.relay.Process.Signal(syscall.SIGTERM)
+	<-r.ended
+	if code := r.relay.ProcessState.ExitCode(); code != 0 {
+		r.t.Errorf("the relay ended with code %d", code)
+	}
+}
+
+// measure demands that the relay has not taken more memory than it may until now.
+func (r *rig) measure() {
+	r.t.Helper()
 	// Not from the usage that the end gives: that begins with the memory of this process.
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.relay.Process.Pid))
 	must.OK(r.t, err)
@@ -134,11 +145,6 @@ func (r *rig) stop() {
 		r.t.Fatal(err)
 	}
 	peak <<= 10
-	_ = r.relay.Process.Signal(syscall.SIGTERM)
-	<-r.ended
-	if code := r.relay.ProcessState.ExitCode(); code != 0 {
-		r.t.Errorf("the relay ended with code %d", code)
-	}
 	r.t.Logf("peak of the relay's memory: %d MB", peak>>20)
 	if peak > most {
 		r.t.Errorf("the relay took %d MB, more than %d", peak>>20, most>>20)

@@ -47,6 +47,37 @@ func TestManyTopicsThatAreNone(t *testing.T) {
 	r.stop()
 }
 
+// TestTopicsWithoutEnd: a writer invents more topics than the relay has memory for. The relay holds, and says why.
+// Its successor has to know all that is in quarantine.
+func TestTopicsWithoutEnd(t *testing.T) {
+	t.Parallel()
+	const events = 30_000
+	r := newRig(t)
+	r.topic("order", nil)
+	flags := []string{"--quarantine-topic-missing-after", "1s"}
+	r.start(flags...)
+	r.event("order", "a", 10)
+	r.arrived("order", 1)
+	r.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		select gen_random_uuid(), rpad('n' || n, 200, 'x'), n::text, 'Created', '{}', now() from generate_series(1, $1::int) n`, events)
+	for starts := 1; starts <= 2; starts++ {
+		if starts > 1 {
+			r.start(flags...)
+		}
+		var kept int
+		testkit.Await(t, "a full quarantine", func() bool {
+			err := r.db.QueryRow(t.Context(), `select count(*) from walpost.quarantine`).Scan(&kept)
+			return err == nil && (kept == events || strings.Count(r.log.String(), "the quarantine is full") >= starts)
+		})
+		r.measure()
+		must.OK(t, r.relay.Process.Kill())
+		<-r.ended
+		if kept == events {
+			t.Fatalf("the quarantine has events of %d topics", kept)
+		}
+	}
+}
+
 // TestSmallRecordThatBecomesLarge: another client writes some kilobytes to the topic that unpack to
 // more memory than the relay may have. The relay reads the end of the topic when it starts.
 func TestSmallRecordThatBecomesLarge(t *testing.T) {
