@@ -179,11 +179,7 @@ func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantin
 	return pieces, nil
 }
 
-// partsSize is what the row of an event q takes there: the server compresses it. A row of 30 kB can
-// have 400 MB when it is printed, and these are zeros.
-const partsSize = `coalesce((select sum(pg_column_size(data)) from walpost.quarantine_part p where p.slot = q.slot and p.commit_lsn = q.commit_lsn and p.ordinal = q.ordinal), 0)`
-
-// partsLength is what that row takes in memory.
+// partsLength is what the row of an event q takes in memory. In the table it may take far less: the server compresses it.
 const partsLength = `coalesce((select sum(length(data)) from walpost.quarantine_part p where p.slot = q.slot and p.commit_lsn = q.commit_lsn and p.ordinal = q.ordinal), 0)`
 
 // mayComeBack is a discarded event q that an operator can still retry, and so needs its row.

@@ -43,11 +43,11 @@ func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 		return Describe(err)
 	}
 	for _, r := range results {
-		for _, row := range r.Rows {
-			if err := Columns(2, row); err != nil {
-				return err
-			}
-			return &Error{Text: string(row[0]), Way: string(row[1]), permanent: true}
+		if err := Columns(2, r.Rows...); err != nil {
+			return err
+		}
+		if len(r.Rows) > 0 {
+			return &Error{Text: string(r.Rows[0][0]), Way: string(r.Rows[0][1]), permanent: true}
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func TestSlowSearch(t *testing.T) {
 	table := slot.Table{Schema: "public", Name: "events"}
 	s := &Stream{opt: Options{Table: table, Lease: DefaultLease}, reader: conn, outbox: &outbox{table: table, number: "seq"}, patience: 6 * time.Second}
 	s.page.table, s.page.number = table, "seq"
-	must.OK(t, conn.QueryRow(t.Context(), "select 'events'::regclass::oid, "+serverSQL).Scan(&s.page.oid, &s.cursor.server))
+	must.OK(t, conn.QueryRow(t.Context(), "select 'events'::regclass::oid, "+s.outbox.formSQL()+", "+serverSQL).Scan(&s.page.oid, &s.page.form, &s.cursor.server))
 	for _, want := range []int{2, 5} {
 		must.OK(t, s.ask(func(values string, most int) (string, error) {
 			return "select null, w.seq::bigint, '3', null, v.* from (select * from public.events where (select pg_sleep(2)) is not null order by seq limit " + strconv.Itoa(most) + ") w" + values, nil
