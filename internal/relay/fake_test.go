@@ -307,6 +307,11 @@ func (k *kafka) Submit(ctx context.Context, r *sink.Record) error {
 	}
 	c := *r
 	c.Key, c.Value = append([]byte(nil), r.Key...), append([]byte(nil), r.Value...)
+	c.Headers = nil // the relay uses its own again
+	for _, h := range r.Headers {
+		h.Value = append([]byte(nil), h.Value...)
+		c.Headers = append(c.Headers, h)
+	}
 	k.records = append(k.records, c)
 	auto := k.auto
 	k.mu.Unlock()
