@@ -56,6 +56,40 @@ func TestFencedWhileStoppingIsToldSo(t *testing.T) {
 	}
 }
 
+// announcesClose is a stream that says when Close begins.
+type announcesClose struct {
+	Stream
+	closing chan struct{}
+}
+
+func (s announcesClose) Close(ctx context.Context) error {
+	close(s.closing)
+	return s.Stream.Close(ctx)
+}
+
+// TestPumpEndsWhileTheStreamIsClosed: the relay reads the server's answer all the same. The fake
+// server fails the test if the relay does not.
+func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
+	t.Parallel()
+	begun, closing := make(chan struct{}), make(chan struct{})
+	b := withLeft(t, &left{recovering: func(context.Context) error {
+		close(begun)
+		<-closing
+		return &sink.FencedError{TransactionalID: "walpost-7000-walpost", Err: kafkaAnswer{}}
+	}})
+	open := b.relay.opt.Open
+	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+		stream, err := open(ctx, begin, expected)
+		return announcesClose{stream, closing}, err
+	}
+	b.start()
+	<-begun
+	b.kill()
+	if err := b.result(); !IsFenced(err) {
+		t.Errorf("the relay ended with %v", err)
+	}
+}
+
 // TestKafkaThatRefusesIsNamed: what Kafka answers while the relay looks at it is
 // not said of PostgreSQL, and is tried again.
 func TestKafkaThatRefusesIsNamed(t *testing.T) {

@@ -576,13 +576,8 @@ func (r *Relay) session(intake, delivery context.Context) error {
 					r.log.Warn("checkpoint not written", zap.Error(err))
 				}
 				failpoint.Hit("relay.before-close")
-				select {
-				case err := <-ended: // as when another relay took over at that moment: the server's answer would not be read
-					ended <- err
-				default:
-					if err := stream.Close(closing); err != nil {
-						r.log.Warn("replication stream not closed in good order", zap.Error(err))
-					}
+				if err := closeStream(closing, stream, ended); err != nil {
+					r.log.Warn("replication stream not closed in good order", zap.Error(err))
 				}
 				cancel()
 			}
@@ -593,6 +588,28 @@ func (r *Relay) session(intake, delivery context.Context) error {
 				return err
 			}
 			return fmt.Errorf("%w: the last position could not be confirmed", ErrDrainIncomplete)
+		}
+	}
+}
+
+// closeStream ends the stream in good order. Close waits for an answer of the server, which the pump
+// reads. The pump can end at any moment, as when another relay takes over. Then this function reads
+// in its place. The pump's result stays in pumpEnded.
+func closeStream(ctx context.Context, stream Stream, pumpEnded chan error) error {
+	if len(pumpEnded) > 0 {
+		return nil // the stream may be broken, or another relay's
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- stream.Close(ctx) }()
+	select {
+	case err := <-closed:
+		return err
+	case result := <-pumpEnded:
+		pumpEnded <- result
+	}
+	for {
+		if _, err := stream.Receive(); err != nil {
+			return <-closed
 		}
 	}
 }
