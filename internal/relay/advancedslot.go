@@ -81,10 +81,10 @@ func (r *recovery) keepAdvanced(ctx context.Context) error {
 	if r.advanced.gap == nil || r.advanced.kept {
 		return nil
 	}
-	err := r.callStore(ctx, func(call context.Context) error { return r.store.NoteAdvanced(call, r.advanced.gap) })
+	err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteAdvanced(call, r.advanced.gap) })
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
-		r.relay.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
+		r.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
 			zap.String("hint", hint(err)))
 	case errors.Is(err, checkpoint.ErrTakenOver), errors.Is(err, checkpoint.ErrGone):
 		return nil // the checkpoint is not written either, and that says so
@@ -117,8 +117,8 @@ func (r *recovery) endAdvanced(ctx context.Context, gap checkpoint.Gap) {
 	if r.disabled() {
 		return
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.store.NoteAdvanced(call, nil) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		r.relay.log.Debug("the next session compares the events with Kafka again", zap.Error(err))
+	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteAdvanced(call, nil) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		r.log.Debug("the next session compares the events with Kafka again", zap.Error(err))
 	}
 }
 
@@ -198,8 +198,8 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 			gap.Detail = "the last relay was killed, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
 			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))
 		}
-		r.recovery.gaps.note(r, gap)
-		for r.recovery.gaps.unwritten() && !r.recovery.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
+		r.gaps.note(gap)
+		for r.gaps.unwritten() && !r.recovery.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
 		}
 	case r.rowsAreDeleted(ctx):
 		// No gap: an application that deletes its rows at once would get one with each kill.
@@ -216,12 +216,12 @@ const advancedHint = `nothing, unless an operator has called pg_replication_slot
 
 // rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
 func (r *Relay) rowsAreDeleted(ctx context.Context) bool {
-	now := r.publicationNow()
-	if r.recovery.store == nil || now == nil {
+	now := r.publication.current()
+	if r.opt.Store == nil || now == nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	d, err := r.recovery.store.Deleted(ctx, now.OIDs())
+	d, err := r.opt.Store.Deleted(ctx, now.OIDs())
 	return err != nil || d.Rows > 0
 }

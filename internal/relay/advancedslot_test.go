@@ -16,13 +16,19 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// comparing has the parts of a relay that checkAdvancedSlot uses.
+func comparing(opt Options) *Relay {
+	e := &env{opt: opt, log: zap.NewNop(), now: time.Now}
+	return &Relay{env: e, gaps: &gaps{env: e}, publication: &publication{env: e}, recovery: &recovery{env: e}}
+}
+
 // TestRowsStayWhileTheyAreCompared: no row is deleted before it is known whether the slot was advanced, also
 // while the comparison fails.
 func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var calls []string
-		r := &Relay{log: zap.NewNop(), recovery: &recovery{}, opt: Options{
+		r := comparing(Options{
 			KeepRows: func(context.Context) (func(), error) {
 				calls = append(calls, "keep")
 				return func() { calls = append(calls, "release") }, nil
@@ -36,7 +42,7 @@ func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 				}
 				return 0, nil
 			},
-		}}
+		})
 		if !r.checkAdvancedSlot(t.Context(), checkpoint.Gap{PublishedBefore: "700"}, func() Snapshot { return Snapshot{Ready: true} }) {
 			t.Error("it is not known")
 		}
@@ -67,12 +73,12 @@ func TestI9NothingCompared(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tries := 0
-			r := &Relay{log: zap.NewNop(), now: time.Now, recovery: &recovery{}, opt: Options{CountMissing: func(context.Context, time.Time, string) (int64, error) {
+			r := comparing(Options{CountMissing: func(context.Context, time.Time, string) (int64, error) {
 				if tries++; tries <= 100 {
 					return 0, tt.first
 				}
 				return 0, tt.then
-			}}}
+			}})
 			over := r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot {
 				switch {
 				case tries <= 100:
@@ -82,7 +88,7 @@ func TestI9NothingCompared(t *testing.T) {
 				}
 				return Snapshot{Ready: true}
 			})
-			gaps := r.recovery.gaps.all()
+			gaps := r.gaps.all()
 			if len(gaps) != tt.gaps || over != tt.over || tries <= 100 || tt.gaps > 0 && !strings.Contains(gaps[0].Detail, tt.then.Error()) {
 				t.Errorf("%s: over %t after %d tries, gaps %+v", name, over, tries, gaps)
 			}
@@ -94,9 +100,9 @@ func TestI9NothingCompared(t *testing.T) {
 func TestMissingEventsProveNoAdvance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := &Relay{log: zap.NewNop(), now: time.Now, recovery: &recovery{}, opt: Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }}}
+		r := comparing(Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }})
 		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot { return Snapshot{Ready: true} })
-		if gaps := r.recovery.gaps.all(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
+		if gaps := r.gaps.all(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
 			t.Errorf("gaps %+v, want one that names both causes", gaps)
 		}
 	})

@@ -27,11 +27,11 @@ const lookTimeout = 10 * time.Second
 func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	p.relay.took(c.Transaction.CommitLSN)
+	p.refills.took(c.Transaction.CommitLSN)
 	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	err := p.relay.monitor.LookBehind(looking, c.Transaction.CommitLSN)
-	if broken := p.relay.publicationError(); broken != nil {
+	err := p.monitor.LookBehind(looking, c.Transaction.CommitLSN)
+	if broken := p.confirmer.publicationError(); broken != nil {
 		return broken
 	}
 	if left := p.leftOut(looking, c); left != nil {
@@ -44,18 +44,18 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx) // the session has ended, and the row comes again
 	case err != nil:
-		p.relay.log.Debug("it is not known what the publication has left out", zap.Error(err))
+		p.log.Debug("it is not known what the publication has left out", zap.Error(err))
 	}
-	if len(p.relay.recovery.gaps.all()) == 0 {
+	if len(p.gaps.all()) == 0 {
 		return nil
 	}
 	if p.replaces(looking, c.Relation) {
-		p.relay.readsReplacement.Store(true)
+		p.refills.readsReplacement.Store(true)
 	}
-	if p.relay.prepareRefill(ctx) {
+	if p.refills.prepare(ctx) {
 		return errRefill
 	}
-	p.relay.readsReplacement.Store(false)
+	p.refills.readsReplacement.Store(false)
 	return nil
 }
 
@@ -70,11 +70,11 @@ func (*leftOutError) Error() string {
 // when the connection breaks, until ctx ends.
 func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
 	at := c.Transaction.CommitLSN
-	for wait := time.Duration(0); !p.relay.recovery.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
-		end, err := p.relay.unpublishedUpTo(ctx, at)
+	for wait := time.Duration(0); !p.recovery.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
+		end, err := p.publication.unpublishedUpTo(ctx, at)
 		hidden := false
 		if err == nil && end > 0 {
-			hidden, err = p.relay.recovery.store.LeftOut(ctx, c.Transaction.XID, c.Relation.OID, len(c.Relation.Columns))
+			hidden, err = p.opt.Store.LeftOut(ctx, c.Transaction.XID, c.Relation.OID, len(c.Relation.Columns))
 		}
 		switch {
 		case hidden:
@@ -91,11 +91,11 @@ func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
 // replaces says whether a row is one of a table that took the name of an older one. What was
 // written to that one stands before it in the stream.
 func (p *pump) replaces(ctx context.Context, rel *decoder.Relation) bool {
-	now, entries := p.relay.publicationNow(), p.tables.entries()
+	now, entries := p.publication.current(), p.tables.entries()
 	if !replaced(entries, now) {
 		return false
 	}
-	root, _, exists, err := p.relay.monitor.Root(ctx, rel.OID)
+	root, _, exists, err := p.monitor.Root(ctx, rel.OID)
 	return err == nil && exists && slices.ContainsFunc(now.Tables, func(t slot.PublishedTable) bool {
 		return t.Table == root && replacement(entries, t)
 	})

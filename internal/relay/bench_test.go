@@ -27,7 +27,7 @@ func loop(t testing.TB, quarantine bool) (next func()) {
 		return nil
 	}
 	take := func(data []byte) {
-		c, err := r.decoder.Decode(0, data)
+		c, err := r.pump.decoder.Decode(0, data)
 		if err == nil {
 			err = r.pump.change(ctx, ctx, c)
 		}

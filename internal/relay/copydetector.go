@@ -55,8 +55,8 @@ func InDoubt(c *checkpoint.Checkpoint) error {
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
 func (r *recovery) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
-	id := "walpost-" + h.SystemID + "-" + r.relay.opt.SlotName
-	if r.relay.opt.Polls && c != nil && c.DatabaseID != "" {
+	id := "walpost-" + h.SystemID + "-" + r.opt.SlotName
+	if r.opt.Polls && c != nil && c.DatabaseID != "" {
 		id += "-" + c.DatabaseID
 	}
 	if c != nil && c.Installation != "" {
@@ -65,46 +65,52 @@ func (r *recovery) transactionalID(h slot.History, c *checkpoint.Checkpoint) str
 	return id
 }
 
-// checkForCopy is called at the beginning of each session, before the relay fences others off.
-func (r *Relay) checkForCopy(ctx context.Context, h slot.History, c *checkpoint.Checkpoint) error {
-	if err := InDoubt(c); err != nil {
+// copyCheck keeps the relay of a copy from publishing.
+type copyCheck struct {
+	*env
+	elsewhereSince time.Time // since when another relay streams from another server
+}
+
+// check is called at the beginning of each session, before the relay fences others off.
+func (c *copyCheck) check(ctx context.Context, h slot.History, stored *checkpoint.Checkpoint) error {
+	if err := InDoubt(stored); err != nil {
 		return err
 	}
-	if r.opt.CopyDetector == nil {
+	if c.opt.CopyDetector == nil {
 		return nil
 	}
-	promoted := c == nil || c.SystemID != "" && (c.SystemID != h.SystemID || c.Timeline != 0 && c.Timeline != h.Timeline) // 0: no relay has used this slot
-	if c == nil {
-		c = &checkpoint.Checkpoint{}
+	promoted := stored == nil || stored.SystemID != "" && (stored.SystemID != h.SystemID || stored.Timeline != 0 && stored.Timeline != h.Timeline) // 0: no relay has used this slot
+	if stored == nil {
+		stored = &checkpoint.Checkpoint{}
 	}
-	server, serving := r.opt.CopyDetector.Join(ctx, h.SystemID, c.DatabaseID, c.Installation, slices.Contains(c.InVain, noGroup))
+	server, serving := c.opt.CopyDetector.Join(ctx, h.SystemID, stored.DatabaseID, stored.Installation, slices.Contains(stored.InVain, noGroup))
 	if server == "" {
-		r.elsewhereSince = time.Time{}
+		c.elsewhereSince = time.Time{}
 		return nil
 	}
-	if r.elsewhereSince.IsZero() {
-		r.elsewhereSince = r.now()
+	if c.elsewhereSince.IsZero() {
+		c.elsewhereSince = c.now()
 	}
 	err := &elsewhereError{"another relay of this database streams from " + server + ": one of the two databases is a copy, or was replaced by the other", false}
-	if serving && !promoted || r.now().Sub(r.elsewhereSince) > patience {
+	if serving && !promoted || c.now().Sub(c.elsewhereSince) > patience {
 		err.final = true
-		if doubt := r.opt.CopyDetector.Doubt(ctx, err.text); doubt != nil {
-			r.log.Warn("it could not be noted that this database may be a copy", zap.Error(doubt))
+		if doubt := c.opt.CopyDetector.Doubt(ctx, err.text); doubt != nil {
+			c.log.Warn("it could not be noted that this database may be a copy", zap.Error(doubt))
 		}
 	}
 	return err
 }
 
-func (r *Relay) copyOff() (why string, inVain bool) {
-	if r.opt.CopyDetector == nil {
+func (c *copyCheck) off() (why string, inVain bool) {
+	if c.opt.CopyDetector == nil {
 		return "", false
 	}
-	return r.opt.CopyDetector.Off()
+	return c.opt.CopyDetector.Off()
 }
 
-func (r *Relay) leaveGroup() {
-	if r.opt.CopyDetector != nil {
-		r.opt.CopyDetector.Leave()
+func (c *copyCheck) leave() {
+	if c.opt.CopyDetector != nil {
+		c.opt.CopyDetector.Leave()
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // polled applies an operator's decisions in quarantine to a row that is polled. Such a row can come again,
 // as when an operator takes its mark away. From a slot, each row comes once, at its own position.
 func (p *pump) polled(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give giver, aside bool) (giver, error) {
-	if !p.relay.opt.Polls {
+	if !p.opt.Polls {
 		return give, nil
 	}
 	give, _, err := p.decided(ctx, c, placed, give, aside)
@@ -20,17 +20,17 @@ func (p *pump) polled(ctx context.Context, c *decoder.Change, placed route.Place
 // decided gives what takes the record of a row that may have come before, as an operator has decided on it in quarantine; nil: it is
 // not published. aside says that give sets it aside.
 func (p *pump) decided(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give giver, aside bool) (giver, bool, error) {
-	publish, replaced, err := p.relay.quarantine.decided(ctx, &p.record, aside)
+	publish, replaced, err := p.quarantine.decided(ctx, &p.record, aside)
 	switch {
 	case err != nil:
 		return nil, false, err
 	case !publish:
-		p.relay.ignored("in_quarantine")
+		p.status.ignore("in_quarantine")
 		return nil, false, nil
 	case !replaced:
 		return give, aside, nil
 	}
-	if err = p.relay.quarantine.allowed(p.record.Topic); err == nil {
+	if err = p.quarantine.allowed(p.record.Topic); err == nil {
 		return p.send, false, nil
 	}
 	give, why := p.setAside(c, placed, err) // an operator has to decide again

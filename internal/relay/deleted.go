@@ -51,36 +51,37 @@ func (d *deletions) rows(newest []string) {
 func (d *deletions) forget() { d.counted.At, d.newest, d.kept = 0, nil, nil }
 
 // numberedBy finds the columns with the numbers of the rows.
-func (r *Relay) numberedBy(ctx context.Context) func(table string) string {
+func (r *recovery) numberedBy(ctx context.Context) func(table string) string {
 	return func(table string) string {
 		if r.opt.GrowingColumn == nil {
 			return ""
 		}
-		column, known := r.recovery.numbers[table]
+		column, known := r.numbers[table]
 		if !known {
 			var err error
 			if column, err = r.opt.GrowingColumn(ctx, table); err != nil {
 				r.log.Debug("not known which column grows", zap.String("table", table), zap.Error(err))
 				return ""
 			}
-			if r.recovery.numbers == nil {
-				r.recovery.numbers = make(map[string]string)
+			if r.numbers == nil {
+				r.numbers = make(map[string]string)
 			}
-			r.recovery.numbers[table] = column
+			r.numbers[table] = column
 		}
 		return column
 	}
 }
 
-// look counts, and keeps the number when the mark has reached the end of the WAL of that time,
+// countDeleted counts, and keeps the number when the mark has reached the end of the WAL of that time,
 // and it is known that the publication gave everything until then.
-func (d *deletions) look(ctx context.Context, r *Relay, store Store) {
-	now := r.publicationNow()
-	if !r.onProvenStream() || r.publicationError() != nil || now == nil {
+func (r *recovery) countDeleted(ctx context.Context) {
+	d := &r.deletions
+	now := r.publication.current()
+	if !r.confirmer.onProvenStream() || r.confirmer.publicationError() != nil || now == nil {
 		d.forget()
 		return
 	}
-	if r.recovery.gaps.unwritten() || !r.recovery.advancedKept(ctx) {
+	if r.gaps.unwritten() || !r.advancedKept(ctx) {
 		return // a gap begins with the number of before
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
@@ -88,13 +89,13 @@ func (d *deletions) look(ctx context.Context, r *Relay, store Store) {
 	var err error
 	switch {
 	case d.counted.At > 0 && r.tracker.Mark() >= d.counted.At && r.monitor.Latest().ChangesKnownTo >= d.counted.At:
-		if err = store.KeepDeleted(ctx, d.counted); err == nil {
+		if err = r.opt.Store.KeepDeleted(ctx, d.counted); err == nil {
 			d.counted.At = 0
 		}
 	case d.counted.At == 0 && (r.now().Sub(d.countedAt) >= deletedInterval || d.newest != nil && r.now().Sub(d.countedAt) >= askedAgain):
 		d.countedAt = r.now()
-		newest := r.recovery.recent.rows.numbered(r.opt.Translator.Tables(), r.numberedBy(ctx))
-		if d.counted, err = store.Deleted(ctx, now.OIDs()); err == nil {
+		newest := r.recent.rows.numbered(r.opt.Translator.Tables(), r.numberedBy(ctx))
+		if d.counted, err = r.opt.Store.Deleted(ctx, now.OIDs()); err == nil {
 			d.rows(newest)
 		}
 		if d.counted.Lately {
@@ -296,7 +297,7 @@ func unread(ctx context.Context, name, why string, from Missing) (*slot.Error, e
 func (r *Relay) partitionsGone(ctx context.Context, gaps []checkpoint.Gap, tables []*slot.Definition, published bool) (*slot.Error, error) {
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	gone, err := r.recovery.store.GonePartitions(call, oidsOf(tables))
+	gone, err := r.opt.Store.GonePartitions(call, oidsOf(tables))
 	if err != nil {
 		return nil, err
 	}
@@ -363,7 +364,7 @@ func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []
 	var busy []string // at the first look
 	for began, first := r.now(), true; ; first = false {
 		call, cancel := context.WithTimeout(ctx, checkpointTimeout)
-		d, err := r.recovery.store.Deleted(call, oidsOf(tables))
+		d, err := r.opt.Store.Deleted(call, oidsOf(tables))
 		cancel()
 		if first {
 			busy = d.Busy

@@ -45,7 +45,7 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 	} {
 		l := &left{}
 		b := withLeft(t, l)
-		b.relay.recovery.store = besides{refilling{l}, []checkpoint.OtherSlot{other}}
+		b.relay.opt.Store = besides{refilling{l}, []checkpoint.OtherSlot{other}}
 		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
 		must.OK(t, err)
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")

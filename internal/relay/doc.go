@@ -3,6 +3,17 @@
 // decoder, event, route, sink and checkpoint together. The public ones (slot,
 // decoder, sink, checkpoint) do not import each other.
 //
+// A relay is made of parts, each with its own state. parts.go shows which one uses which:
+//
+//   - pump makes records of the stream's changes, and gives them to the sink.
+//   - confirmer decides what is confirmed to PostgreSQL.
+//   - recovery writes the checkpoint, and uses the one that the last relay has left.
+//   - quarantine sets events aside, and publishes them later.
+//   - publication notices where the publication has left rows out.
+//   - gaps has the open gaps, and refills decides when they are filled.
+//   - copyCheck keeps the relay of a copy from publishing.
+//   - status and backlog collect what Snapshot shows.
+//
 // The goroutines of a running relay:
 //
 //  1. pump (pump.go): reads the stream, decodes, maps, routes and submits. One
@@ -14,7 +25,7 @@
 //  3. senders, retries and metadata (package sink), which also call acked.
 //  4. monitor (package slot): looks at the slot and the publication through an
 //     ordinary connection.
-//  5. checkpoints (recovery.go): writes what the next relay needs, once a second while
+//  5. checkpoints (recovery.go, save.go): writes what the next relay needs, once a second while
 //     events flow. It also reads and writes the gaps.
 //  6. quarantine (release.go): publishes events from quarantine when it is time.
 //  7. two comparisons after a start: which events only Kafka has (kafkaonly.go), and
@@ -30,7 +41,7 @@
 // its part of them:
 //
 //   - I1, I4 The tracker gets everything in the order of the stream, and only its mark is
-//     confirmed: by Relay.confirm while the relay runs, and by recovery.finish at its end,
+//     confirmed: by confirmer.confirm while the relay runs, and by recovery.finish at its end,
 //     the last time as the mark less 3 (ending.go). A session begins with the position up
 //     to which everything is known to be delivered (resume.go), and package slot confirms
 //     that.

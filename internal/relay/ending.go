@@ -29,11 +29,11 @@ const patienceAtEnd = time.Second
 
 // finish writes the last checkpoint, and lets the slot pass it. Everything is delivered.
 func (r *recovery) finish(ctx context.Context, stream Stream) error {
-	if r.sink == nil || r.disabled() || r.mustRecover() || !r.relay.onProvenStream() {
+	if r.sink == nil || r.disabled() || r.mustRecover() || !r.confirmer.onProvenStream() {
 		return nil
 	}
 	r.lookLast(ctx)
-	if r.relay.publicationError() != nil {
+	if r.confirmer.publicationError() != nil {
 		return nil
 	}
 	if err := r.writeLock.LockContext(ctx); err != nil {
@@ -41,20 +41,20 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 	}
 	r.confirmLimit.Store(confirmNone) // from here on only this function confirms
 	r.ending = true
-	mark := r.relay.tracker.Mark()
+	mark := r.tracker.Mark()
 	r.noteLost(mark) // a gap is made of it before offsets are written that would hide it
 	err := r.writeLocked(ctx, mark, r.sink.Progress(uint64(mark)))
 	r.writeLock.Unlock()
 	if errors.Is(err, checkpoint.ErrTakenOver) {
 		return nil // another instance has the slot already
 	}
-	if err != nil || r.relay.opt.ConfirmNothing {
+	if err != nil || r.opt.ConfirmNothing {
 		return err
 	}
-	if r.relay.passedStandbyRows(stream) {
+	if r.confirmer.passedStandbyRows(stream) {
 		stream.Confirm(mark)
 	}
-	end, err := r.store.WrittenUpTo(ctx)
+	end, err := r.opt.Store.WrittenUpTo(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for r.relay.tracker.Mark() < end {
+	for r.tracker.Mark() < end {
 		select {
 		case <-tick.C:
 			continue
@@ -71,7 +71,7 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 		}
 		break
 	}
-	if now := r.relay.tracker.Mark(); now > mark && r.relay.passedStandbyRows(stream) {
+	if now := r.tracker.Mark(); now > mark && r.confirmer.passedStandbyRows(stream) {
 		stream.Confirm(ending(now))
 	}
 	return nil
@@ -82,14 +82,14 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 func (r *recovery) lookLast(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
-	if err := r.relay.monitor.LookBehind(ctx, r.relay.tracker.Mark()); err != nil {
-		r.relay.log.Debug("the publication was not looked at", zap.Error(err))
+	if err := r.monitor.LookBehind(ctx, r.tracker.Mark()); err != nil {
+		r.log.Debug("the publication was not looked at", zap.Error(err))
 	}
 }
 
 // leaveGaps writes the gaps that only this process knows of. It is called last, however the relay ends.
 func (r *recovery) leaveGaps(ctx context.Context) {
-	if r.store == nil {
+	if r.opt.Store == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -98,14 +98,14 @@ func (r *recovery) leaveGaps(ctx context.Context) {
 		if r.writeLock.LockContext(ctx) != nil {
 			return
 		}
-		r.noteLost(r.relay.tracker.Mark())
+		r.noteLost(r.tracker.Mark())
 		r.writeLock.Unlock()
 	}
 	if !r.gaps.unwritten() {
 		return
 	}
-	if err := r.gaps.update(ctx, r.store, r.relay.now()); err != nil {
-		r.relay.log.Error("a gap could not be written: the next relay may not know of it", zap.Error(err),
+	if err := r.gaps.update(ctx); err != nil {
+		r.log.Error("a gap could not be written: the next relay may not know of it", zap.Error(err),
 			zap.String("hint", `"walpost verify" names the events that Kafka lacks, and the command that publishes them`))
 	}
 }

@@ -22,14 +22,14 @@ const gapInterval = 2 * time.Second
 // are kept in the database; here is what was read last, and what could not be written
 // yet.
 type gaps struct {
+	*env
+
 	mu            sync.Mutex
 	open          []checkpoint.Gap
 	unwrittenGaps []checkpoint.Gap
 	readAt        time.Time
 	start         pglogrepl.LSN // of the newest session
-	messages      bool          // the events are logical messages
-	polled        bool          // see Options.Polls
-	marks         checkpoint.Marks
+	refillAt      time.Time     // when the relay looks again whether the tables are small enough for a refill
 }
 
 // slotBegan notes where the stream begins. That is the end of gaps that were noted when the slot
@@ -41,8 +41,8 @@ func (g *gaps) slotBegan(at pglogrepl.LSN) {
 }
 
 // note shows a gap at once. recovery.run writes it to the database.
-func (g *gaps) note(r *Relay, gap checkpoint.Gap) {
-	gap.NotedAt, gap.Messages, gap.Polled, gap.Marks = r.now(), g.messages, g.polled, g.marks
+func (g *gaps) note(gap checkpoint.Gap) {
+	gap.NotedAt, gap.Messages, gap.Polled, gap.Marks = g.now(), g.opt.Messages, g.opt.Polls, g.opt.Marks
 	g.mu.Lock()
 	same := gap.Same
 	if i := slices.IndexFunc(g.unwrittenGaps, same); i >= 0 {
@@ -69,12 +69,47 @@ func (g *gaps) note(r *Relay, gap checkpoint.Gap) {
 	if gap.Lengthened {
 		return
 	}
-	r.log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", gap.Detail),
+	g.log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", gap.Detail),
 		zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.String("hint", gap.Hint()))
 }
 
 // NoteGap takes a gap that was found outside of the stream.
-func (r *Relay) NoteGap(gap checkpoint.Gap) { r.recovery.gaps.note(r, gap) }
+func (r *Relay) NoteGap(gap checkpoint.Gap) { r.gaps.note(gap) }
+
+// requestRefillAt sets when the relay may request a refill again; zero: at once.
+func (g *gaps) requestRefillAt(at time.Time) {
+	g.mu.Lock()
+	g.refillAt = at
+	g.mu.Unlock()
+}
+
+// mayRequestRefill says that this time has come.
+func (g *gaps) mayRequestRefill() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.opt.TablesSmall != nil && g.now().After(g.refillAt)
+}
+
+// change makes a call that changes gaps, for a limited time, and reads them again.
+func (g *gaps) change(ctx context.Context, call func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	if err := call(limited); err != nil {
+		return err
+	}
+	g.refresh()
+	return g.update(ctx)
+}
+
+// requested are the gaps that can be refilled now.
+func (g *gaps) requested() (list []checkpoint.Gap) {
+	for _, gap := range g.all() {
+		if gap.Requested && gap.To > 0 {
+			list = append(list, gap)
+		}
+	}
+	return list
+}
 
 // refresh makes the next update read the open gaps.
 func (g *gaps) refresh() {
@@ -93,10 +128,10 @@ func (g *gaps) all() []checkpoint.Gap {
 			list = append(list, gap)
 		}
 	}
-	if g.messages {
+	if g.opt.Messages {
 		return checkpoint.OfMessages(list)
 	}
-	return checkpoint.OfMarks(list, g.marks)
+	return checkpoint.OfMarks(list, g.opt.Marks)
 }
 
 func (g *gaps) refillable() bool {
@@ -111,10 +146,11 @@ func (g *gaps) unwritten() bool {
 
 // update writes the gaps that are not written yet. It reads the open gaps, at most every
 // gapInterval.
-func (g *gaps) update(ctx context.Context, store Store, now time.Time) error {
+func (g *gaps) update(ctx context.Context) error {
+	store, now := g.opt.Store, g.now()
 	g.mu.Lock()
 	every := gapInterval
-	if g.polled && len(g.open) == 0 {
+	if g.opt.Polls && len(g.open) == 0 {
 		every = emptyInterval
 	}
 	unkept, due, start := slices.Clone(g.unwrittenGaps), now.Sub(g.readAt) >= every, g.start
@@ -184,7 +220,7 @@ func (g *gaps) forgotten(ctx context.Context, store Store, open []checkpoint.Gap
 func (r *recovery) noteSlotLost(ctx context.Context, cause error) {
 	reason := ""
 	switch {
-	case r.store == nil:
+	case r.opt.Store == nil:
 		return
 	case errors.Is(cause, slot.ErrNotFound):
 		reason = checkpoint.SlotMissing
@@ -195,16 +231,16 @@ func (r *recovery) noteSlotLost(ctx context.Context, cause error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 	defer cancel()
-	c, err := r.store.Load(ctx)
+	c, err := r.opt.Store.Load(ctx)
 	if err != nil || !c.Known() {
 		return // nothing tells that it was there, or nothing can be written
 	}
 	r.gaps.slotBegan(0) // where it ends is known when there is a slot again
-	r.gaps.note(r.relay, checkpoint.Gap{
+	r.gaps.note(checkpoint.Gap{
 		// Not from our own mark: the server may have been restored.
 		From: max(c.LSN, c.Began), Reason: reason, Detail: cause.Error(), PublishedBefore: c.PublishedBefore,
 	})
-	if err := r.gaps.update(ctx, r.store, r.relay.now()); err != nil {
-		r.relay.log.Warn("the gap could not be noted in the database", zap.Error(err))
+	if err := r.gaps.update(ctx); err != nil {
+		r.log.Warn("the gap could not be noted in the database", zap.Error(err))
 	}
 }

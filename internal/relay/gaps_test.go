@@ -20,12 +20,12 @@ func TestI9GapThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	l := &left{}
 	b := withLeft(t, l)
-	b.relay.opt.Store, b.relay.recovery.store = gapless{l}, gapless{l}
+	b.relay.opt.Store = gapless{l}
 	b.start()
 	_, end := b.commit(row{"1", "a", "x"})
 	b.awaitConfirmed(end)
 	r := b.relay.recovery
-	r.gaps.note(b.relay, checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
+	r.gaps.note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
 	b.await("that the checkpoint is off", func() bool { return r.whyOff() != "" })
 	l.mu.Lock()
 	saved := len(l.saved)

@@ -142,7 +142,7 @@ func (r *Relay) settled(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-r.progress: // only we receive from it: there is no session yet
+		case <-r.confirmer.progress: // only we receive from it: there is no session yet
 		}
 	}
 }
@@ -159,21 +159,21 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 		p.receiving.Store(true)
 		p.blocked.Store(false)
 	}()
-	left, err := p.relay.recovery.load(waiting)
+	left, err := p.recovery.load(waiting)
 	if err != nil {
 		return 0, err
 	}
 	if left != nil && left.SystemID == rows.History().SystemID {
-		p.tables.recall(left.Tables, p.relay.opt.Translator.Lookup)
+		p.tables.recall(left.Tables, p.opt.Translator.Lookup)
 	}
-	if err := p.relay.recovery.begin(waiting, rows.History(), rows.History().LSN, left, true); err != nil {
+	if err := p.recovery.begin(waiting, rows.History(), rows.History().LSN, left, true); err != nil {
 		return 0, err
 	}
 	at := rows.Start()
-	tx := p.relay.tracker.Begin(at, rows.Taken())
-	p.relay.quarantine.table.Store(tx)
+	tx := p.tracker.Begin(at, rows.Taken())
+	p.quarantine.table.Store(tx)
 	// The mark stays where it is: the slot's position says what is confirmed.
-	defer p.relay.tracker.Seal(tx, 0)
+	defer p.tracker.Seal(tx, 0)
 	p.last = position{commit: at} // positions never go back
 	change := decoder.Change{
 		Kind: decoder.KindInsert, LSN: rows.History().LSN,
@@ -218,7 +218,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 				publish = true
 			}
 			if !publish {
-				p.relay.ignored("not_insert")
+				p.status.ignore("not_insert")
 				return nil
 			}
 			give, aside, err = p.decided(waiting, &change, placed, give, aside)
@@ -228,7 +228,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 			if aside && p.record.Topic != "" {
 				// Kafka may refuse an older row of its key. Rows of the table have no positions, and are released in the
 				// order in which they came into quarantine.
-				if err := p.relay.quarantine.sink.SettleTopic(waiting, p.record.Topic); err != nil {
+				if err := p.quarantine.sink.SettleTopic(waiting, p.record.Topic); err != nil {
 					return err
 				}
 			}

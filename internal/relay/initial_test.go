@@ -19,12 +19,12 @@ func TestSettledWaitsForTheLastAck(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay
-		r.progress = make(chan struct{}, 1)
+		r.confirmer.progress = make(chan struct{}, 1)
 		began := time.Now()
 		tx := r.tracker.Begin(500, began)
 		r.tracker.Add(tx)
 		r.tracker.Add(tx)
-		r.signal()
+		r.confirmer.signal()
 		var err error
 		done := make(chan struct{})
 		go func() {
@@ -53,7 +53,7 @@ func TestSettledIsBoundedAfterAStop(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay
-		r.progress = make(chan struct{}, 1)
+		r.confirmer.progress = make(chan struct{}, 1)
 		r.tracker.Add(r.tracker.Begin(500, time.Now()))
 		intake, stop := context.WithCancel(t.Context())
 		stop()
@@ -99,7 +99,7 @@ func TestI2RowOfTheTableIsSetAsideAfterOlderOnes(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay
-		r.progress = make(chan struct{}, 1)
+		r.confirmer.progress = make(chan struct{}, 1)
 		aside := refusing{settled: make(chan string)}
 		r.quarantine.sink = &aside
 		r.quarantine.on.Store(true)

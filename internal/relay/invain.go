@@ -17,11 +17,11 @@ const (
 
 // noteInVain is called now and then while the relay streams.
 func (r *recovery) noteInVain(ctx context.Context) {
-	if !r.recovered.Load() || !r.claimed.Load() || !r.relay.onProvenStream() {
+	if !r.recovered.Load() || !r.claimed.Load() || !r.confirmer.onProvenStream() {
 		return
 	}
-	protection := r.relay.sink.Status().Protection
-	_, group := r.relay.copyOff()
+	protection := r.sinkStatus().Protection
+	_, group := r.copies.off()
 	what := []string{}
 	for _, missing := range []struct {
 		name string
@@ -37,8 +37,8 @@ func (r *recovery) noteInVain(ctx context.Context) {
 	if same {
 		return
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.store.WaitedInVain(call, what) }); err != nil {
-		r.relay.log.Debug("it is not noted what is missing", zap.Error(err))
+	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.WaitedInVain(call, what) }); err != nil {
+		r.log.Debug("it is not noted what is missing", zap.Error(err))
 		return
 	}
 	r.mu.Lock()

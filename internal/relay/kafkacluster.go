@@ -31,7 +31,7 @@ func (r *recovery) kafkaChanged() bool {
 	}
 	r.writeLock.Lock()
 	defer r.writeLock.Unlock()
-	now := r.relay.sink.Status().Cluster
+	now := r.sinkStatus().Cluster
 	return now != "" && now != r.cluster
 }
 
@@ -52,11 +52,11 @@ func (r *recovery) noteKafkaMoved(c *checkpoint.Checkpoint, cluster string, to p
 		return false
 	}
 	r.mu.Lock()
-	published := len(r.topics) > 0 || r.relay.published.Load() > 0 // without a checkpoint no topic is known
+	published := len(r.topics) > 0 || r.status.published.Load() > 0 // without a checkpoint no topic is known
 	r.mu.Unlock()
 	if published {
 		detail := fmt.Sprintf("what was published until then is in the Kafka cluster %s, and this one is %s", before, cluster)
-		r.gaps.note(r.relay, checkpoint.Gap{
+		r.gaps.note(checkpoint.Gap{
 			To: to, Reason: checkpoint.AnotherKafka, Detail: detail,
 			// One between other clusters may be closed by now, as by a relay that has published
 			// everything to its own.
@@ -79,7 +79,7 @@ func (r *recovery) kafkaLost(ctx context.Context, to pglogrepl.LSN) {
 // noteLost notes what is known to be missing, and asks Kafka nothing. writeLock is held: no checkpoint is written
 // between the sink's answer and the gap.
 func (r *recovery) noteLost(to pglogrepl.LSN) {
-	if cluster := r.relay.sink.Status().Cluster; r.recovered.Load() && anotherKafka(r.cluster, cluster) {
+	if cluster := r.sinkStatus().Cluster; r.recovered.Load() && anotherKafka(r.cluster, cluster) {
 		r.noteKafkaMoved(nil, cluster, to)
 	}
 	lost := r.sink.Lost()
@@ -108,7 +108,7 @@ func (r *recovery) noteLost(to pglogrepl.LSN) {
 		names = append(names[:topicsNamed], fmt.Sprintf("%d more topics", more))
 	}
 	gap.Detail = fmt.Sprintf("Kafka has lost records that it had acknowledged, of %s: the topic was deleted and made again, a broker that lacks them leads a partition, or another cluster had answered at its address", strings.Join(names, ", "))
-	r.gaps.note(r.relay, gap)
+	r.gaps.note(gap)
 }
 
 // topicsNamed bounds the names in the text of a gap.

@@ -75,7 +75,7 @@ func (r *recovery) prepareComparison(plan *sink.Recovery, h slot.History, walEnd
 	plan.Compare = func(ctx context.Context, newest time.Time) bool {
 		// The checkpoint is written a second after an event. One that is much older was
 		// restored with its database.
-		if to == 0 && r.relay.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > clockDifference {
+		if to == 0 && r.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > clockDifference {
 			to = walEnd
 		}
 		if to == 0 {
@@ -84,8 +84,8 @@ func (r *recovery) prepareComparison(plan *sink.Recovery, h slot.History, walEnd
 		if to != c.CompareTo {
 			call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 			defer cancel()
-			if err := r.store.CompareTo(call, to); err != nil { // only this process knows it then
-				r.relay.log.Warn("it could not be noted that Kafka may have events which the database lacks", zap.Error(err))
+			if err := r.opt.Store.CompareTo(call, to); err != nil { // only this process knows it then
+				r.log.Warn("it could not be noted that Kafka may have events which the database lacks", zap.Error(err))
 			}
 		}
 		r.compare.mu.Lock()
@@ -106,7 +106,7 @@ const (
 
 // compareKafka names what only Kafka has, once everything has come that can.
 func (r *recovery) compareKafka(ctx context.Context) {
-	if r.sink == nil || r.store == nil {
+	if r.sink == nil || r.opt.Store == nil {
 		return
 	}
 	backoff := retry.Backoff{Min: checkpointInterval, Max: 30 * time.Second}
@@ -120,7 +120,7 @@ func (r *recovery) compareKafka(ctx context.Context) {
 			noted, err := r.nameKafkaOnly(ctx)
 			if err != nil && ctx.Err() == nil {
 				wait = backoff.Next()
-				r.relay.log.Warn("not known yet which events only Kafka has", zap.Error(err), zap.Duration("retry_in", wait))
+				r.log.Warn("not known yet which events only Kafka has", zap.Error(err), zap.Duration("retry_in", wait))
 			}
 			if !noted {
 				continue
@@ -128,9 +128,9 @@ func (r *recovery) compareKafka(ctx context.Context) {
 			backoff.Reset()
 			counted = time.Time{}
 		}
-		if now := r.relay.now(); now.Sub(counted) >= emptyInterval {
+		if now := r.now(); now.Sub(counted) >= emptyInterval {
 			call, cancel := context.WithTimeout(ctx, checkpointTimeout)
-			sum, err := r.store.KafkaOnly(call)
+			sum, err := r.opt.Store.KafkaOnly(call)
 			cancel()
 			counted = now
 			r.compare.mu.Lock()
@@ -147,8 +147,8 @@ func (r *recovery) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 	named := kafkaOnly{more: make(map[sink.Partition]*checkpoint.KafkaOnly)}
 	ready, err := r.sink.Unmatched(ctx, func(found []sink.Unmatched) error {
 		there, certain, err := make([]bool, len(found)), false, error(nil)
-		if r.relay.opt.InDatabase != nil {
-			if there, certain, err = r.relay.opt.InDatabase(ctx, found); err != nil {
+		if r.opt.InDatabase != nil {
+			if there, certain, err = r.opt.InDatabase(ctx, found); err != nil {
 				return err
 			}
 		}
@@ -156,13 +156,13 @@ func (r *recovery) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 		known := r.compare.newest.Add(-commitSlack)
 		r.compare.mu.Unlock()
 		// A record has no time from the brokers' future, though its commit may.
-		now := r.relay.now()
-		known = known.Add(-max(r.relay.status.serverNow(now).Sub(now), 0))
+		now := r.now()
+		known = known.Add(-max(r.status.serverNow(now).Sub(now), 0))
 		for i := range found {
 			// Where the tables do not tell, what is older than an event that has come again
 			// was in the database, too.
-			if !there[i] && (certain || !r.relay.opt.Timed || !found[i].Time.Before(known)) {
-				named.add(&found[i], route.EventID(r.relay.opt.Translator, found[i].Headers), !certain)
+			if !there[i] && (certain || !r.opt.Timed || !found[i].Time.Before(known)) {
+				named.add(&found[i], route.EventID(r.opt.Translator, found[i].Headers), !certain)
 			}
 		}
 		return nil
@@ -171,23 +171,23 @@ func (r *recovery) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 		return false, err
 	}
 	for piece := range slices.Chunk(named.all(), 1000) {
-		if err := r.callStore(ctx, func(call context.Context) error { return r.store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
-			r.relay.log.Warn("only the log has them", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
+		if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
+			r.log.Warn("only the log has them", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
 			break
 		} else if err != nil {
 			return false, err
 		}
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.store.CompareTo(call, 0) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.CompareTo(call, 0) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return false, err
 	}
 	r.compare.mu.Lock()
 	r.compare.to = 0
 	r.compare.mu.Unlock()
 	r.sink.Compared()
-	r.relay.log.Info("compared with Kafka", zap.Int64("kafka_only", named.total))
+	r.log.Info("compared with Kafka", zap.Int64("kafka_only", named.total))
 	if named.total > 0 {
-		r.relay.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.String("hint", checkpoint.KafkaOnlyHint))
+		r.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.String("hint", checkpoint.KafkaOnlyHint))
 	}
 	return true, nil
 }

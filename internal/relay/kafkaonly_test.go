@@ -27,7 +27,7 @@ func TestSignsThatTheDatabaseWentBack(t *testing.T) {
 		"not finished":                   {func(c *checkpoint.Checkpoint, _ *recovery) { c.CompareTo = 50 }, 0, true},
 		"the checkpoint is much older":   {nil, time.Hour, true},
 		"records have times of their own": {func(_ *checkpoint.Checkpoint, r *recovery) {
-			r.relay.opt.Timed = false
+			r.opt.Timed = false
 		}, time.Hour, false},
 		"another cluster": {func(c *checkpoint.Checkpoint, r *recovery) { r.wentBack, c.SystemID = true, "1" }, time.Hour, false},
 		"another Kafka":   {func(c *checkpoint.Checkpoint, r *recovery) { r.wentBack, c.KafkaCluster = true, "l" }, time.Hour, false},
@@ -36,7 +36,7 @@ func TestSignsThatTheDatabaseWentBack(t *testing.T) {
 			l := &left{}
 			b := withLeft(t, l)
 			r := b.relay.recovery
-			r.relay.opt.Timed = true
+			r.opt.Timed = true
 			stored := leftAt(90, 0)
 			stored.Timeline, stored.SavedAt = 5, saved
 			if c.change != nil {

@@ -32,7 +32,7 @@ const partSize = 1 << 20
 // long values. If it is an event, all of it is kept first, because the slot may pass it once
 // its event is in quarantine.
 func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {
-	d := p.relay.decoder
+	d := p.decoder
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
 	from := io.MultiReader(bytes.NewReader(msg.Data), msg.Rest)
@@ -44,12 +44,12 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 	if !wanted {
 		return d.DecodeLong(msg.WALStart, from, size)
 	}
-	room, err := p.relay.quarantine.room(ctx, msg.Size)
+	room, err := p.quarantine.room(ctx, msg.Size)
 	if err != nil {
 		return nil, err
 	}
 	if !room {
-		p.relay.log.Warn("no room in quarantine for a row that is too large to be an event", zap.Int64("bytes", msg.Size))
+		p.log.Warn("no room in quarantine for a row that is too large to be an event", zap.Int64("bytes", msg.Size))
 		return d.DecodeLong(msg.WALStart, from, size)
 	}
 	parts := p.partsOf(ctx, &c)
@@ -71,9 +71,9 @@ func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *parts {
 		if !p.rowKept {
 			return nil
 		}
-		err := p.relay.quarantine.keepPart(ctx, at, number, data)
+		err := p.quarantine.keepPart(ctx, at, number, data)
 		if errors.Is(err, checkpoint.ErrNoStore) {
-			p.relay.log.Warn("a row that is too large to be an event cannot be kept", zap.Error(err),
+			p.log.Warn("a row that is too large to be an event cannot be kept", zap.Error(err),
 				zap.String("hint", `"walpost init" makes the table for it; "walpost init --print" shows the grants`))
 			p.rowKept, err = false, nil
 		}
@@ -88,7 +88,7 @@ func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
 	}
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	if room, err := p.relay.quarantine.room(ctx, int64(len(p.whole))); err != nil || !room {
+	if room, err := p.quarantine.room(ctx, int64(len(p.whole))); err != nil || !room {
 		return err
 	}
 	parts := p.partsOf(ctx, c)
@@ -100,15 +100,15 @@ func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
 
 // isEvent says whether a long message is an event that was not dealt with yet.
 func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
-	if !p.relay.quarantine.on.Load() {
+	if !p.quarantine.on.Load() {
 		return false, nil
 	}
 	if c.Kind == decoder.KindMessage {
-		return !p.unasked() && (!p.relay.opt.Messages || event.IsEvent(c)), nil // a connector takes most of them
+		return !p.unasked() && (!p.opt.Messages || event.IsEvent(c)), nil // a connector takes most of them
 	}
 	t := c.Transaction
 	if c.Kind != decoder.KindInsert || c.Relation == nil || t == nil ||
-		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.relay.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
+		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
 		return false, nil
 	}
 	plan, err := p.planOf(ctx, c)
@@ -195,14 +195,14 @@ func (e *unkeptError) Hint() string {
 // less there than it had.
 func (q *quarantine) room(ctx context.Context, size int64) (bool, error) {
 	q.mu.Lock()
-	fits, doubtful := q.summary.Bytes+q.bytes+size <= q.opt.MaxBytes, q.bytes > 0
+	fits, doubtful := q.summary.Bytes+q.bytes+size <= q.opt.Quarantine.MaxBytes, q.bytes > 0
 	q.mu.Unlock()
 	if fits || !doubtful {
 		return fits, nil
 	}
 	var now *checkpoint.QuarantineSummary
 	err := q.within(ctx, func(call context.Context) (err error) {
-		now, err = q.opt.Store.Quarantine(call)
+		now, err = q.opt.Quarantine.Store.Quarantine(call)
 		return err
 	})
 	if err != nil {
@@ -211,17 +211,17 @@ func (q *quarantine) room(ctx context.Context, size int64) (bool, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.summary.Bytes, q.bytes = now.Bytes, 0
-	return now.Bytes+size <= q.opt.MaxBytes, nil
+	return now.Bytes+size <= q.opt.Quarantine.MaxBytes, nil
 }
 
 func (q *quarantine) keepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error {
-	store, ok := q.opt.Store.(rowStore)
+	store, ok := q.opt.Quarantine.Store.(rowStore)
 	if !ok {
 		return checkpoint.ErrNoStore
 	}
 	err := q.within(ctx, func(call context.Context) error { return store.KeepPart(call, at, number, data) })
 	if errors.Is(err, checkpoint.ErrTakenOver) {
-		q.relay.recovery.takenOver(&TakenOverError{err})
+		q.recovery.takenOver(&TakenOverError{err})
 	}
 	if err == nil {
 		q.mu.Lock()

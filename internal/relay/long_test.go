@@ -95,7 +95,7 @@ func TestRowTooLargeIsKept(t *testing.T) {
 		b := setup(t)
 		store := &partStore{parts: map[int][]byte{}, err: test.store}
 		q := b.relay.quarantine
-		q.opt.Store, q.opt.MaxBytes, q.bytes = store, test.most, test.before
+		q.opt.Quarantine.Store, q.opt.Quarantine.MaxBytes, q.bytes = store, test.most, test.before
 		q.on.Store(true)
 		p := b.relay.pump
 		p.reconnected(slot.History{}, &slot.Published{}, false)
@@ -167,8 +167,8 @@ func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
 	r := withLeft(t, &left{}).relay
 	r.recovery.compare.to = 1 // the database was restored, too, and may not know what was published
 	q, read := r.quarantine, 0
-	q.opt.Store, q.sink = &store, &hasValues{}
-	q.opt.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) {
+	q.opt.Quarantine.Store, q.sink = &store, &hasValues{}
+	q.opt.Quarantine.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) {
 		read++
 		return &sink.Record{Topic: "t"}, true, nil
 	}

@@ -26,11 +26,11 @@ type maintenance struct {
 }
 
 // look reads it when it is time for that.
-func (m *maintenance) look(ctx context.Context, r *Relay, store Store) {
-	now := r.now()
+func (m *maintenance) look(ctx context.Context, e *env) {
+	now := e.now()
 	m.mu.Lock()
 	every := maintenanceInterval
-	if r.opt.Polls {
+	if e.opt.Polls {
 		every = emptyInterval
 	}
 	due := m.now != nil || now.Sub(m.readAt) >= every
@@ -40,9 +40,9 @@ func (m *maintenance) look(ctx context.Context, r *Relay, store Store) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	found, err := store.Maintenance(ctx)
+	found, err := e.opt.Store.Maintenance(ctx)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		r.log.Debug("maintenance not read", zap.Error(err))
+		e.log.Debug("maintenance not read", zap.Error(err))
 		return
 	}
 	m.mu.Lock()
@@ -54,9 +54,9 @@ func (m *maintenance) look(ctx context.Context, r *Relay, store Store) {
 	m.mu.Unlock()
 	switch {
 	case found != nil && (before == nil || !before.Until.Equal(found.Until)):
-		r.log.Info("maintenance", zap.Time("until", found.Until), zap.String("reason", found.Reason), zap.String("by", found.By))
+		e.log.Info("maintenance", zap.Time("until", found.Until), zap.String("reason", found.Reason), zap.String("by", found.By))
 	case found == nil && before != nil:
-		r.log.Info("maintenance has ended")
+		e.log.Info("maintenance has ended")
 	}
 }
 

@@ -43,8 +43,8 @@ func TestI7TopicsInQuarantine(t *testing.T) {
 	}
 	store := &summing{summary: func() *checkpoint.QuarantineSummary { return &checkpoint.QuarantineSummary{Topics: names} }}
 	q, forgotten := withLeft(t, &left{}).relay.quarantine, &forgetful{}
-	q.opt, q.sink = QuarantineOptions{Store: store, MaxEvents: 100_000, MaxBytes: 1}, forgotten
-	tx := q.relay.tracker.Begin(10, time.Now())
+	q.opt.Quarantine, q.sink = QuarantineOptions{Store: store, MaxEvents: 100_000, MaxBytes: 1}, forgotten
+	tx := q.tracker.Begin(10, time.Now())
 	keep := func(topic string, scope sink.Scope, reason string) error {
 		return q.keep(t.Context(), []sink.Quarantined{{Record: &sink.Record{Topic: topic, Tag: sink.Tag{Tx: tx}}, Scope: scope, Reason: reason}})
 	}
@@ -73,6 +73,6 @@ func TestI7TopicsInQuarantine(t *testing.T) {
 		t.Errorf("forgotten: %q", forgotten.topics)
 	}
 	noRoom("newer", sink.Topic)
-	q.opt.MaxEvents += eventsPerTopic
+	q.opt.Quarantine.MaxEvents += eventsPerTopic
 	must.OK(t, keep("newer", sink.Topic, "any"))
 }

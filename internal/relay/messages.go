@@ -15,17 +15,17 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	t, ordinal := c.Transaction, c.Ordinal
 	alone := t == nil
 	if alone {
-		t, ordinal = &decoder.Transaction{CommitLSN: AlonePosition(c), CommitTime: p.relay.now()}, 1
+		t, ordinal = &decoder.Transaction{CommitLSN: AlonePosition(c), CommitTime: p.now()}, 1
 	}
 	at := eventAt(ordinal)
 	if p.submitted(t.CommitLSN, at) {
 		return nil
 	}
-	if p.relay.quarantine.hasHandled(t.CommitLSN, ordinal) {
-		p.relay.ignored("in_quarantine")
+	if p.quarantine.hasHandled(t.CommitLSN, ordinal) {
+		p.status.ignore("in_quarantine")
 		return nil
 	}
-	publish, err := p.relay.opt.Translator.Message(c, &p.record)
+	publish, err := p.opt.Translator.Message(c, &p.record)
 	if c.Long > 0 && (publish || err != nil) {
 		err = TooLarge(c, nil)
 	}
@@ -37,14 +37,14 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	}
 	switch {
 	case err != nil:
-		placed, _ := p.relay.opt.Translator.(route.PlacedPlan)
+		placed, _ := p.opt.Translator.(route.PlacedPlan)
 		err = p.reject(waiting, delivery, c, t, at, placed, err)
 	case !publish:
-		p.relay.status.clearPoison()
-		p.relay.ignored("other_prefix")
+		p.status.clearPoison()
+		p.status.ignore("other_prefix")
 		return nil
 	default:
-		p.relay.status.clearPoison()
+		p.status.clearPoison()
 		err = p.submit(delivery, t, at, p.send)
 	}
 	if err != nil || !alone {
@@ -52,8 +52,8 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	}
 	end := c.Message.LSN
 	p.newest = transaction{commit: end, end: end} // it has no xid, and no time
-	if p.relay.tracker.Seal(p.last.tx, end) {
-		p.relay.confirm()
+	if p.tracker.Seal(p.last.tx, end) {
+		p.confirmer.confirm()
 	}
 	p.last.tx = 0
 	return nil

@@ -42,25 +42,24 @@ func (r *Relay) Snapshot() Snapshot {
 	sinkStatus := r.sink.Status()
 	transactions, events, oldest := r.tracker.Pending()
 
-	r.mu.Lock()
-	stream, confirmed, broken := r.stream, r.confirmed, r.publicationErr
-	r.mu.Unlock()
+	stream, confirmed := r.confirmer.current()
+	broken := r.confirmer.publicationError()
 	var heldBack error
 	s := Snapshot{
 		At: now, Instance: r.opt.Instance, SlotName: r.opt.SlotName,
 		SlotStreaming: stream != nil, blocked: r.pump.blocked.Load(), LowWater: r.tracker.Mark(), Confirmed: confirmed,
 		Pending: transactions, OldestPending: oldest,
-		EventsReceived: r.received.Load(), EventsPublished: r.published.Load(),
+		EventsReceived: r.pump.received.Load(), EventsPublished: r.status.published.Load(),
 		Sink: sinkStatus, CheckpointOff: r.recovery.whyOff(),
-		Gaps: r.recovery.gaps.all(), Quarantine: r.quarantine.snapshot(), Maintenance: r.recovery.maintenance.at(now), MaintenanceKnown: r.recovery.maintenance.known(), KafkaOnly: r.recovery.compare.known(),
+		Gaps: r.gaps.all(), Quarantine: r.quarantine.snapshot(), Maintenance: r.recovery.maintenance.at(now), MaintenanceKnown: r.recovery.maintenance.known(), KafkaOnly: r.recovery.compare.known(),
 		Slot: observed.Info, SlotErr: observed.Err, SlotAt: observed.At, SlotTook: observed.Took,
 	}
 	if m, ok := r.monitor.(interface{ Cursor() *checkpoint.Cursor }); ok {
 		s.Cursor = m.Cursor()
 	}
-	s.CopyOff, _ = r.copyOff()
-	s.undated = r.undated()
-	s.Publication = r.publicationMark()
+	s.CopyOff, _ = r.copies.off()
+	s.undated = r.backlog.undated()
+	s.Publication = r.publication.mark()
 	if r.opt.Cleanup != nil {
 		s.CleanupErr = r.opt.Cleanup()
 	}
@@ -77,7 +76,7 @@ func (r *Relay) Snapshot() Snapshot {
 
 	r.status.mu.Lock()
 	defer r.status.mu.Unlock()
-	t := &r.status
+	t := r.status
 	s.StartedAt, s.State, s.Since, s.Reason = t.started, t.state, t.since, t.reason
 	s.SystemID, s.Timeline = t.known.SystemID, t.known.Timeline
 	s.LastEventCommit = t.newest
@@ -139,21 +138,28 @@ func isAhead(seen slot.Observation, received pglogrepl.LSN) bool {
 	return seen.Info != nil && seen.Info.Ahead(received)
 }
 
+// backlog knows how old the oldest event is that is not published.
+type backlog struct {
+	*env
+	tracker   *checkpoint.Tracker
+	monitor   Monitor
+	status    *status
+	confirmer *confirmer
+}
+
 // caughtUp notes that nothing is unpublished, if the server has nothing more to send: while it
 // decodes a large transaction, it may tell of a position that lags far. received is
 // where we are; zero: what the stream says.
-func (r *Relay) caughtUp(received pglogrepl.LSN) {
-	r.mu.Lock()
-	stream := r.stream
-	r.mu.Unlock()
+func (b *backlog) caughtUp(received pglogrepl.LSN) {
+	stream, _ := b.confirmer.current()
 	if stream == nil {
 		return
 	}
 	if received == 0 {
 		received, _, _ = stream.Positions()
 	}
-	if received >= stream.WALEnd() && !isAhead(r.monitor.Latest(), received) {
-		r.status.caughtUp(r.now())
+	if received >= stream.WALEnd() && !isAhead(b.monitor.Latest(), received) {
+		b.status.caughtUp(b.now())
 	}
 }
 
@@ -168,29 +174,29 @@ func (s *Snapshot) withPoison(t *status, events int) int {
 }
 
 // eventsWait says that events have come and are not published.
-func (r *Relay) eventsWait() bool {
-	_, events, _ := r.tracker.Pending()
-	return events > 0 || r.status.poisoned.Load()
+func (b *backlog) eventsWait() bool {
+	_, events, _ := b.tracker.Pending()
+	return events > 0 || b.status.poisoned.Load()
 }
 
 // unpublished is how old the oldest event may be that is not published, for the next relay; nil: not known.
-func (r *Relay) unpublished() *time.Duration {
-	s := Snapshot{undated: r.undated()}
+func (b *backlog) unpublished() *time.Duration {
+	s := Snapshot{undated: b.undated()}
 	var events int
-	_, events, s.OldestPending = r.tracker.Pending()
-	t := &r.status
+	_, events, s.OldestPending = b.tracker.Pending()
+	t := b.status
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.ClockSkew, _ = t.clockSkew()
-	if s.age(r.now(), t, s.withPoison(t, events), true); !s.AgeKnown || s.AgeAtLeast {
+	if s.age(b.now(), t, s.withPoison(t, events), true); !s.AgeKnown || s.AgeAtLeast {
 		return nil
 	}
 	return &s.Age
 }
 
 // undated says that the source does not know when rows were written, but since when they are known to wait.
-func (r *Relay) undated() bool {
-	m, ok := r.monitor.(interface{ Undated() bool })
+func (b *backlog) undated() bool {
+	m, ok := b.monitor.(interface{ Undated() bool })
 	return ok && m.Undated()
 }
 

@@ -124,7 +124,7 @@ func TestAgeBehindBusyServer(t *testing.T) {
 	if s := b.relay.Snapshot(); !s.AgeKnown || s.AgeExact || s.Age > 30*time.Minute {
 		t.Errorf("age %s: known %t, exact %t", s.Age, s.AgeKnown, s.AgeExact)
 	}
-	if next := b.relay.unpublished(); next == nil || *next > 30*time.Minute {
+	if next := b.relay.backlog.unpublished(); next == nil || *next > 30*time.Minute {
 		t.Errorf("the next relay is told %v", next)
 	}
 }
@@ -166,7 +166,7 @@ func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 		t.Error("it is not written again while an event waits")
 	}
 	b.kafka.ack(0)
-	b.await("no event", func() bool { return !b.relay.eventsWait() })
+	b.await("no event", func() bool { return !b.relay.backlog.eventsWait() })
 	if changed(time.Now().Add(-time.Hour)) {
 		t.Error("it is written again while nothing waits")
 	}

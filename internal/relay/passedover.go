@@ -22,87 +22,79 @@ var errPassed = errors.New("the stream begins anew behind a change of the public
 
 // awaitPassed is called with a gap before it is noted. A gap that is lengthened has its end: all
 // transactions that were open at the change have ended there.
-func (r *Relay) awaitPassed(server *slot.Info, gap *checkpoint.Gap) {
+func (p *publication) awaitPassed(server *slot.Info, gap *checkpoint.Gap) {
 	if !server.PassesOver() {
-		r.setGrowing(nil)
+		p.setGrowing(nil)
 		return
 	}
 	grows := *gap
 	if !gap.Lengthened {
 		grows.To = 0
-	} else if !slices.ContainsFunc(r.recovery.gaps.all(), gap.Same) {
+	} else if !slices.ContainsFunc(p.gaps.all(), gap.Same) {
 		gap.Lengthened = false // an operator has closed it, and did not know of these rows
 	}
-	r.setGrowing(&grows)
+	p.setGrowing(&grows)
 }
 
 // awaitPassedAgain does that for a gap which the last relay has left open.
-func (r *Relay) awaitPassedAgain(stored *checkpoint.Checkpoint, found slot.Found) {
-	if r.publicationNow() != nil || stored == nil || !found.Info.PassesOver() {
+func (p *publication) awaitPassedAgain(stored *checkpoint.Checkpoint, found slot.Found) {
+	if p.current() != nil || stored == nil || !found.Info.PassesOver() {
 		return
 	}
 	for _, gap := range stored.Gaps {
 		if gap.Reason == checkpoint.PublicationChanged {
-			r.awaitPassed(found.Info, &gap)
-			r.monitor.Outlast(slot.PublicationChange{
+			p.awaitPassed(found.Info, &gap)
+			p.monitor.Outlast(slot.PublicationChange{
 				Err: errors.New(gap.Detail), Before: &slot.Info{CurrentLSN: gap.From, OldestXID: gap.PublishedBefore}, Now: found.Published,
 			})
 		}
 	}
 }
 
-func (r *Relay) setGrowing(gap *checkpoint.Gap) {
-	r.mu.Lock()
-	r.growing = gap
-	r.mu.Unlock()
+func (p *publication) setGrowing(gap *checkpoint.Gap) {
+	p.mu.Lock()
+	p.growing = gap
+	p.mu.Unlock()
 }
 
-func (r *Relay) growingTo() (end pglogrepl.LSN, grows bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.growing == nil {
+func (p *publication) growingTo() (end pglogrepl.LSN, grows bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.growing == nil {
 		return 0, false
 	}
-	return r.growing.To, true
+	return p.growing.To, true
 }
 
 // passesOver says that the stream may pass over rows, or that of a successor.
-func (r *Relay) passesOver() bool {
-	end, grows := r.growingTo()
-	return grows && (end == 0 || end > r.durable())
+func (p *publication) passesOver() bool {
+	end, grows := p.growingTo()
+	return grows && (end == 0 || end > p.recovery.durable())
 }
 
 // hasPassed says that a relay at the second position has reached the end of the gap, and one at the first has not.
-func (r *Relay) hasPassed(from, to pglogrepl.LSN) bool {
-	end, _ := r.growingTo()
+func (p *publication) hasPassed(from, to pglogrepl.LSN) bool {
+	end, _ := p.growingTo()
 	return from < end && end <= to
-}
-
-// durable is where a successor would begin, at least.
-func (r *Relay) durable() pglogrepl.LSN {
-	if r.recovery.disabled() {
-		return r.tracker.Mark()
-	}
-	return pglogrepl.LSN(r.recovery.saved.Load())
 }
 
 // beganBehind is called with the position at which a session begins. Without a checkpoint that may be an older
 // one each time, so one session has to do.
-func (r *Relay) beganBehind(at pglogrepl.LSN) {
-	limit := min(at, r.durable())
-	if r.recovery.disabled() {
+func (p *publication) beganBehind(at pglogrepl.LSN) {
+	limit := min(at, p.recovery.durable())
+	if p.recovery.disabled() {
 		limit = math.MaxUint64
 	}
-	r.mu.Lock()
-	gap := r.growing
+	p.mu.Lock()
+	gap := p.growing
 	over := gap != nil && gap.To > 0 && gap.To <= limit
 	if over {
-		r.growing = nil
+		p.growing = nil
 	}
-	r.mu.Unlock()
+	p.mu.Unlock()
 	if over {
 		grown := *gap
 		grown.To, grown.Lengthened = max(gap.To, at), true
-		r.recovery.gaps.note(r, grown)
+		p.gaps.note(grown)
 	}
 }

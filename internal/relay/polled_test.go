@@ -15,9 +15,9 @@ import (
 func TestHintOfAPolledGap(t *testing.T) {
 	t.Parallel()
 	r := withLeft(t, &left{}).relay
-	r.recovery.gaps.polled = true
-	r.recovery.gaps.note(r, checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
-	for _, g := range r.recovery.gaps.all() {
+	r.opt.Polls = true
+	r.gaps.note(checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
+	for _, g := range r.gaps.all() {
 		if hint := g.Hint(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, "recover --source poll --give-up") {
 			t.Errorf("hint: %s", hint)
 		}
@@ -52,7 +52,7 @@ func TestDiscardedAndNewAgain(t *testing.T) {
 		b := withLeft(t, &left{})
 		b.relay.opt.Polls = polls
 		q := b.relay.quarantine
-		q.opt.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
+		q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"}, row{"2", "a", "y"})
 		b.awaitConfirmed(end)

@@ -29,7 +29,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		return nil
 	}
 	id := r.transactionalID(h, c)
-	if err := r.relay.checkForCopy(ctx, h, c); err != nil || r.recovered.Load() {
+	if err := r.copies.check(ctx, h, c); err != nil || r.recovered.Load() {
 		return err
 	}
 	cluster, err := r.sink.ClusterID(ctx)
@@ -52,7 +52,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 			}
 			r.confirmLimit.Store(uint64(max(h.LSN, lsnOf(c), confirmNone)))
 		case c != nil && c.LSN > 0:
-			r.confirmLimit.Store(uint64(max(h.LSN, c.LSN) + r.relay.opt.Reserve))
+			r.confirmLimit.Store(uint64(max(h.LSN, c.LSN) + r.opt.Reserve))
 		}
 		switch {
 		case c != nil && c.Epoch > epochOf(before)+1:
@@ -65,7 +65,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		TransactionalID: id,
 		Offsets:         map[sink.Partition]int64{},
 		Inherited:       map[sink.Partition]bool{},
-		Holds:           r.relay.onProvenStream,
+		Holds:           r.confirmer.onProvenStream,
 		Rows:            rows,
 	}
 	if c != nil {
@@ -81,7 +81,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		r.forgetStored()
 	case c == nil:
 	case c.SystemID != h.SystemID:
-		r.relay.log.Warn("the checkpoint is of another database cluster and not used", zap.String("system_id", c.SystemID))
+		r.log.Warn("the checkpoint is of another database cluster and not used", zap.String("system_id", c.SystemID))
 		r.forgetStored()
 	default:
 		for p, offset := range c.Offsets {
@@ -140,8 +140,8 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	if !r.disabled() {
 		plan.Register, plan.RegisterProducers = r.registerUntilReset(), r.registerProducers
 	}
-	if r.relay.opt.Predecessor != nil {
-		before, since := c != nil && c.LSN > 0, r.relay.opt.Predecessor()
+	if r.opt.Predecessor != nil {
+		before, since := c != nil && c.LSN > 0, r.opt.Predecessor()
 		if before && len(producers) > 0 && since != nil && !since.All {
 			since = nil // a relay has come to the end of what the other tool had left
 		}
@@ -149,8 +149,8 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		// be weeks old. What comes again is behind both offsets, so the higher one will do.
 		old := before && len(c.Producers) == 0
 		looks := []*sink.Since{since}
-		if since != nil && r.relay.opt.Narrow != nil {
-			looks[0] = r.relay.opt.Narrow(ctx, since)
+		if since != nil && r.opt.Narrow != nil {
+			looks[0] = r.opt.Narrow(ctx, since)
 			if old {
 				looks = append(looks, r.leftOut(since, looks[0], plan.Offsets))
 			}
@@ -170,7 +170,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	for p := range plan.Offsets {
 		r.noteTopic(p.Topic)
 	}
-	aside, err := r.relay.quarantine.prepare(ctx, h.LSN, walEnd, &plan)
+	aside, err := r.quarantine.prepare(ctx, h.LSN, walEnd, &plan)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		return r.sinkError(ctx, err)
 	}
 	r.kafkaLost(ctx, h.LSN)
-	if err := r.relay.quarantine.begin(ctx, aside); err != nil {
+	if err := r.quarantine.begin(ctx, aside); err != nil {
 		return err
 	}
 	failpoint.Hit("relay.recovered")
@@ -264,7 +264,7 @@ func (r *recovery) inherit(ctx context.Context, since *sink.Since, plan *sink.Re
 			}
 		}
 	}
-	r.relay.log.Info("looking for what another relay has delivered", zap.Int("partitions", len(found)), zap.Bool("all", since.All), zap.Time("since", since.Time))
+	r.log.Info("looking for what another relay has delivered", zap.Int("partitions", len(found)), zap.Bool("all", since.All), zap.Time("since", since.Time))
 	if r.disabled() || len(found) == 0 {
 		return nil
 	}
@@ -273,7 +273,7 @@ func (r *recovery) inherit(ctx context.Context, since *sink.Since, plan *sink.Re
 		r.producers = nil // our successor could not tell which partitions they are
 		r.writeLock.Unlock()
 	}
-	if err := r.write(ctx, r.relay.tracker.Mark(), plan.Offsets); err != nil && !r.goOnWithout(err) {
+	if err := r.write(ctx, r.tracker.Mark(), plan.Offsets); err != nil && !r.goOnWithout(err) {
 		return err
 	}
 	return nil
@@ -294,7 +294,7 @@ func (r *recovery) leftOut(since, narrowed *sink.Since, ours map[sink.Partition]
 	left := *since
 	left.Topics = func(name string) bool { return topics[name] }
 	if since.All {
-		left.All, left.Time = false, r.relay.now()
+		left.All, left.Time = false, r.now()
 	}
 	return &left
 }
@@ -315,12 +315,12 @@ var errClaimedBetween = fmt.Errorf("another relay may have had the slot since th
 // checkpoint allows: that was read before the slot's position was. Another instance may
 // have gone on, and stopped, in between.
 func (r *recovery) unchanged(ctx context.Context, left *checkpoint.Checkpoint, gap *checkpoint.Gap) error {
-	if gap == nil || gap.Reason != checkpoint.SlotMoved && gap.Reason != checkpoint.SlotMissing || left == nil || r.store == nil {
+	if gap == nil || gap.Reason != checkpoint.SlotMoved && gap.Reason != checkpoint.SlotMissing || left == nil || r.opt.Store == nil {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	now, err := r.store.Load(call)
+	now, err := r.opt.Store.Load(call)
 	if err != nil {
 		return err
 	}
@@ -340,11 +340,11 @@ func (r *recovery) unchanged(ctx context.Context, left *checkpoint.Checkpoint, g
 func (r *recovery) claim(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (*checkpoint.Checkpoint, error) {
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	ahead := int64(r.relay.opt.Reserve)
+	ahead := int64(r.opt.Reserve)
 	if before != nil && h.LSN > before.LSN && !r.gaps.unwritten() {
 		ahead += int64(h.LSN - before.LSN) // the slot is there already, and rightly so
 	}
-	c, err := r.store.Claim(call, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, r.relay.opt.Instance)
+	c, err := r.opt.Store.Claim(call, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, r.opt.Instance)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		if err := r.beginWithout(ctx, err); err != nil {
 			return nil, err

@@ -31,11 +31,11 @@ func TestI9NewTableHidesNoChange(t *testing.T) {
 		r := setup(t).relay
 		before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
 		now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: []slot.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
-		r.expectPublication(now, &resume{
+		r.publication.expect(now, &resume{
 			relay: r, found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked)},
 		})
-		gaps := r.recovery.gaps.all()
+		gaps := r.gaps.all()
 		if len(gaps) != 2 {
 			t.Errorf("%s: gaps %+v", name, gaps)
 			continue
@@ -83,11 +83,11 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 		now := &slot.Published{Publication: publication, Tables: append(before.Tables, slot.PublishedTable{
 			Table: slot.Table{Schema: "public", Name: "b"}, OID: 12, Always: true, Made: 695,
 		})}
-		r.expectPublication(now, &resume{
+		r.publication.expect(now, &resume{
 			relay: r, found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Info{CurrentLSN: 0x200, OldestXID: "690", NextXID: "700"})},
 		})
-		if gaps := r.recovery.gaps.all(); (len(gaps) == 0) != adopts {
+		if gaps := r.gaps.all(); (len(gaps) == 0) != adopts {
 			t.Errorf("with a connector %v: gaps %+v", adopts, gaps)
 		}
 	}
@@ -140,7 +140,7 @@ func TestI9HeldRowsAreNotJumped(t *testing.T) {
 	l.loaded.Tables = []string{"16999 public.former"}
 	b := withLeft(t, l)
 	store := unpublished{l, []checkpoint.Gap{changedIn(100, 1<<20)}}
-	b.relay.opt.Store, b.relay.recovery.store = store, store
+	b.relay.opt.Store = store
 	b.monitor.roots = map[uint32]string{16999: "former"}
 	b.start()
 	b.raw(beginMessage(500))
@@ -177,7 +177,7 @@ func TestI9NewTableJumpsNothing(t *testing.T) {
 	b := withLeft(t, l)
 	added := checkpoint.Gap{From: 100, To: 1 << 20, Reason: checkpoint.PublicationChanged, Tables: []string{"public.outbox_v2"}}
 	store := unpublished{l, []checkpoint.Gap{added}}
-	b.relay.opt.Store, b.relay.recovery.store = store, store
+	b.relay.opt.Store = store
 	b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
 	b.unreadableRow(500)
 	b.start()
@@ -196,7 +196,7 @@ func TestI9BehindTheNearestGap(t *testing.T) {
 	b := withLeft(t, l)
 	b.kafka.auto = false
 	store := unpublished{l, []checkpoint.Gap{changedIn(800, 900), changedIn(400, 600)}}
-	b.relay.opt.Store, b.relay.recovery.store = store, store
+	b.relay.opt.Store = store
 	b.commit(row{"1", "a", "before"})
 	b.unreadableRow(500)
 	behind := func() bool {
@@ -262,7 +262,7 @@ func TestI9HiddenColumns(t *testing.T) {
 			l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 			b := withLeft(t, l)
 			store := withoutColumns{unpublished{l, []checkpoint.Gap{tc.gap}}}
-			b.relay.opt.Store, b.relay.recovery.store = store, store
+			b.relay.opt.Store = store
 			b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}
 			b.commitAt(500, row{"1", "a", "hidden"})
 			b.commitAt(650, row{"2", "a", "behind"})
@@ -280,9 +280,9 @@ func TestI9HiddenColumns(t *testing.T) {
 func TestLengthenedBeforeItIsWritten(t *testing.T) {
 	t.Parallel()
 	r := setup(t).relay
-	r.recovery.gaps.note(r, checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, Tables: []string{"12 public.b"}, Only: true})
-	r.recovery.gaps.note(r, checkpoint.Gap{From: 0x100, To: 0x300, Reason: checkpoint.PublicationChanged, Lengthened: true})
-	gaps := r.recovery.gaps.all()
+	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, Tables: []string{"12 public.b"}, Only: true})
+	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x300, Reason: checkpoint.PublicationChanged, Lengthened: true})
+	gaps := r.gaps.all()
 	if len(gaps) != 1 || !gaps[0].Only || !gaps[0].OfAnyAge() || gaps[0].To != 0x300 {
 		t.Errorf("gaps %+v", gaps)
 	}
@@ -351,12 +351,12 @@ func TestI9ChangeWhileACheckpointIsWritten(t *testing.T) {
 	r := withLeft(t, &left{}).relay
 	before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
 	now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: before.Tables}
-	store := &noting{left: r.recovery.store.(*left)}
+	store := &noting{left: r.opt.Store.(*left)}
 	store.meanwhile = func() {
-		r.publicationChanged(slot.PublicationChange{Err: before.Changed(now), Before: &slot.Info{CurrentLSN: 0x300}, After: 0x400, Now: now})
+		r.publication.changed(slot.PublicationChange{Err: before.Changed(now), Before: &slot.Info{CurrentLSN: 0x300}, After: 0x400, Now: now})
 	}
-	r.recovery.store, r.recovery.mayWrite, r.expected = store, true, before
-	r.recovery.gaps.note(r, checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged})
+	r.opt.Store, r.recovery.mayWrite, r.publication.expected = store, true, before
+	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged})
 	for range 2 {
 		must.OK(t, r.recovery.write(t.Context(), 0x500, nil))
 	}
@@ -431,7 +431,7 @@ func TestRefillOfANewTable(t *testing.T) {
 		must.OK(t, err)
 		b.relay.opt.Translator = route.NewRows(mapper, router)
 		store := complete{refilling{l}, make(chan string, 9)}
-		b.relay.opt.Store, b.relay.recovery.store = store, store
+		b.relay.opt.Store = store
 		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
 			return twoTables{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, missing != "public.outbox_new"}, nil
 		}

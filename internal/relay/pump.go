@@ -15,7 +15,6 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -25,9 +24,23 @@ import (
 // stream: the next session gets again what was not confirmed, and the pump skips
 // what it has already submitted.
 type pump struct {
+	*env
+	tracker     *checkpoint.Tracker
+	sink        sink.Sink
+	monitor     Monitor
+	status      *status
+	backlog     *backlog
+	confirmer   *confirmer
+	publication *publication
+	gaps        *gaps
+	refills     *refills
+	quarantine  *quarantine
+	recovery    *recovery
+
+	decoder        *decoder.Decoder
+	received       atomic.Uint64  // events that were handed over
 	observer       route.Observer // may be nil
 	extras         route.Extras   // may be nil
-	relay          *Relay
 	tables         *outboxes
 	plans          map[*decoder.Relation]route.Plan // nil plan: not an outbox table
 	record         sink.Record
@@ -59,23 +72,14 @@ type position struct {
 	tx     uint32 // its name in the tracker, while its commit has not come
 }
 
-func newPump(r *Relay) *pump {
-	p := &pump{relay: r, tables: newOutboxes()}
-	p.observer, _ = r.opt.Translator.(route.Observer)
-	if b, ok := r.opt.Translator.(route.Extras); ok && b.HasExtras() {
-		p.extras = b
-	}
-	p.receiving.Store(true)
-	return p
-}
-
 // reconnected prepares for a new session that starts at h. Relations are
 // sent again on every connection.
 func (p *pump) reconnected(h slot.History, published *slot.Published, proof bool) {
 	start := h.LSN
+	p.decoder.Reset()
 	p.proof, p.ownNames, p.server = proof, published.OwnNames(), h.Server
 	for _, t := range published.Tables {
-		if table, ok := p.relay.opt.Translator.Lookup(t.Schema, t.Name); ok {
+		if table, ok := p.opt.Translator.Lookup(t.Schema, t.Name); ok {
 			p.tables.add(t.OID, table, t.Table)
 		}
 	}
@@ -83,8 +87,8 @@ func (p *pump) reconnected(h slot.History, published *slot.Published, proof bool
 	if p.last.tx != 0 && start > p.last.commit {
 		// The slot is beyond the transaction that we had received in part: another
 		// instance delivered it meanwhile, or an operator moved the slot.
-		p.relay.log.Warn("slot moved by somebody else", zap.Stringer("lsn", start), zap.Stringer("commit_lsn", p.last.commit))
-		p.relay.tracker.Seal(p.last.tx, start)
+		p.log.Warn("slot moved by somebody else", zap.Stringer("lsn", start), zap.Stringer("commit_lsn", p.last.commit))
+		p.tracker.Seal(p.last.tx, start)
 		p.last.tx = 0
 	}
 }
@@ -106,7 +110,7 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 		t := c.Transaction
 		if p.newest.same(transaction{commit: t.CommitLSN, xid: t.XID, time: t.CommitTime, server: p.server}) {
 			p.proof = false
-			p.relay.proven()
+			p.confirmer.proven()
 			return nil
 		}
 		got = t.CommitLSN
@@ -114,7 +118,7 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 		got = c.Message.LSN
 		if p.newest.same(transaction{commit: got}) {
 			p.proof = false
-			p.relay.proven()
+			p.confirmer.proven()
 			return nil
 		}
 	default:
@@ -141,11 +145,11 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	defer cancel(nil)
 	defer context.AfterFunc(delivery, func() { cancel(context.Cause(delivery)) })()
 	if left != nil && left.SystemID == stream.History().SystemID {
-		p.tables.recall(left.Tables, p.relay.opt.Translator.Lookup)
+		p.tables.recall(left.Tables, p.opt.Translator.Lookup)
 		p.ownNames = p.ownNames || slot.MarkedOwnNames(left.Publication) // of rows that still wait
 	}
 	p.blocked.Store(true)
-	err := p.relay.recovery.begin(waiting, stream.History(), stream.WALEnd(), left, false)
+	err := p.recovery.begin(waiting, stream.History(), stream.WALEnd(), left, false)
 	p.blocked.Store(false)
 	stopped := func() bool { return intake.Err() != nil && delivery.Err() == nil }
 	if err != nil && !stopped() {
@@ -158,7 +162,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 		p.receiving.Store(false)
 		p.turns.Add(1)
 		if err != nil {
-			if t := p.relay.decoder.Ahead(0, nil).Transaction; t != nil && errors.Is(err, slot.ErrUnsendable) {
+			if t := p.decoder.Ahead(0, nil).Transaction; t != nil && errors.Is(err, slot.ErrUnsendable) {
 				err = &unsendableError{err, t.CommitLSN}
 			}
 			return err
@@ -176,9 +180,9 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 				}
 				continue
 			}
-			p.relay.status.heard(p.relay.now(), msg.ServerTime)
-			p.relay.recovery.checkReplayOver(msg.ServerWALEnd)
-			if !p.relay.decoder.InTransaction() {
+			p.status.heard(p.now(), msg.ServerTime)
+			p.recovery.checkReplayOver(msg.ServerWALEnd)
+			if !p.decoder.InTransaction() {
 				p.idle(msg.ServerWALEnd)
 			}
 			continue
@@ -186,7 +190,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 		c, err := p.decode(waiting, &msg)
 		if err != nil {
 			if _, ours := errors.AsType[*decoder.DecodeError](err); ours {
-				p.relay.opt.Metrics.DecodeError("pgoutput")
+				p.opt.Metrics.DecodeError("pgoutput")
 			}
 			return err
 		}
@@ -196,7 +200,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			}
 		}
 		// A message outside a transaction is one by itself.
-		alone := c.Kind == decoder.KindMessage && !p.relay.decoder.InTransaction()
+		alone := c.Kind == decoder.KindMessage && !p.decoder.InTransaction()
 		if c.Kind == decoder.KindBegin || alone {
 			p.setInTransaction(true)
 			if intake.Err() != nil { // asked only after inTransaction is set: drain looks at it
@@ -206,8 +210,8 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			}
 		}
 		if c.Kind == decoder.KindBegin {
-			p.relay.status.heard(p.relay.now(), msg.ServerTime)
-			p.relay.recovery.checkReplayOver(c.Transaction.CommitLSN)
+			p.status.heard(p.now(), msg.ServerTime)
+			p.recovery.checkReplayOver(c.Transaction.CommitLSN)
 		}
 		if p.observer != nil {
 			p.observer.Observe(c)
@@ -233,16 +237,16 @@ func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, 
 		return p.decodeLong(ctx, msg)
 	}
 	p.whole = msg.Data
-	return p.relay.decoder.Decode(msg.WALStart, msg.Data)
+	return p.decoder.Decode(msg.WALStart, msg.Data)
 }
 
 // heartbeat sends one when it is due.
 func (p *pump) heartbeat(delivery context.Context) error {
-	h := p.relay.opt.Heartbeat
+	h := p.opt.Heartbeat
 	if h == nil || h.Record == nil {
 		return nil
 	}
-	now := p.relay.now()
+	now := p.now()
 	if p.nextHeartbeat.IsZero() {
 		p.nextHeartbeat = now.Add(h.Every)
 	}
@@ -257,8 +261,11 @@ func (p *pump) heartbeat(delivery context.Context) error {
 	rec.Tag = sink.Tag{Commit: uint64(p.last.commit)} // of no transaction
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	return p.relay.sink.Submit(delivery, &rec)
+	return p.sink.Submit(delivery, &rec)
 }
+
+// state is for other goroutines: how many messages the pump has read, and whether it waits for something else than the stream.
+func (p *pump) state() (turns uint64, blocked bool) { return p.turns.Load(), p.blocked.Load() }
 
 // partial says whether a transaction was received in part. Only for when run has
 // returned, or the pump does not begin another transaction.
@@ -267,18 +274,18 @@ func (p *pump) partial() bool { return p.last.tx != 0 }
 func (p *pump) setInTransaction(open bool) {
 	p.inTransaction.Store(open)
 	if !open {
-		p.relay.signal()
+		p.confirmer.signal()
 	}
 }
 
 // idle is the rule for positions between transactions: everything below lsn has
 // been received.
 func (p *pump) idle(lsn pglogrepl.LSN) {
-	if p.relay.tracker.Idle(lsn) {
-		p.relay.confirm()
+	if p.tracker.Idle(lsn) {
+		p.confirmer.confirm()
 	}
-	if _, pending, _ := p.relay.tracker.Pending(); pending == 0 {
-		p.relay.caughtUp(lsn)
+	if _, pending, _ := p.tracker.Pending(); pending == 0 {
+		p.backlog.caughtUp(lsn)
 	}
 }
 
@@ -307,14 +314,14 @@ func (p *pump) change(waiting, delivery context.Context, c *decoder.Change) erro
 	case decoder.KindInsert:
 		return p.row(waiting, delivery, c)
 	case decoder.KindUpdate:
-		if p.relay.opt.Translator.Updates() {
+		if p.opt.Translator.Updates() {
 			return p.row(waiting, delivery, c)
 		}
-		p.relay.ignored("not_insert")
+		p.status.ignore("not_insert")
 	case decoder.KindDelete, decoder.KindTruncate:
-		p.relay.ignored("not_insert")
+		p.status.ignore("not_insert")
 	case decoder.KindStreamAbort:
-		p.relay.ignored("stream_abort")
+		p.status.ignore("stream_abort")
 	case decoder.KindMessage:
 		return p.message(waiting, delivery, c)
 	}
@@ -326,10 +333,10 @@ func (p *pump) commit(c *decoder.Change) {
 	switch {
 	case p.last.tx != 0 && t.CommitLSN == p.last.commit:
 		failpoint.Hit("relay.before-seal")
-		p.relay.opt.Metrics.TransactionEvents(p.last.events)
+		p.opt.Metrics.TransactionEvents(p.last.events)
 		p.newest.end = t.EndLSN
-		if p.relay.tracker.Seal(p.last.tx, t.EndLSN) {
-			p.relay.confirm()
+		if p.tracker.Seal(p.last.tx, t.EndLSN) {
+			p.confirmer.confirm()
 		}
 		p.last.tx = 0
 	default:
@@ -345,8 +352,8 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if p.submitted(t.CommitLSN, at) {
 		return nil
 	}
-	if p.relay.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
-		p.relay.ignored("in_quarantine")
+	if p.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
+		p.status.ignore("in_quarantine")
 		return nil
 	}
 	if p.tableDescribed {
@@ -360,7 +367,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 		return err
 	}
 	if plan == nil {
-		p.relay.ignored("other_table")
+		p.status.ignore("other_table")
 		return nil
 	}
 	var publish bool
@@ -373,9 +380,9 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if err != nil {
 		return p.reject(waiting, delivery, c, t, at, placed, err)
 	}
-	p.relay.status.clearPoison()
+	p.status.clearPoison()
 	if !publish {
-		p.relay.ignored("not_insert")
+		p.status.ignore("not_insert")
 		return nil
 	}
 	give, err := p.polled(waiting, c, placed, p.send, false)
@@ -385,39 +392,22 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if err := p.submit(delivery, t, at, give); err != nil {
 		return err
 	}
-	p.relay.recovery.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
-	p.relay.recovery.recent.rows.saw(c, p.record.Tag.Source)
+	p.recovery.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
+	p.recovery.recent.rows.saw(c, p.record.Tag.Source)
 	return nil
-}
-
-// planOf is nil for a table that is no outbox.
-func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error) {
-	plan, known := p.plans[c.Relation]
-	if known {
-		return plan, nil
-	}
-	plan, err := p.findPlan(ctx, c)
-	if err != nil {
-		if reject, ok := errors.AsType[*event.Reject](err); ok {
-			reject.LSN = c.Transaction.CommitLSN // the table is at fault; here is where
-		}
-		return nil, err
-	}
-	p.plans[c.Relation] = plan
-	return plan, nil
 }
 
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
-	if p.relay.quarantine.on.Load() && !isPassing(cause) && isLarge(c) {
+	if p.quarantine.on.Load() && !isPassing(cause) && isLarge(c) {
 		if err := p.keepLarge(waiting, c); err != nil {
 			return err
 		}
 	}
 	set, why := p.setAside(c, placed, cause)
 	if why != nil {
-		if c.Long > 0 && p.relay.quarantine.on.Load() && !p.rowKept {
+		if c.Long > 0 && p.quarantine.on.Load() && !p.rowKept {
 			why = &unkeptError{why}
 		}
 		return p.hold(waiting, c, why)
@@ -436,7 +426,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 // setAside makes the record that stands for a change, and gives what takes it; or why the relay has to hold. placed
 // tells where it belongs, and may be nil.
 func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give giver, why error) {
-	if !p.relay.quarantine.on.Load() || isPassing(cause) {
+	if !p.quarantine.on.Load() || isPassing(cause) {
 		return nil, cause
 	}
 	describe := rowOf
@@ -447,7 +437,7 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if !ok || c.Long > 0 && !p.rowKept {
 		return nil, cause
 	}
-	p.record = sink.Record{Partition: sink.ByKey, Value: value, Headers: p.record.Headers[:0], Time: p.relay.now(), Tag: sink.Tag{Source: p.record.Tag.Source}}
+	p.record = sink.Record{Partition: sink.ByKey, Value: value, Headers: p.record.Headers[:0], Time: p.now(), Tag: sink.Tag{Source: p.record.Tag.Source}}
 	if placed != nil {
 		topic, key, known := placed.Place(c)
 		if known {
@@ -464,9 +454,9 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if reject, known := errors.AsType[*event.Reject](cause); known && reject.EventID != "" {
 		p.record.Headers = append(p.record.Headers, sink.Header{Name: "id", Value: []byte(reject.EventID)})
 	}
-	p.relay.log.Warn("event cannot be made, and is set aside", zap.Error(cause), zap.String("hint", `"walpost quarantine list" shows it`))
+	p.log.Warn("event cannot be made, and is set aside", zap.Error(cause), zap.String("hint", `"walpost quarantine list" shows it`))
 	return func(ctx context.Context, r *sink.Record) error {
-		return p.relay.quarantine.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
+		return p.quarantine.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
 	}, nil
 }
 
@@ -480,11 +470,11 @@ func (p *pump) submitted(commit pglogrepl.LSN, at place) bool {
 func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place, give giver) error {
 	commit := t.CommitLSN
 	if p.last.tx == 0 {
-		tx := p.relay.tracker.Begin(commit, t.CommitTime)
+		tx := p.tracker.Begin(commit, t.CommitTime)
 		p.last = position{commit: commit, place: at - 1, tx: tx}
 		p.newest = transaction{commit: commit, xid: t.XID, time: t.CommitTime, server: p.server}
-		if t.XID != 0 && !p.relay.opt.Polls { // else it is a message by itself, or polled: not in the order of commits
-			p.relay.status.brought(t.CommitTime)
+		if t.XID != 0 && !p.opt.Polls { // else it is a message by itself, or polled: not in the order of commits
+			p.status.brought(t.CommitTime)
 		}
 	}
 	p.record.Committed = t.CommitTime
@@ -504,108 +494,15 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 
 // handOver gives the record to the sink, as one of tx.
 func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, ordinal uint32, give giver) error {
-	p.relay.tracker.Add(tx)
+	p.tracker.Add(tx)
 	p.record.Tag.Tx, p.record.Tag.Ordinal, p.record.Tag.Commit = tx, ordinal, uint64(commit)
 	if err := give(ctx, &p.record); err != nil {
-		p.relay.tracker.Done(tx, 1) // it was not handed over, and comes again
+		p.tracker.Done(tx, 1) // it was not handed over, and comes again
 		return err
 	}
-	p.relay.received.Add(1)
-	p.relay.opt.Metrics.EventReceived(1)
+	p.received.Add(1)
+	p.opt.Metrics.EventReceived(1)
 	return nil
-}
-
-// findPlan finds out which outbox table a relation is: by its OID, by the name that it
-// had when the row was written (the table may have been replaced since), or as a
-// partition.
-func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, error) {
-	translator, rel := p.relay.opt.Translator, c.Relation
-	if len(translator.Tables()) == 0 {
-		return nil, nil // only logical messages are events
-	}
-	table, ok := p.tables.index[rel.OID]
-	if !ok {
-		if table, ok = translator.Lookup(rel.Namespace, rel.Name); ok {
-			p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
-		}
-	}
-	if !ok {
-		root, published, exists, err := p.findRoot(ctx, rel)
-		if err != nil {
-			return nil, err
-		}
-		if !exists {
-			root = slot.Table{Schema: rel.Namespace, Name: rel.Name}
-		}
-		table, ok = translator.Lookup(root.Schema, root.Name)
-		if adopter, can := translator.(route.Adopter); can && !ok && (!exists || p.tables.gone[rel.OID] == "" && (published || !p.ownNames)) {
-			if adopted, err := p.adopt(ctx, adopter, rel, root); err != nil {
-				return nil, err
-			} else if adopted {
-				return p.findPlan(ctx, c)
-			}
-		}
-		switch {
-		case exists && ok:
-		case p.tables.gone[rel.OID] != "":
-			return nil, &unconfiguredError{rel.OID, p.tables.gone[rel.OID], rel.Namespace + "." + rel.Name}
-		case exists && published, !p.ownNames:
-			// Another application's table, in a publication that has more tables than ours;
-			// or a new one that is not configured yet; or a copy of the outbox that was dropped again.
-			defer p.blocked.Store(p.blocked.Swap(true))
-			p.relay.noteUnconfigured(ctx, rel, root, exists, c.LSN)
-			return nil, nil
-		default:
-			// Dropped since, or detached from its table, or taken out of the
-			// publication: what it was can only be told by its looks. A partition of
-			// an outbox table has the columns of one.
-			for table = range translator.Tables() {
-				plan, err := p.compile(ctx, rel, table)
-				if _, differs := errors.AsType[*event.Reject](err); !differs {
-					return plan, err // an error here says that the relay could not look
-				}
-			}
-			if !exists {
-				return nil, &unknownRelationError{rel, c.Transaction.CommitLSN} // a partition may have had other columns
-			}
-			// Outbox tables are known by their OIDs, whatever became of their names and columns.
-			return nil, nil
-		}
-	}
-	return p.compile(ctx, rel, table)
-}
-
-// adopt lets a connector's translator ask the catalog, too.
-func (p *pump) adopt(ctx context.Context, adopter route.Adopter, rel *decoder.Relation, root slot.Table) (bool, error) {
-	defer p.blocked.Store(p.blocked.Swap(true))
-	return adopter.Adopt(ctx, rel, root.Schema, root.Name)
-}
-
-// compile makes a plan. For that, a connector's translator asks the catalog, until it has an answer.
-func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
-	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
-	plan, err := p.relay.opt.Translator.Compile(ctx, rel, table)
-	if err == nil {
-		p.warnOfHeaders(rel, table, plan)
-	}
-	return plan, err
-}
-
-// findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an
-// answer.
-func (p *pump) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
-	defer p.blocked.Store(p.blocked.Swap(true))
-	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
-	for {
-		root, published, exists, err = p.relay.monitor.Root(ctx, rel.OID)
-		if err == nil || ctx.Err() != nil {
-			return root, published, exists, err
-		}
-		p.relay.log.Warn("cannot look up a relation", zap.String("relation", rel.Namespace+"."+rel.Name), zap.Error(err))
-		if err := retry.Wait(ctx, backoff.Next()); err != nil {
-			return slot.Table{}, false, false, err
-		}
-	}
 }
 
 // hold stays at an event that cannot be published. Nothing after it is read,
@@ -622,7 +519,7 @@ func (p *pump) hold(ctx context.Context, c *decoder.Change, cause error) error {
 		Ordinal:   c.Ordinal,
 		Partition: -1,
 		Reason:    cause.Error(),
-		Since:     p.relay.now(),
+		Since:     p.now(),
 	}
 	if t := c.Transaction; t != nil {
 		poison.CommitLSN, poison.Committed = t.CommitLSN, t.CommitTime
@@ -636,19 +533,14 @@ func (p *pump) hold(ctx context.Context, c *decoder.Change, cause error) error {
 			poison.Table = reject.Table
 		}
 	}
-	p.relay.status.setPoison(poison, cause)
-	p.relay.log.Error("event cannot be published, holding", zap.String("event_id", poison.EventID),
+	p.status.setPoison(poison, cause)
+	p.log.Error("event cannot be published, holding", zap.String("event_id", poison.EventID),
 		zap.String("table", poison.Table), zap.Stringer("commit_lsn", poison.CommitLSN),
 		zap.Uint32("ordinal", poison.Ordinal), zap.Error(cause))
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
 	<-ctx.Done()
 	return context.Cause(ctx)
-}
-
-func (r *Relay) ignored(reason string) {
-	r.opt.Metrics.EventIgnored(reason, 1)
-	r.status.ignore(reason)
 }
 
 // gapError: the server went on after a transaction of which we have a part.
@@ -660,18 +552,4 @@ func (e *gapError) Error() string {
 
 func (e *gapError) Hint() string {
 	return "restart walpost; if this comes again, the slot's WAL is not the one that was read before: compare the table with Kafka"
-}
-
-type unknownRelationError struct {
-	rel    *decoder.Relation
-	commit pglogrepl.LSN
-}
-
-func (e *unknownRelationError) Error() string {
-	return fmt.Sprintf("relation %s.%s (OID %d) no longer exists, and may have been a partition of an outbox table whose columns had other names", e.rel.Namespace, e.rel.Name, e.rel.OID)
-}
-
-func (e *unknownRelationError) Hint() string {
-	return fmt.Sprintf(`if it was none: stop walpost, pass this one transaction with "walpost slot advance --to %s --leave-gap", and start it again; "walpost recover" publishes its events from the table, and "walpost recover --give-up REASON" closes the gap; `+
-		"then limit the publication to the outbox tables, so that no other table can get in here", e.commit+1)
 }

@@ -223,7 +223,7 @@ func TestI7AlteredTables(t *testing.T) {
 	p.reconnected(slot.History{}, &slot.Published{}, false)
 	take := func(data []byte) {
 		t.Helper()
-		c, err := b.relay.decoder.Decode(500, data)
+		c, err := b.relay.pump.decoder.Decode(500, data)
 		if err == nil {
 			err = p.change(t.Context(), t.Context(), c)
 		}

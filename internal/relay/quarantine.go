@@ -91,9 +91,19 @@ type quarantiningSink interface {
 // them when their reason is gone. Only what has to keep its order waits with them: the
 // later events of the same key in the same topic.
 type quarantine struct {
-	relay *Relay
-	opt   QuarantineOptions
-	sink  quarantiningSink // nil: the sink has no such thing
+	*env
+	tracker   *checkpoint.Tracker
+	status    *status
+	confirmer *confirmer
+	compare   *comparison
+	recovery  interface {
+		disabled() bool
+		takenOver(error)
+		restartSession(why error)
+	}
+	pumpState func() (turns uint64, blocked bool)
+
+	sink quarantiningSink // nil: the sink has no such thing
 
 	on        atomic.Bool
 	exists    atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
@@ -135,24 +145,18 @@ type quarantine struct {
 	probed   map[string]time.Time   // topics of which a partition was tried
 }
 
-func newQuarantine(r *Relay) *quarantine {
-	q := &quarantine{relay: r, opt: r.opt.Quarantine, releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time)}
-	q.sink, _ = r.sink.(quarantiningSink)
-	return q
-}
-
 // prepare reads what is in quarantine before anything is read from the stream.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, plan *sink.Recovery) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
 	q.handled, q.rows, q.discarded = nil, nil, nil
-	if q.opt.Store == nil || q.sink == nil || q.relay.recovery.disabled() {
+	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
 		q.exists.Store(false)
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	if q.opt.Off {
-		left, err := q.opt.Store.Quarantine(ctx)
+	if q.opt.Quarantine.Off {
+		left, err := q.opt.Quarantine.Store.Quarantine(ctx)
 		if err == nil && left.Events > 0 {
 			return nil, &notEmptyError{left.Events}
 		}
@@ -161,10 +165,10 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, pl
 		}
 		return nil, err
 	}
-	in, err := q.opt.Store.InQuarantine(ctx, from)
+	in, err := q.opt.Quarantine.Store.InQuarantine(ctx, from)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		q.exists.Store(false)
-		q.relay.log.Warn("no quarantine: an event that Kafka refuses holds those behind it", zap.Error(err),
+		q.log.Warn("no quarantine: an event that Kafka refuses holds those behind it", zap.Error(err),
 			zap.String("hint", `"walpost init" makes the table; "walpost init --print" shows the grants`))
 		return nil, nil
 	}
@@ -176,7 +180,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, pl
 	q.mu.Lock()
 	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
 	q.mu.Unlock()
-	plan.Quarantine = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.TopicAfter, InARow: q.opt.InARow}
+	plan.Quarantine = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
 	for _, g := range in.Groups {
 		plan.Quarantine.Groups = append(plan.Quarantine.Groups, sink.Group(g))
 	}
@@ -218,7 +222,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 		return false
 	}
 	followed := func(noTable bool, at checkpoint.Position) checkpoint.Position {
-		if noTable && !q.relay.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
+		if noTable && !q.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
 			return checkpoint.Position{}
 		}
 		return at
@@ -240,13 +244,13 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			not = append(not, was.ID)
 		}
 	}
-	wentBack := q.relay.recovery.compare.wanted() // else no release was forgotten
+	wentBack := q.compare.wanted() // else no release was forgotten
 	for _, o := range in.Open {
 		delivered, needed := q.sink.DeliveredDigest(o.Digest), true
 		if !delivered && o.Remade && wentBack {
 			var was *checkpoint.Quarantined
 			err := q.within(ctx, func(ctx context.Context) (err error) {
-				was, err = q.opt.Store.Waiting(ctx, o.ID)
+				was, err = q.opt.Quarantine.Store.Waiting(ctx, o.ID)
 				return err
 			})
 			if err == nil && was != nil {
@@ -272,23 +276,23 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	defer cancel()
 	var err error
 	if len(found) > 0 {
-		q.relay.log.Info("events in quarantine are in Kafka: the database was restored since", zap.Int("events", len(found)))
-		if err = q.opt.Store.Found(ctx, found); err != nil {
+		q.log.Info("events in quarantine are in Kafka: the database was restored since", zap.Int("events", len(found)))
+		if err = q.opt.Quarantine.Store.Found(ctx, found); err != nil {
 			return err
 		}
 	}
 	if len(unread) > 0 {
-		if err = q.opt.Store.Keep(ctx, unread); err != nil {
+		if err = q.opt.Quarantine.Store.Keep(ctx, unread); err != nil {
 			return err
 		}
 	}
 	if len(there)+len(not) > 0 {
-		if err = q.opt.Store.Published(ctx, there, "published"); err == nil {
-			err = q.opt.Store.Unreleased(ctx, not, 0)
+		if err = q.opt.Quarantine.Store.Published(ctx, there, "published"); err == nil {
+			err = q.opt.Quarantine.Store.Unreleased(ctx, not, 0)
 		}
 	}
 	if err == nil {
-		err = q.opt.Store.Orphans(ctx)
+		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}
 	if err == nil && len(there)+len(found) > 0 {
 		err = q.freed(ctx, in)
@@ -302,7 +306,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	q.mu.Unlock()
 	if err == nil { // before anything is kept
 		if err := q.look(ctx, false); err != nil {
-			q.relay.log.Debug("quarantine not read", zap.Error(err))
+			q.log.Debug("quarantine not read", zap.Error(err))
 		}
 	}
 	q.exists.Store(err == nil)
@@ -314,8 +318,8 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 // makes no event any more: Kafka lacks nothing then, and the newer events of its key may be there.
 func (q *quarantine) delivered(ctx context.Context, was *checkpoint.Quarantined) (there, needed bool, err error) {
 	r := q.recordOf(was)
-	if was.Row && q.opt.Remake != nil && !tooLarge(was) {
-		made, needed, err := q.opt.Remake(ctx, was)
+	if was.Row && q.opt.Quarantine.Remake != nil && !tooLarge(was) {
+		made, needed, err := q.opt.Quarantine.Remake(ctx, was)
 		switch {
 		case err == nil && !needed:
 			return false, false, nil
@@ -334,7 +338,7 @@ func nameOf(topic string, key []byte) string { return topic + "\x00" + string(ke
 // freed lets groups go of which the last events were published by the relay before: else
 // new ones would be held behind nothing. The stream is not read yet.
 func (q *quarantine) freed(ctx context.Context, before *checkpoint.InQuarantine) error {
-	now, err := q.opt.Store.InQuarantine(ctx, math.MaxUint64)
+	now, err := q.opt.Quarantine.Store.InQuarantine(ctx, math.MaxUint64)
 	if err != nil {
 		return err
 	}
@@ -384,7 +388,7 @@ func (q *quarantine) decided(ctx context.Context, r *sink.Record, row bool) (pub
 		var was *checkpoint.Quarantined
 		if id > 0 {
 			if err := q.within(ctx, func(ctx context.Context) (err error) {
-				was, err = q.opt.Store.Changed(ctx, id)
+				was, err = q.opt.Quarantine.Store.Changed(ctx, id)
 				return err
 			}); err != nil {
 				return false, false, err
@@ -410,17 +414,17 @@ func (q *quarantine) wasDiscarded(ctx context.Context, r *sink.Record) (bool, er
 		return false, nil
 	}
 	var name checkpoint.EventName
-	if tables := q.relay.opt.Translator.Tables(); int(r.Tag.Source) < len(tables) {
+	if tables := q.opt.Translator.Tables(); int(r.Tag.Source) < len(tables) {
 		name.Table = tables[r.Tag.Source]
 	}
-	name.ID = route.EventID(q.relay.opt.Translator, r.Headers)
+	name.ID = route.EventID(q.opt.Translator, r.Headers)
 	id, there := q.discarded[name]
 	if !there {
 		return false, nil
 	}
 	var payload []byte
 	err := q.within(ctx, func(ctx context.Context) (err error) {
-		payload, err = q.opt.Store.PayloadSum(ctx, id)
+		payload, err = q.opt.Quarantine.Store.PayloadSum(ctx, id)
 		return err
 	})
 	sum := sha256.Sum256(r.Value)
@@ -429,10 +433,10 @@ func (q *quarantine) wasDiscarded(ctx context.Context, r *sink.Record) (bool, er
 
 // allowed says why nothing may be sent to a topic that the store names; nil: it may.
 func (q *quarantine) allowed(topic string) error {
-	if q.opt.Refused == nil {
+	if q.opt.Quarantine.Refused == nil {
 		return nil
 	}
-	return q.opt.Refused(topic)
+	return q.opt.Quarantine.Refused(topic)
 }
 
 // digest tells events apart by what they say. A row that made no record has its position in
@@ -460,7 +464,7 @@ func RecordOf(q *checkpoint.Quarantined) *sink.Record {
 // recordOf is RecordOf, but that an event of an older release may look as if the application had chosen its time.
 func (q *quarantine) recordOf(was *checkpoint.Quarantined) *sink.Record {
 	r := RecordOf(was)
-	r.Dated = r.Dated && !q.opt.Undated
+	r.Dated = r.Dated && !q.opt.Quarantine.Undated
 	return r
 }
 
@@ -508,9 +512,9 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	slices.SortStableFunc(list, func(a, b sink.Quarantined) int { return positionOf(&a).Compare(positionOf(&b)) })
 	q.mu.Lock()
 	events, bytes, there, passed := q.summary.Events+q.events, q.summary.Bytes+q.bytes, q.thereAtStart, q.passed
-	topics := q.counted.exceeded(list, q.opt.maxTopics())
+	topics := q.counted.exceeded(list, q.opt.Quarantine.maxTopics())
 	q.mu.Unlock()
-	releasing, tables := q.releaseTx.Load(), q.relay.opt.Translator.Tables()
+	releasing, tables := q.releaseTx.Load(), q.opt.Translator.Tables()
 	entries := make([]checkpoint.Quarantined, len(list))
 	fresh, size := int64(0), int64(0)
 	var stay, staying int64 // events that were to be released, and their bytes
@@ -520,13 +524,13 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		*out = checkpoint.Quarantined{
 			State: checkpoint.State(in.Scope), Reason: in.Reason, Detail: in.Detail, Row: in.Row,
 			Topic: in.Topic, Partition: in.Partition, Key: in.Key, Value: in.Value, Time: in.Time,
-			Unplaced: q.relay.opt.Polls && q.beyond.Load(),
+			Unplaced: q.opt.Polls && q.beyond.Load(),
 		}
 		out.Headers = slices.Grow(out.Headers, len(in.Headers))
 		for _, h := range in.Headers {
 			out.Headers = append(out.Headers, checkpoint.Header(h))
 		}
-		translator := q.relay.opt.Translator
+		translator := q.opt.Translator
 		if in.Row { // it has not made the record
 			translator = nil
 		}
@@ -545,7 +549,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			if key := nameOf(out.Topic, out.Key); !q.refusedKeys[key] {
 				q.refusedKeys[key] = true
 				if out.State == checkpoint.StateBehind { // it is not refused itself: its topic takes nothing
-					out.State, out.RetryAt = checkpoint.StateRefused, q.relay.now().Add(5*time.Second)
+					out.State, out.RetryAt = checkpoint.StateRefused, q.now().Add(5*time.Second)
 				}
 			}
 		} else {
@@ -557,7 +561,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			if out.Digest = digest(in.Record, in.Row); in.Tag.Tx != q.table.Load() {
 				at := positionOf(in)
 				out.Commit, out.Ordinal = at.Commit, at.Ordinal
-				out.Committed, out.Again = q.relay.tracker.CommitTime(in.Tag.Tx), at.Compare(passed) < 0
+				out.Committed, out.Again = q.tracker.CommitTime(in.Tag.Tx), at.Compare(passed) < 0
 				if in.Row && in.Topic != "" && !out.Again {
 					passed = at // it does not wait for older events that are on their way to Kafka, and may be refused, too
 				}
@@ -580,11 +584,11 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			continue // run tries the topic
 		}
 		if wait := retryIn(in.Reason, attempts); wait > 0 {
-			out.RetryAt = q.relay.now().Add(wait)
+			out.RetryAt = q.now().Add(wait)
 		}
 	}
 	if fresh > 0 {
-		full := !q.beyond.Load() && (events >= q.opt.MaxEvents || bytes >= q.opt.MaxBytes || topics > 0) // a list is kept as a whole, and may exceed them alone
+		full := !q.beyond.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes || topics > 0) // a list is kept as a whole, and may exceed them alone
 		if q.full.Store(full); full {
 			return &FullError{events, bytes, q.table.Load() != 0, topics}
 		}
@@ -595,15 +599,15 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	q.mu.Lock()
 	q.passed = passed
 	q.mu.Unlock()
-	err := q.opt.Store.Keep(ctx, entries)
+	err := q.opt.Quarantine.Store.Keep(ctx, entries)
 	switch {
 	case errors.Is(err, checkpoint.ErrTakenOver):
-		q.relay.recovery.takenOver(&TakenOverError{err})
+		q.recovery.takenOver(&TakenOverError{err})
 	case errors.Is(err, checkpoint.ErrGone):
-		q.relay.recovery.takenOver(err) // a new session would claim it, and waits for these events
+		q.recovery.takenOver(err) // a new session would claim it, and waits for these events
 	}
 	if err == nil {
-		err = q.relay.noteStandbyRow(ctx)
+		err = q.confirmer.noteStandbyRow(ctx)
 	}
 	if err != nil {
 		return err
@@ -660,7 +664,7 @@ func (q *quarantine) tellLeft() {
 	left := q.summary.Events + q.events
 	q.mu.Unlock()
 	if left > 0 {
-		q.relay.log.Warn("events are left in quarantine: no other tool that takes the slot publishes them", zap.Int64("events", left),
+		q.log.Warn("events are left in quarantine: no other tool that takes the slot publishes them", zap.Int64("events", left),
 			zap.String("hint", `"walpost quarantine list" shows them; "walpost quarantine retry --all --offline" publishes them without a relay`))
 	}
 }

@@ -50,7 +50,7 @@ func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
 	q := b.relay.quarantine
-	q.opt.Store, q.sink = tenRefused{}, nothingDelivered{}
+	q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
 	for session := range 2 {
 		in, err := q.prepare(t.Context(), 0, 0, &sink.Recovery{})
 		must.OK(t, err)
@@ -69,7 +69,7 @@ func TestI2QuarantineOffWithEvents(t *testing.T) {
 	t.Parallel()
 	for holds, store := range map[bool]QuarantineStore{true: tenRefused{}, false: &counted{}} {
 		b := withLeft(t, &left{})
-		b.relay.quarantine.sink, b.relay.quarantine.opt = nothingDelivered{}, QuarantineOptions{Store: store, Off: true}
+		b.relay.quarantine.sink, b.relay.opt.Quarantine = nothingDelivered{}, QuarantineOptions{Store: store, Off: true}
 		b.start()
 		b.commit(row{"1", "a", "x"})
 		b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == "quarantine" || len(b.kafka.values()) > 0 })
@@ -116,9 +116,9 @@ func TestI2FoundBehindAMissingEvent(t *testing.T) {
 	var store afterARestore
 	q := withLeft(t, &left{}).relay.quarantine
 	kafka := &has{digests: []byte{2, 3, 5}}
-	q.opt.Store, q.sink = &store, kafka
+	q.opt.Quarantine.Store, q.sink = &store, kafka
 	for _, restored := range []pglogrepl.LSN{0, 1} {
-		q.relay.recovery.compare.to = restored
+		q.compare.to = restored
 		must.OK(t, q.begin(t.Context(), in))
 		if follows := kafka.behind != nil; follows != (restored > 0) {
 			t.Fatalf("restored %t: newer events of the stream follow: %t", restored > 0, follows)
@@ -139,7 +139,7 @@ func TestI2FoundBehindAMissingEvent(t *testing.T) {
 	check("a", sink.Tag{Commit: 11}, true)
 	check("b", sink.Tag{Commit: 11}, false)
 	check("m", sink.Tag{Commit: 11}, false) // a message that the configuration does not ask for
-	q.relay.opt.Messages = true             // all events are messages
+	q.opt.Messages = true                   // all events are messages
 	if err := q.begin(t.Context(), in); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestI2ReplacedWhileItsTopicIsMissing(t *testing.T) {
 	} {
 		var u usable
 		q := withLeft(t, &left{}).relay.quarantine
-		q.sink, q.opt.Store = &u, &withKeyHeld{}
+		q.sink, q.opt.Quarantine.Store = &u, &withKeyHeld{}
 		must.OK(t, goesOn(q))
 		if len(u.freed) != 1 || len(u.held) != 1 || string(u.held[0].Key) != "a" {
 			t.Errorf("%s: %v go on, %v are held", name, u.freed, u.held)
@@ -188,7 +188,7 @@ func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 	l := &left{}
 	b := withLeft(t, l)
 	q := b.relay.quarantine
-	q.opt.Store, q.sink = tenRefused{}, nothingDelivered{}
+	q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
 	b.start()
 	_, end := b.commit(row{"1", "a", "x"})
 	b.awaitConfirmed(end)
@@ -207,14 +207,14 @@ func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 func TestNothingIsReleasedWhileKafkaIsRead(t *testing.T) {
 	t.Parallel()
 	r := withLeft(t, &left{}).relay
-	r.stream = &stream{}
-	tx, ok := r.beginRelease(1)
+	r.confirmer.stream = &stream{}
+	tx, ok := r.quarantine.beginRelease(1)
 	if !ok {
 		t.Fatal("a session releases nothing")
 	}
 	r.tracker.Done(tx, 1)
 	r.resetPositions()
-	if _, ok := r.beginRelease(1); ok {
+	if _, ok := r.quarantine.beginRelease(1); ok {
 		t.Error("what the session before wanted to release is published")
 	}
 }
@@ -225,7 +225,7 @@ func TestLeftInQuarantine(t *testing.T) {
 	b := withLeft(t, &left{})
 	core, logs := observer.New(zap.WarnLevel)
 	b.relay.log = zap.New(core)
-	b.relay.quarantine.opt.Store, b.relay.quarantine.sink = tenRefused{}, nothingDelivered{}
+	b.relay.opt.Quarantine.Store, b.relay.quarantine.sink = tenRefused{}, nothingDelivered{}
 	b.start()
 	_, end := b.commit(row{"1", "a", "x"})
 	b.awaitConfirmed(end)
@@ -281,7 +281,7 @@ func TestKeptWithItsTopic(t *testing.T) {
 	t.Parallel()
 	var k keeping
 	q := withLeft(t, &left{}).relay.quarantine
-	q.opt = QuarantineOptions{Store: &k, MaxEvents: 1, MaxBytes: 1}
+	q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 1, MaxBytes: 1}
 	q.refusedKeys, q.releaseBatch = make(map[string]bool), []checkpoint.Quarantined{{ID: 17, Attempts: 1}}
 	q.releaseTx.Store(7)
 	gone := sink.Quarantined{Record: &sink.Record{Topic: "t", Key: []byte("a"), Tag: sink.Tag{Tx: 7}}, Scope: sink.Behind, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}
@@ -299,8 +299,8 @@ func TestRoomForWhatComesTogether(t *testing.T) {
 		var k keeping
 		q := withLeft(t, &left{}).relay.quarantine
 		most.Store = &k
-		q.opt = most
-		tx := q.relay.tracker.Begin(10, time.Now())
+		q.opt.Quarantine = most
+		tx := q.tracker.Begin(10, time.Now())
 		event := sink.Quarantined{Record: &sink.Record{Topic: "t", Value: []byte("v"), Tag: sink.Tag{Tx: tx}}, Scope: sink.Topic}
 		must.OK(t, q.keep(t.Context(), []sink.Quarantined{event, event, event}))
 		err := q.keep(t.Context(), []sink.Quarantined{event})
@@ -321,7 +321,7 @@ func TestKeptUnderTheIDOfItsRow(t *testing.T) {
 	var k keeping
 	b := withLeft(t, &left{})
 	b.relay.opt.Translator = quoting{b.relay.opt.Translator}
-	b.relay.quarantine.opt = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
+	b.relay.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 	record := func(id string) *sink.Record {
 		return &sink.Record{Topic: "t", Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Tag: sink.Tag{Tx: b.relay.tracker.Begin(10, time.Now())}}
 	}
@@ -341,7 +341,7 @@ func TestTimeOfAKeptEvent(t *testing.T) {
 		var k keeping
 		b := withLeft(t, &left{})
 		q := b.relay.quarantine
-		q.opt = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
+		q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 		of := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.tracker.Begin(10, committed)}}
 		table := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.tracker.Begin(20, committed)}}
 		q.table.Store(table.Tag.Tx)
@@ -361,7 +361,7 @@ func TestI2KeptInTheOrderOfCommits(t *testing.T) {
 	var k keeping
 	b := withLeft(t, &left{})
 	q := b.relay.quarantine
-	q.opt = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
+	q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 	tx := b.relay.tracker.Begin(10, time.Now())
 	event := func(commit uint64, ordinal uint32, row bool) sink.Quarantined {
 		return sink.Quarantined{Record: &sink.Record{Topic: "t", Key: []byte("a"), Tag: sink.Tag{Tx: tx, Commit: commit, Ordinal: ordinal}}, Row: row}
@@ -401,7 +401,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 	was := &checkpoint.Quarantined{ID: 1, Topic: "t", Time: committed.Truncate(time.Millisecond), Committed: committed}
 	for _, undated := range []bool{true, false} {
 		q := withLeft(t, &left{}).relay.quarantine
-		q.opt = QuarantineOptions{Store: changedTo{event: was}, Undated: undated}
+		q.opt.Quarantine = QuarantineOptions{Store: changedTo{event: was}, Undated: undated}
 		made, _, err := q.made(t.Context(), was)
 		if err != nil || made.Dated == undated {
 			t.Errorf("released with dated=%t where undated=%t: %v", made.Dated, undated, err)
@@ -442,7 +442,7 @@ func TestFoundUntilItIsNoted(t *testing.T) {
 	q := withLeft(t, &left{}).relay.quarantine
 	q.sink = &f
 	for want, why := range []error{errors.New("PostgreSQL does not answer"), nil} {
-		q.opt.Store = failing{why: why}
+		q.opt.Quarantine.Store = failing{why: why}
 		_, err := q.send(t.Context(), []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
 		if !errors.Is(err, why) || f.resolved != want {
 			t.Errorf("%d events are resolved, want %d: %v", f.resolved, want, err)
@@ -472,17 +472,17 @@ func (s *taking) Release(list []*sink.Record) error {
 func TestReleaseLostByAFailover(t *testing.T) {
 	t.Parallel()
 	r := withLeft(t, &left{}).relay
-	r.stream = &stream{}
+	r.confirmer.stream = &stream{}
 	q := r.quarantine
 	kafka := &taking{of: q}
-	q.sink, q.opt.Store = kafka, failing{why: checkpoint.ErrWentBack}
+	q.sink, q.opt.Quarantine.Store = kafka, failing{why: checkpoint.ErrWentBack}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := q.send(ctx, []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
 	if !errors.Is(err, checkpoint.ErrWentBack) || kafka.noted {
 		t.Errorf("send() = %v, noted: %t", err, kafka.noted)
 	}
-	if _, ok := r.beginRelease(1); ok {
+	if _, ok := r.quarantine.beginRelease(1); ok {
 		t.Error("more is released")
 	}
 	go q.run(ctx, ctx)
@@ -558,8 +558,8 @@ func TestFoundAsItWasPublished(t *testing.T) {
 		var store forgotten
 		r := withLeft(t, &left{}).relay
 		q := r.quarantine
-		q.opt.Store, q.sink = &store, &hasValues{has{digests: []byte{2, 4, 6}}, []string{"an event", "replaced", "newer"}}
-		q.opt.Remake = func(_ context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
+		q.opt.Quarantine.Store, q.sink = &store, &hasValues{has{digests: []byte{2, 4, 6}}, []string{"an event", "replaced", "newer"}}
+		q.opt.Quarantine.Remake = func(_ context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
 			return &sink.Record{Value: []byte("an event")}, string(was.Value) != "not needed", nil
 		}
 		want := []int64(nil)
@@ -581,8 +581,8 @@ func TestRowThatCannotBeMadeStopsNoSession(t *testing.T) {
 	for _, why := range []*pg.Error{{Text: "permission denied", SQLState: "42501"}, {Text: "the server is starting", SQLState: "57P03"}} {
 		var store forgotten
 		q := withLeft(t, &left{}).relay.quarantine
-		q.opt.Store, q.sink = &store, &hasValues{}
-		q.opt.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) { return nil, false, why }
+		q.opt.Quarantine.Store, q.sink = &store, &hasValues{}
+		q.opt.Quarantine.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) { return nil, false, why }
 		err := q.begin(t.Context(), in)
 		if passes := pg.IsPassing(why); (err != nil) != passes || slices.Equal(store.unreleased, []int64{1}) == passes {
 			t.Errorf("%s: begin() = %v, to be released again: %v", why.Text, err, store.unreleased)
@@ -621,7 +621,7 @@ func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 	r, kafka, store := b.relay, &settling{}, &keepsTen{}
 	r.opt.Polls = true
 	q := r.quarantine
-	q.opt.Store, q.sink = store, kafka // with a limit of zero
+	q.opt.Quarantine.Store, q.sink = store, kafka // with a limit of zero
 	b.start()
 	b.commit(row{"1", "a", "x"})
 	b.awaitRecords(1)
@@ -660,7 +660,7 @@ func TestCheckpointIsGoneWithAnEventInFlight(t *testing.T) {
 	b := withLeft(t, &left{})
 	b.kafka.auto = false
 	q := b.relay.quarantine
-	q.opt = QuarantineOptions{Store: gone{}, MaxEvents: 9, MaxBytes: 1000}
+	q.opt.Quarantine = QuarantineOptions{Store: gone{}, MaxEvents: 9, MaxBytes: 1000}
 	b.start()
 	b.commit(row{"1", "a", "x"})
 	b.awaitRecords(1)

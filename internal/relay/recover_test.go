@@ -72,10 +72,10 @@ func (s announcesClose) Close(ctx context.Context) error {
 func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
 	t.Parallel()
 	begun, closing := make(chan struct{}), make(chan struct{})
-	b := withLeft(t, &left{recovering: func(context.Context) error {
+	b := withLeft(t, &left{recovering: func(ctx context.Context) error {
 		close(begun)
 		<-closing
-		return &sink.FencedError{TransactionalID: "walpost-7000-walpost", Err: kafkaAnswer{}}
+		return context.Cause(ctx)
 	}})
 	open := b.relay.opt.Open
 	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
@@ -85,7 +85,7 @@ func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
 	b.start()
 	<-begun
 	b.kill()
-	if err := b.result(); !IsFenced(err) {
+	if err := b.result(); err != nil {
 		t.Errorf("the relay ended with %v", err)
 	}
 }

@@ -3,10 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
-	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -93,16 +89,28 @@ const (
 
 // recovery keeps what the next relay needs, and uses what the last one left.
 type recovery struct {
-	relay *Relay
-	store Store // nil: there are no checkpoints
-	sink  recoverer
+	*env
+	tracker        *checkpoint.Tracker
+	monitor        Monitor
+	status         *status
+	backlog        *backlog
+	confirmer      *confirmer
+	publication    *publication
+	gaps           *gaps
+	refills        *refills
+	copies         *copyCheck
+	quarantine     *quarantine
+	tables         *outboxes
+	sinkStatus     func() sink.Status
+	resetPositions func() // makes the next session begin as that of a new process
+
+	sink recoverer
 
 	takeover chan error // another relay has taken over; has room for one
 	restart  chan error // why the session has to end, so that another one begins
 
 	saved        atomic.Uint64 // the position of the checkpoint, as this process has written it
 	confirmLimit atomic.Uint64 // no position beyond it may be confirmed; or noLimit, or confirmNone
-	gaps         gaps
 	maintenance  maintenance
 
 	// Only run uses these:
@@ -144,22 +152,22 @@ type recovery struct {
 	withoutReason string          // why delivery goes on without the checkpoint; empty: it does not
 	inVain        []string        // what was waited for in vain, as the checkpoint has it
 
-	writeLock     mutex                       // held while a checkpoint is written; guards the rest
-	pendingClaim  func(context.Context) error // claims the checkpoint later, if the session began without; else nil
-	mayWrite      bool                        // true once this process has claimed the checkpoint for this session
-	advanced      advanced
-	cluster       string // the id of the Kafka cluster
-	otherHistory  bool   // the stored checkpoint is of another history, and is replaced
-	unsaved       map[checkpoint.Partition]int64
-	foreign       []checkpoint.Partition // the stored checkpoint has them, and need not
-	otherTimeline bool                   // the server is on another timeline than the checkpoint says
-	savedAt       time.Time              // when this process has written it
-	oneMoreSave   bool                   // write once more when the mark has moved, so that the checkpoint covers the last events
-	ending        bool                   // finish writes the last checkpoint, or has written it
-	tables        []string
-	publication   string // the saved one
-	recent        recent
-	producers     []checkpoint.Producer // producers that may have written after the offsets, as the sink says
+	writeLock        mutex                       // held while a checkpoint is written; guards the rest
+	pendingClaim     func(context.Context) error // claims the checkpoint later, if the session began without; else nil
+	mayWrite         bool                        // true once this process has claimed the checkpoint for this session
+	advanced         advanced
+	cluster          string // the id of the Kafka cluster
+	otherHistory     bool   // the stored checkpoint is of another history, and is replaced
+	unsaved          map[checkpoint.Partition]int64
+	foreign          []checkpoint.Partition // the stored checkpoint has them, and need not
+	otherTimeline    bool                   // the server is on another timeline than the checkpoint says
+	savedAt          time.Time              // when this process has written it
+	oneMoreSave      bool                   // write once more when the mark has moved, so that the checkpoint covers the last events
+	ending           bool                   // finish writes the last checkpoint, or has written it
+	savedTables      []string
+	savedPublication string
+	recent           recent
+	producers        []checkpoint.Producer // producers that may have written after the offsets, as the sink says
 }
 
 // load reads the checkpoint before the first session. Without one, or without
@@ -168,21 +176,21 @@ func (r *recovery) load(ctx context.Context) (*checkpoint.Checkpoint, error) {
 	if r.otherHeldSlot && r.nothingInFlight() {
 		// We are our predecessor's successor again. With events in flight this
 		// would be too late: Kafka refuses them, and the relay ends.
-		r.relay.resetPositions()
+		r.resetPositions()
 	}
-	if r.store == nil {
+	if r.opt.Store == nil {
 		return nil, nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	c, err := r.store.Load(call)
+	c, err := r.opt.Store.Load(call)
 	r.hasPublished = r.hasPublished || c != nil && c.LSN > 0
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, r.beginWithout(call, err)
 	}
 	if err != nil && r.recovered.Load() {
 		// This process knows enough to go on.
-		r.relay.log.Warn("checkpoint not read", zap.Error(err))
+		r.log.Warn("checkpoint not read", zap.Error(err))
 		return nil, nil
 	}
 	return c, err
@@ -191,15 +199,15 @@ func (r *recovery) load(ctx context.Context) (*checkpoint.Checkpoint, error) {
 // nothingInFlight asks the sink too: a heartbeat belongs to no transaction, so the
 // tracker does not know of it. Between sessions nothing is added to either.
 func (r *recovery) nothingInFlight() bool {
-	_, pending, _ := r.relay.tracker.Pending()
-	return pending == 0 && r.relay.sink.Status().InFlightRecords == 0
+	_, pending, _ := r.tracker.Pending()
+	return pending == 0 && r.sinkStatus().InFlightRecords == 0
 }
 
 // beginWithout begins without the checkpoint. It refuses when events may wait in quarantine that this
 // role may not read: later events of their aggregates would be published before them.
 func (r *recovery) beginWithout(ctx context.Context, why error) error {
-	if !r.recovered.Load() && r.relay.opt.Quarantine.Store != nil {
-		hidden, err := r.store.Hidden(ctx)
+	if !r.recovered.Load() && r.opt.Quarantine.Store != nil {
+		hidden, err := r.opt.Store.Hidden(ctx)
 		if err != nil {
 			return err
 		}
@@ -226,7 +234,7 @@ func (r *recovery) disable(err error) {
 	r.off, r.offHint = err.Error(), pg.Hint(err, "")
 	r.mu.Unlock()
 	if first {
-		r.relay.log.Warn("no checkpoint: what is in flight when this process is killed comes again, and a slot that was made anew or moved is not noticed", zap.Error(err),
+		r.log.Warn("no checkpoint: what is in flight when this process is killed comes again, and a slot that was made anew or moved is not noticed", zap.Error(err),
 			zap.String("hint", hint(err)))
 	}
 }
@@ -239,25 +247,25 @@ var errRegained = errors.New("the checkpoint can be used again")
 
 // regain looks whether the checkpoint can be used again, for example after a missing grant (I10).
 func (r *recovery) regain(ctx context.Context) error {
-	now := r.relay.now()
+	now := r.now()
 	r.mu.Lock()
 	due := r.off != "" && now.Sub(r.askedAt) >= regainInterval
 	if due {
 		r.askedAt = now
 	}
 	r.mu.Unlock()
-	if !due || r.store == nil || r.sink == nil || r.mustRecover() || !r.relay.onProvenStream() {
+	if !due || r.opt.Store == nil || r.sink == nil || r.mustRecover() || !r.confirmer.onProvenStream() {
 		return nil
 	}
-	err := r.callStore(ctx, r.store.Usable)
+	err := r.callStore(ctx, r.opt.Store.Usable)
 	switch {
 	case err == nil && r.withoutCheckpoint.Load():
 		r.restartSession(errRegained)
 	case err == nil:
 		// The checkpoint that we have claimed is still ours. A gap is written first, as in write.
 		r.gaps.refresh()
-		if err = r.gaps.update(ctx, r.store, now); err == nil {
-			mark := r.relay.tracker.Mark()
+		if err = r.gaps.update(ctx); err == nil {
+			mark := r.tracker.Mark()
 			err = r.write(ctx, mark, r.sink.Progress(uint64(mark)))
 		}
 	}
@@ -276,7 +284,7 @@ func (r *recovery) goOnWithout(err error) bool {
 	if _, takenOver := errors.AsType[*TakenOverError](err); takenOver || errors.Is(err, context.Canceled) {
 		return false
 	}
-	now := r.relay.now()
+	now := r.now()
 	r.mu.Lock()
 	if r.failingSince.IsZero() {
 		r.failingSince = now
@@ -288,7 +296,7 @@ func (r *recovery) goOnWithout(err error) bool {
 	}
 	r.mu.Unlock()
 	if first {
-		r.relay.log.Warn("going on without the checkpoint: what is in flight when this process is killed may come again, and PostgreSQL keeps the WAL until it is written",
+		r.log.Warn("going on without the checkpoint: what is in flight when this process is killed may come again, and PostgreSQL keeps the WAL until it is written",
 			zap.Error(err), zap.String("hint", notWritten))
 	}
 	return over
@@ -304,7 +312,7 @@ func (r *recovery) noteWritten() {
 	r.failingSince, r.withoutReason, r.off, r.offHint = time.Time{}, "", "", ""
 	r.mu.Unlock()
 	if before != "" {
-		r.relay.log.Info("the checkpoint is written again")
+		r.log.Info("the checkpoint is written again")
 	}
 }
 
@@ -314,7 +322,7 @@ func (r *recovery) claimLater(ctx context.Context) error {
 		return err
 	}
 	defer r.writeLock.Unlock()
-	if r.pendingClaim == nil || !r.relay.onProvenStream() { // else it may be another relay's by now
+	if r.pendingClaim == nil || !r.confirmer.onProvenStream() { // else it may be another relay's by now
 		return nil
 	}
 	if err := r.pendingClaim(ctx); err != nil {
@@ -327,7 +335,7 @@ func (r *recovery) claimLater(ctx context.Context) error {
 func (r *recovery) disabled() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.store == nil || r.off != ""
+	return r.opt.Store == nil || r.off != ""
 }
 
 // noteDelivered notes that everything below lsn was delivered, where a slot now begins. If
@@ -343,7 +351,7 @@ func (r *recovery) noteDelivered(ctx context.Context, lsn pglogrepl.LSN, all boo
 		grown = r.sink.Progress(uint64(lsn) + 1)
 	}
 	if err := r.write(ctx, lsn, grown); err != nil && ctx.Err() == nil {
-		r.relay.log.Warn("checkpoint not written", zap.Error(err))
+		r.log.Warn("checkpoint not written", zap.Error(err))
 	}
 }
 
@@ -352,9 +360,9 @@ func (r *recovery) noteDelivered(ctx context.Context, lsn pglogrepl.LSN, all boo
 func (r *recovery) recoverAgain() {
 	r.recovered.Store(false)
 	r.replayOver = false
-	r.relay.quarantine.resets.Add(1)
-	r.relay.quarantine.on.Store(false) // it is read again then
-	r.relay.quarantine.replayed.Store(false)
+	r.quarantine.resets.Add(1)
+	r.quarantine.on.Store(false) // it is read again then
+	r.quarantine.replayed.Store(false)
 	r.writeLock.Lock()
 	r.mayWrite, r.pendingClaim = false, nil // until the checkpoint is ours again
 	if !r.otherHistory {                    // else these are to take the place of the stored ones
@@ -376,7 +384,7 @@ func (r *recovery) mustRecover() bool { return r.sink != nil && !r.recovered.Loa
 func (r *recovery) whyOff() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.store == nil {
+	if r.opt.Store == nil {
 		return "not configured"
 	}
 	if r.off == "" && r.withoutReason != "" {
@@ -393,7 +401,7 @@ func (r *recovery) whyOff() string {
 func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 	if !r.replayOver && r.recovered.Load() && lsn >= r.replayEnd {
 		r.replayOver = true
-		r.relay.quarantine.replayed.Store(true)
+		r.quarantine.replayed.Store(true)
 		r.sink.ReplayOver(uint64(r.replayEnd))
 		failpoint.Hit("relay.replay-over")
 	}
@@ -402,9 +410,9 @@ func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 // registerUntilReset is register for as long as this process goes on from what it knows now. Once another relay may
 // have written, the ends of partitions are behind events that have to be found by the next relay.
 func (r *recovery) registerUntilReset() func(context.Context, map[sink.Partition]int64) error {
-	resets := r.relay.quarantine.resets.Load()
+	resets := r.quarantine.resets.Load()
 	return func(ctx context.Context, offsets map[sink.Partition]int64) error {
-		if r.relay.quarantine.resets.Load() == resets {
+		if r.quarantine.resets.Load() == resets {
 			return r.register(ctx, offsets)
 		}
 		if r.goOnWithout(errNotOurs) {
@@ -423,8 +431,8 @@ func (r *recovery) register(ctx context.Context, offsets map[sink.Partition]int6
 	// Between two sessions it is not known whether the server still has the WAL that
 	// our position belongs to. Then the mark is zero, and the stored one stays.
 	var mark pglogrepl.LSN
-	if r.relay.onProvenStream() {
-		mark = r.relay.tracker.Mark()
+	if r.confirmer.onProvenStream() {
+		mark = r.tracker.Mark()
 	}
 	err := r.write(ctx, mark, offsets)
 	if errors.Is(err, checkpoint.ErrNoStore) {
@@ -473,7 +481,7 @@ func (r *recovery) run(ctx context.Context) error {
 		case r.kafkaChanged():
 			r.restartSession(errAnotherKafka)
 		case r.sink != nil && r.recovered.Load():
-			r.kafkaLost(ctx, r.relay.tracker.Mark())
+			r.kafkaLost(ctx, r.tracker.Mark())
 		}
 		err := r.claimLater(ctx)
 		if err == nil {
@@ -483,43 +491,43 @@ func (r *recovery) run(ctx context.Context) error {
 			err = r.save(ctx)
 		}
 		if err != nil && ctx.Err() == nil && !r.goOnWithout(err) {
-			r.relay.log.Warn("checkpoint not written", zap.Error(err))
+			r.log.Warn("checkpoint not written", zap.Error(err))
 		}
-		if r.relay.hasPassed(0, r.relay.durable()) {
+		if r.publication.hasPassed(0, r.durable()) {
 			r.restartSession(errPassed)
 		}
-		if r.store == nil || r.disabled() || r.relay.status.history().SystemID == "" {
+		if r.opt.Store == nil || r.disabled() || r.status.history().SystemID == "" {
 			continue
 		}
 		r.noteInVain(ctx)
-		r.maintenance.look(ctx, r.relay, r.store)
-		r.deletions.look(ctx, r.relay, r.store)
+		r.maintenance.look(ctx, r.env)
+		r.countDeleted(ctx)
 		unwritten := r.gaps.unwritten()
-		err = r.gaps.update(ctx, r.store, r.relay.now())
+		err = r.gaps.update(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil:
 		case unwritten && errors.Is(err, checkpoint.ErrNoStore):
 			r.disable(err) // the checkpoint stays before the gap, of which only this process knows
 		case errors.Is(err, checkpoint.ErrNoStore):
 			// Without events the relay writes nothing. So only this look tells it that its tables are gone.
-			if err := r.callStore(ctx, r.store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
+			if err := r.callStore(ctx, r.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
 				r.disable(err)
 			}
 		default:
-			r.relay.log.Debug("gaps not read", zap.Error(err))
+			r.log.Debug("gaps not read", zap.Error(err))
 		}
-		if unwritten && err == nil || r.relay.standbyRowUnknown() {
-			if err := r.relay.noteStandbyRow(ctx); err != nil {
-				r.relay.log.Debug("not known where the gap's row is", zap.Error(err))
+		if unwritten && err == nil || r.confirmer.standbyRowUnknown() {
+			if err := r.confirmer.noteStandbyRow(ctx); err != nil {
+				r.log.Debug("not known where the gap's row is", zap.Error(err))
 			}
 		}
 		if unwritten {
-			r.relay.confirm() // it waited for that
+			r.confirmer.confirm() // it waited for that
 		}
-		if r.gaps.refillable() && r.relay.requestAutoRefill(ctx) {
+		if r.gaps.refillable() && r.refills.request(ctx) {
 			r.gaps.refresh()
 		}
-		if len(r.relay.wantedGaps()) > 0 && r.relay.awaitOlder(ctx, 0) == nil {
+		if len(r.refills.wantedGaps()) > 0 && r.refills.awaitOlder(ctx, 0) == nil {
 			r.restartSession(errRefill)
 		}
 	}
@@ -533,166 +541,17 @@ func (r *recovery) restartSession(why error) {
 	}
 }
 
-// save writes a checkpoint, unless almost nothing has changed since the last one.
-func (r *recovery) save(ctx context.Context) error {
-	if r.sink == nil || r.disabled() || !r.relay.onProvenStream() || r.relay.publicationError() != nil {
-		return nil
-	}
-	if err := r.writeLock.LockContext(ctx); err != nil {
-		return err
-	}
-	defer r.writeLock.Unlock()
-	if r.pendingClaim != nil || r.ending {
-		return nil // the sink keeps its progress until it can be written
-	}
-	if follows := r.relay.opt.Follows; follows != nil && r.relay.status.follow(follows()) {
-		r.otherTimeline = true
-	}
-	mark := r.relay.tracker.Mark()
-	grown := r.sink.Progress(uint64(mark))
-	if !r.mayWrite || !r.changed(mark, grown) {
-		return nil
-	}
-	err := r.writeLocked(ctx, mark, grown)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		r.disable(err)
-		return nil
-	}
-	return err
-}
-
-// changed says whether the stored checkpoint lacks something that the next relay needs. The caller
-// holds writeLock.
-func (r *recovery) changed(mark pglogrepl.LSN, grown map[sink.Partition]int64) bool {
-	saved := pglogrepl.LSN(r.saved.Load())
-	return r.otherTimeline ||
-		len(grown) > 0 || len(r.unsaved) > 0 ||
-		mark >= saved+checkpointBytes ||
-		r.oneMoreSave && mark > saved ||
-		r.relay.now().Sub(r.savedAt) >= waitingInterval && r.relay.eventsWait() ||
-		r.relay.hasPassed(saved, mark) ||
-		!slices.Equal(r.tables, r.relay.pump.tables.entries()) ||
-		r.publication != "" && r.publication != r.relay.publicationState()
-}
-
-// write saves offsets and whatever could not be saved before.
-func (r *recovery) write(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
-	if err := r.writeLock.LockContext(ctx); err != nil {
-		return err
-	}
-	defer r.writeLock.Unlock()
-	if r.ending {
-		return nil // mark may be older than that of the last checkpoint
-	}
-	return r.writeLocked(ctx, mark, offsets)
-}
-
-// writeLocked is write for a caller that holds writeLock.
-func (r *recovery) writeLocked(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
-	// Read before the gaps are looked at: a change that is noted from here on is found again by the next relay.
-	publication, publicationMark := r.relay.publicationState(), r.relay.publicationMark()
-	if r.gaps.unwritten() {
-		// The gap is written before the position moves. From the old position, the next relay
-		// would find the gap again. From a newer one it would not.
-		if err := r.gaps.update(ctx, r.store, r.relay.now()); err != nil {
-			return fmt.Errorf("checkpoint: %w", err)
-		}
-	}
-	if r.unsaved == nil {
-		r.unsaved = map[checkpoint.Partition]int64{}
-	}
-	for p, offset := range offsets {
-		if was, ok := r.unsaved[checkpoint.Partition(p)]; !ok || was < offset {
-			r.unsaved[checkpoint.Partition(p)] = offset
-		}
-	}
-	if !r.mayWrite {
-		return errNotOurs
-	}
-	if err := r.keepAdvanced(ctx); err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
-	}
-	for _, p := range r.sink.Foreign() {
-		r.foreign = append(r.foreign, checkpoint.Partition(p))
-	}
-	r.foreign = slices.DeleteFunc(r.foreign, func(p checkpoint.Partition) bool {
-		_, registered := r.unsaved[p] // since a write that failed
-		return registered
-	})
-	h := r.relay.status.history()
-	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	saving := r.unsaved
-	if mark == 0 && !r.otherHistory { // the rest is progress, and waits for its position
-		saving = make(map[checkpoint.Partition]int64, len(offsets))
-		for p, offset := range offsets {
-			saving[checkpoint.Partition(p)] = offset
-		}
-	}
-	progress, tables := len(saving) > 0, r.relay.pump.tables.entries()
-	ahead := int64(r.relay.opt.Reserve)
-	if r.ending {
-		ahead = 0
-	}
-	err := r.store.Save(call, checkpoint.Checkpoint{
-		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: r.cluster, Offsets: maps.Clone(saving), Foreign: r.foreign,
-		Producers: r.producers, Publication: publicationMark, Tables: tables, Ahead: &ahead, Unpublished: r.relay.unpublished(), Recent: r.recent.settled(mark, r.relay.opt.Translator.Tables()),
-	}, r.otherHistory)
-	if err != nil {
-		err = fmt.Errorf("checkpoint: %w", err)
-		if errors.Is(err, checkpoint.ErrGone) {
-			r.restartSession(errRegained) // the next session claims the checkpoint; until then the relay goes on without it
-			return fmt.Errorf("%w: %w", checkpoint.ErrNoStore, err)
-		}
-		if errors.Is(err, checkpoint.ErrTakenOver) {
-			err = &TakenOverError{err}
-			if !r.ending { // else that is in order: we have given the slot away
-				r.takenOver(err)
-			}
-		}
-		return err
-	}
-	r.noteWritten()
-	maps.DeleteFunc(r.unsaved, func(p checkpoint.Partition, offset int64) bool {
-		saved, ok := saving[p]
-		return ok && saved == offset
-	})
-	r.otherHistory, r.foreign, r.tables, r.publication = false, nil, tables, publication
-	r.otherTimeline, r.oneMoreSave, r.savedAt = false, progress, r.relay.now()
-	if mark > 0 && !r.ending {
-		r.saved.Store(uint64(mark))
-		r.confirmLimit.Store(uint64(mark + r.relay.opt.Reserve))
-		r.relay.confirm()
-	}
-	return nil
-}
-
-// limit is the newest position that may be confirmed. It is not far beyond the checkpoint.
-// Otherwise the next relay could not tell whether we have confirmed the slot's position, or
-// whether the slot was created again.
-func (r *recovery) limit() pglogrepl.LSN {
-	if r.gaps.unwritten() && !r.disabled() {
-		return confirmNone // a gap is made durable before the slot passes it
-	}
-	if at := r.confirmLimit.Load(); at != noLimit && !r.disabled() {
-		return pglogrepl.LSN(at)
-	}
-	return math.MaxUint64
-}
-
 // reconnected prepares for a new session. On another timeline, nothing is confirmed before
 // the checkpoint has that timeline, for the same reason.
 func (r *recovery) reconnected(h slot.History, gap *checkpoint.Gap) {
 	if gap != nil {
-		r.gaps.note(r.relay, *gap)
+		r.gaps.note(*gap)
 	}
-	before := r.relay.status.history()
-	if r.store == nil || r.sink == nil || before.SystemID == "" || before.Timeline == h.Timeline {
+	before := r.status.history()
+	if r.opt.Store == nil || r.sink == nil || before.SystemID == "" || before.Timeline == h.Timeline {
 		return
 	}
-	r.relay.mu.Lock()
-	r.relay.refillAskAt = time.Time{} // the new server may lack a refill that was requested of the old one
-	r.relay.mu.Unlock()
+	r.gaps.requestRefillAt(time.Time{}) // the new server may lack a refill that was requested of the old one
 	r.confirmLimit.Store(confirmNone)
 	r.writeLock.Lock()
 	r.otherTimeline = true

@@ -269,7 +269,7 @@ func TestRestartKeepsTheAge(t *testing.T) {
 			b := withLeft(t, l)
 			b.start()
 			b.await("the relay to be ready", func() bool { return b.relay.Snapshot().Ready })
-			s, next := b.relay.Snapshot(), b.relay.unpublished()
+			s, next := b.relay.Snapshot(), b.relay.backlog.unpublished()
 			if s.State != CatchingUp || !s.AgeKnown || s.AgeExact || s.AgeAtLeast == known || known != (s.Age >= time.Hour) {
 				t.Errorf("%s, age %s: known %t, exact %t, at least %t", s.State, s.Age, s.AgeKnown, s.AgeExact, s.AgeAtLeast)
 			}
@@ -278,7 +278,7 @@ func TestRestartKeepsTheAge(t *testing.T) {
 			}
 			b.keepalive(0)
 			b.await("an age of zero", func() bool { s := b.relay.Snapshot(); return s.AgeExact && s.Age == 0 })
-			if next = b.relay.unpublished(); next == nil || *next >= time.Hour {
+			if next = b.relay.backlog.unpublished(); next == nil || *next >= time.Hour {
 				t.Errorf("the next relay is told %v after all was published", next)
 			}
 		})
@@ -290,7 +290,7 @@ func TestRestartKeepsTheAge(t *testing.T) {
 func withLeft(t *testing.T, l *left) *bench {
 	b := setup(t)
 	b.kafka.auto = true
-	b.relay.opt.Store, b.relay.recovery.store, b.relay.recovery.sink = l, l, l
+	b.relay.opt.Store, b.relay.recovery.sink = l, l
 	open := b.relay.opt.Open
 	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 		if err := begin.Before(); err != nil {
@@ -474,14 +474,14 @@ func TestCheckpointUnreadable(t *testing.T) {
 	l := &left{unreadable: errors.New("cut")}
 	b := setup(t)
 	b.kafka.auto = true
-	b.relay.opt.Store, b.relay.recovery.store, b.relay.recovery.sink = l, l, l
+	b.relay.opt.Store, b.relay.recovery.sink = l, l
 	if err := b.relay.session(t.Context(), t.Context()); !errors.Is(err, l.unreadable) {
 		t.Fatalf("session ended with %v, want the store's error", err)
 	}
 	if diff := cmp.Diff([]string{"load"}, l.noted()); diff != "" {
 		t.Error(diff)
 	}
-	if b.relay.expected != nil {
+	if b.relay.publication.expected != nil {
 		t.Error("the session began all the same")
 	}
 }
@@ -567,7 +567,7 @@ func TestKafkaClusterIsCompared(t *testing.T) {
 			b.start()
 			_, end := b.commit(row{"1", "a", "x"})
 			b.awaitConfirmed(end)
-			gaps := b.relay.recovery.gaps.all()
+			gaps := b.relay.gaps.all()
 			if got := len(gaps) == 1 && gaps[0].Reason == checkpoint.AnotherKafka; got != c.gap || len(gaps) > 1 {
 				t.Errorf("gaps: %v", gaps)
 			}
@@ -588,7 +588,7 @@ func TestI9KafkaGapOfAnotherCluster(t *testing.T) {
 	l.loaded.KafkaCluster = "theirs"
 	l.claimed = l.loaded
 	b := withLeft(t, l)
-	b.relay.recovery.gaps.open = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
+	b.relay.gaps.open = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
 	b.start()
 	_, end := b.commit(row{"1", "a", "x"})
 	b.awaitConfirmed(end)
@@ -627,7 +627,7 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 		"there is no stream": func(b *bench) {
 			b.refuse(errors.New("away"))
 			b.cut()
-			b.await("the end of the session", func() bool { return !b.relay.onProvenStream() })
+			b.await("the end of the session", func() bool { return !b.relay.confirmer.onProvenStream() })
 			b.stop(nil)
 		},
 	} {

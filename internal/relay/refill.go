@@ -9,9 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -22,96 +20,6 @@ import (
 
 // errRefill ends a session for the sake of a gap that an operator wants refilled.
 var errRefill = errors.New("events that are missing are published from the table first")
-
-// requested are the gaps that can be refilled now.
-func (g *gaps) requested() (list []checkpoint.Gap) {
-	for _, gap := range g.all() {
-		if gap.Requested && gap.To > 0 {
-			list = append(list, gap)
-		}
-	}
-	return list
-}
-
-// dueGaps are the gaps that are to be refilled now. Their events come before the stream, because
-// they are older. But if a table was replaced, the stream still has events of the old table,
-// which cannot be read any more. These are older than the rows of the new table, and go first.
-func (r *Relay) dueGaps() []checkpoint.Gap {
-	if r.olderOpen.Load() {
-		return nil
-	}
-	return r.wantedGaps()
-}
-
-// wantedGaps are dueGaps, also while an older transaction is open.
-func (r *Relay) wantedGaps() []checkpoint.Gap {
-	if r.opt.Refill == nil || r.quarantine.full.Load() { // see errFull
-		return nil // a session that ended for them would begin again for ever
-	}
-	return slices.DeleteFunc(r.recovery.gaps.requested(), r.streamsFirst)
-}
-
-// streamsFirst says that the stream still has events from before a gap: they come before what is missing. Or it
-// may still pass over some. A gap that came with a dump may begin at a position that the WAL of this server does
-// not have.
-func (r *Relay) streamsFirst(g checkpoint.Gap) bool {
-	if g.To > r.tracker.Mark() && !r.readsReplacement.Load() && replaced(r.pump.tables.entries(), r.publicationNow()) {
-		return true // see dueGaps
-	}
-	if good := r.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
-		return false
-	}
-	return g.Reason == checkpoint.PublicationChanged && (g.From > max(r.tracker.Mark(), pglogrepl.LSN(r.taken.Load())) || r.passesOver())
-}
-
-// took notes that the stream has brought everything below lsn.
-func (r *Relay) took(lsn pglogrepl.LSN) { r.taken.Store(max(r.taken.Load(), uint64(lsn))) }
-
-// ErrOlder says that PostgreSQL gives no snapshot of the tables yet.
-var ErrOlder = errors.New("a transaction that began before is still running; events flow on meanwhile")
-
-// UntilEnded is how long older transactions may take to end while nothing is published.
-const UntilEnded = 2 * time.Second
-
-// untilEndedAtStart takes its place once, where a relay starts behind a slot that was lost or released. Events have waited for
-// long then, and their order is worth a minute more.
-const untilEndedAtStart = time.Minute
-
-// waitsLong says whether that is so. The caller holds refillLock.
-func (r *Relay) waitsLong() bool {
-	return !r.waitedLong && r.recovery.mustRecover() && slices.ContainsFunc(r.recovery.gaps.all(), func(g checkpoint.Gap) bool {
-		return g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.Released
-	})
-}
-
-// awaitOlder waits until a snapshot of the tables can be taken. With ErrOlder the stream goes on without the refill,
-// and recovery.run looks again.
-func (r *Relay) awaitOlder(ctx context.Context, wait time.Duration) error {
-	r.refillLock.Lock()
-	defer r.refillLock.Unlock()
-	if r.opt.AwaitOlder == nil || r.now().Sub(r.olderEnded) < askAgain {
-		return nil
-	}
-	xid, err := r.opt.AwaitOlder(ctx, r.olderThan, wait)
-	if errors.Is(err, ErrOlder) && r.waitsLong() {
-		if wait == 0 {
-			return err // the session decides whether the stream goes first
-		}
-		r.waitedLong = true
-		r.log.Warn("events wait for a transaction to end, so that those of the gap come first", zap.Duration("at_most", untilEndedAtStart), zap.String("hint", `"walpost status" names the transaction`))
-		xid, err = r.opt.AwaitOlder(ctx, xid, untilEndedAtStart)
-	}
-	if err != nil && !errors.Is(err, ErrOlder) {
-		return err
-	}
-	if r.olderThan = xid; err == nil {
-		r.olderThan, r.olderEnded = "", r.now()
-	}
-	if was := r.olderOpen.Swap(err != nil); err != nil && !was {
-		r.log.Warn("the gap is not refilled yet", zap.Error(err), zap.String("hint", `"walpost status" names the transaction`))
-	}
-	return err
-}
 
 // awaitKafka comes before a snapshot of the tables is taken. While one is open, vacuum removes no rows in the whole database,
 // and Kafka can be away for days.
@@ -171,7 +79,7 @@ func reasonsOf(gaps []checkpoint.Gap) (is reasons) {
 // before the stream, and like the rows of a snapshot; killed in between, the next
 // start does it again.
 func (r *Relay) refill(intake, delivery context.Context) error {
-	if len(r.dueGaps()) == 0 {
+	if len(r.refills.dueGaps()) == 0 {
 		return nil
 	}
 	if err := r.awaitSettledOrFull(intake, delivery); errors.Is(err, errFull) {
@@ -183,16 +91,16 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	if err := r.awaitKafka(intake); err != nil {
 		return err
 	}
-	if err := r.awaitOlder(intake, UntilEnded); errors.Is(err, ErrOlder) {
+	if err := r.refills.awaitOlder(intake, UntilEnded); errors.Is(err, ErrOlder) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	r.recovery.gaps.refresh() // for partitions that were written a moment ago
-	if err := r.recovery.gaps.update(intake, r.recovery.store, r.now()); err != nil {
+	r.gaps.refresh() // for partitions that were written a moment ago
+	if err := r.gaps.update(intake); err != nil {
 		return err
 	}
-	gaps, only := nextGaps(r.dueGaps())
+	gaps, only := nextGaps(r.refills.dueGaps())
 	if len(gaps) == 0 {
 		return nil
 	}
@@ -252,7 +160,7 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	if err != nil || refused {
 		return err
 	}
-	before := r.published.Load()
+	before := r.status.published.Load()
 	n, err := r.publishRows(intake, delivery, rows)
 	if errors.Is(err, slot.ErrTable) || classify(err).reason == "mapping" {
 		return r.notRefilled(intake, gaps, err) // a row that cannot be read, or a table without a column
@@ -263,7 +171,7 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	if err != nil {
 		return err
 	}
-	published := r.published.Load() - before
+	published := r.status.published.Load() - before
 	// If nothing was streamed since the gap, some that are in Kafka are older.
 	older := published < uint64(n) && rows.Start() <= gaps[len(gaps)-1].To && !kept.Sampled && !kept.Emptied || known == slot.ByNumber
 	older = older && newTables == nil // that Kafka has some rows of a new table proves nothing of those before them
@@ -403,7 +311,7 @@ func (r *Relay) setLookFrom(ctx context.Context, gaps []checkpoint.Gap, is reaso
 func (r *Relay) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherSlot, error) {
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	return r.recovery.store.OtherSlots(call, entry)
+	return r.opt.Store.OtherSlots(call, entry)
 }
 
 // publishRows publishes what Kafka lacks of the rows, and waits until it has everything. It gives
@@ -451,7 +359,7 @@ func (r *Relay) tellProgress(ctx context.Context) (stop func()) {
 				return
 			}
 			call, cancel := context.WithTimeout(ctx, checkpointTimeout)
-			if err := r.recovery.store.Refilling(call, int64(r.pump.turns.Load()-began)); err != nil {
+			if err := r.opt.Store.Refilling(call, int64(r.pump.turns.Load()-began)); err != nil {
 				r.log.Debug("progress not noted", zap.Error(err))
 			}
 			cancel()
@@ -463,88 +371,12 @@ func (r *Relay) tellProgress(ctx context.Context) (stop func()) {
 	}
 }
 
-// askInterval is how often it is found out whether gaps can be filled without an operator, and
-// askAgain is when, after the server could not be asked.
-const (
-	askInterval = time.Minute
-	askAgain    = 5 * time.Second
-)
-
-func (r *Relay) mayAskForRefill() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.opt.TablesSmall != nil && r.now().After(r.refillAskAt)
-}
-
-// requestAutoRefill requests a refill without an operator, if the tables are small. Reading a
-// large one takes long, and the stream would wait for it.
-func (r *Relay) requestAutoRefill(ctx context.Context) (requested bool) {
-	r.refillLock.Lock()
-	defer r.refillLock.Unlock()
-	if !r.mayAskForRefill() {
-		return false
-	}
-	next := func(wait time.Duration) {
-		r.mu.Lock()
-		r.refillAskAt = r.now().Add(wait)
-		r.mu.Unlock()
-	}
-	next(askInterval)
-	small, err := r.opt.TablesSmall(ctx)
-	ended := r.now()                                                                                                // TablesSmall has waited for older transactions
-	if errors.Is(err, ErrOlder) && r.recovery.gaps.update(ctx, r.recovery.store, r.now()) == nil && r.waitsLong() { // at a start the gaps are not read yet
-		ended, err = time.Time{}, nil // the refill waits on
-	}
-	if err == nil && small {
-		err = r.recovery.gaps.update(ctx, r.recovery.store, r.now()) // what is not written cannot be requested
-	}
-	if err == nil && small {
-		err = r.recovery.store.RequestAutoRefill(ctx)
-		r.recovery.gaps.refresh()
-		r.olderThan, r.olderEnded = "", ended
-		r.olderOpen.Store(false)
-	}
-	if err != nil {
-		next(askAgain)
-		level := zapcore.WarnLevel
-		if err.Error() == r.refillErr { // said already
-			level = zapcore.DebugLevel
-		}
-		r.refillErr = err.Error()
-		r.log.Log(level, "the gap is not refilled yet", zap.Error(err))
-		return false
-	}
-	r.refillErr = ""
-	return small
-}
-
-// prepareRefill writes the gaps, and requests a refill of those that need no operator. It says whether
-// the session that has just begun is to be left for them: what is missing comes before what the stream brings.
-func (r *Relay) prepareRefill(ctx context.Context) bool {
-	if r.opt.Refill == nil || r.recovery.disabled() || len(r.recovery.gaps.all()) == 0 {
-		return false
-	}
-	keep := func() bool {
-		err := r.recovery.gaps.update(ctx, r.recovery.store, r.now())
-		if err != nil {
-			r.log.Warn("gaps not written", zap.Error(err))
-		}
-		return err == nil
-	}
-	if !keep() {
-		return false
-	}
-	r.requestAutoRefill(ctx) // it waits for one that is under way
-	r.recovery.gaps.refresh()
-	return keep() && len(r.dueGaps()) > 0
-}
-
 // refilled closes the gaps, which reach up to where the rows were compared.
 func (r *Relay) refilled(ctx context.Context, gaps []checkpoint.Gap, rows Missing, because string) error {
 	for i := range gaps {
 		gaps[i].To = max(gaps[i].To, rows.History().LSN)
 	}
-	return r.changeGaps(ctx, func(ctx context.Context) error { return r.recovery.store.Refilled(ctx, gaps, because) })
+	return r.gaps.change(ctx, func(ctx context.Context) error { return r.opt.Store.Refilled(ctx, gaps, because) })
 }
 
 func (r *Relay) refillFailed(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
@@ -552,18 +384,7 @@ func (r *Relay) refillFailed(ctx context.Context, gaps []checkpoint.Gap, cause e
 	if h := pg.Hint(cause, ""); h != "" {
 		why += "; " + h
 	}
-	return r.changeGaps(ctx, func(ctx context.Context) error { return r.recovery.store.RefillFailed(ctx, gaps, why) })
-}
-
-// changeGaps makes a call that changes gaps, for a limited time, and reads them again.
-func (r *Relay) changeGaps(ctx context.Context, call func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	if err := call(limited); err != nil {
-		return err
-	}
-	r.recovery.gaps.refresh()
-	return r.recovery.gaps.update(ctx, r.recovery.store, r.now())
+	return r.gaps.change(ctx, func(ctx context.Context) error { return r.opt.Store.RefillFailed(ctx, gaps, why) })
 }
 
 // droppedTables are those whose rows can be nowhere: they waited for a slot that is gone, or were written

@@ -107,7 +107,7 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 	t.Parallel()
 	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 	b := withLeft(t, l)
-	b.relay.opt.Store, b.relay.recovery.store = refilling{l}, refilling{l}
+	b.relay.opt.Store = refilling{l}
 	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
 		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
 	}
@@ -147,7 +147,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 	b := withLeft(t, l)
 	b.kafka.auto = false
 	b.kafka.status.Holds = []sink.Hold{{Topic: "t", Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}}
-	b.relay.opt.Store, b.relay.recovery.store = refilling{l}, refilling{l}
+	b.relay.opt.Store = refilling{l}
 	var refilled atomic.Bool
 	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
 		refilled.Store(true)
@@ -156,7 +156,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 	b.start()
 	b.commit(row{"1", "a", "before"})
 	b.awaitRecords(1)
-	b.await("the gap", func() bool { return len(b.relay.recovery.gaps.all()) > 0 })
+	b.await("the gap", func() bool { return len(b.relay.gaps.all()) > 0 })
 	fail := func(err error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -164,7 +164,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 		b.notify()
 	}
 	fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
-	b.await("the end of the session", func() bool { return b.relay.taken.Load() == 600 })
+	b.await("the end of the session", func() bool { return b.relay.refills.taken.Load() == 600 })
 	fail(nil)
 	b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == "topic_missing" })
 	if n := b.sessions(); n != 1 {
@@ -243,7 +243,7 @@ func TestTableFromAnotherSlot(t *testing.T) {
 	l.claimed.Producers = []checkpoint.Producer{{ID: 7}}
 	b := withLeft(t, l)
 	store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b", Topics: []string{"other"}}}}
-	b.relay.opt.Store, b.relay.recovery.store, b.relay.recovery.sink = store, store, otherTopic{l}
+	b.relay.opt.Store, b.relay.recovery.sink = store, otherTopic{l}
 	b.relay.opt.Topics = func(string) bool { return true } // the router can name them all
 	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
 		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}, nil

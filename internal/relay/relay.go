@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -14,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
@@ -162,57 +159,37 @@ type Heartbeat struct {
 	Record func(now time.Time, rec *sink.Record) (bool, error)
 }
 
-// Relay is one slot's relay. Create it with New, then call Run once.
+// Relay is one slot's relay. Create it with New, then call Run once. It opens the sessions, and
+// has the parts that do the work. No part knows the Relay: assemble gives each one what it uses.
 type Relay struct {
-	opt        Options
-	log        *zap.Logger
-	now        func() time.Time
-	sink       sink.Sink
-	monitor    Monitor
-	tracker    *checkpoint.Tracker
-	decoder    *decoder.Decoder
-	pump       *pump
-	recovery   *recovery
-	quarantine *quarantine
-	standbys   standbys // guarded by mu
-	status     status
-	pulse      pulse
+	*env
+	sink        sink.Sink
+	monitor     Monitor
+	tracker     *checkpoint.Tracker
+	status      *status
+	backlog     *backlog
+	confirmer   *confirmer
+	publication *publication
+	gaps        *gaps
+	refills     *refills
+	copies      *copyCheck
+	quarantine  *quarantine
+	recovery    *recovery
+	pump        *pump
+	pulse       pulse
 
-	progress          chan struct{} // a token when something was acked or a transaction ended
-	stopping          chan struct{} // a token when the server is shutting down
-	publicationMended chan struct{} // a token when the publication is right again
-	maybeAdvanced     chan struct{} // a token when there is something to compare, see advanced
+	stopping      chan struct{} // a token when the server is shutting down
+	maybeAdvanced chan struct{} // a token when there is something to compare, see advanced
 
-	mu             sync.Mutex
-	stream         Stream // nil between sessions
-	confirmed      pglogrepl.LSN
-	maxConfirmed   pglogrepl.LSN   // the newest position that was given to a stream to confirm
-	unproven       bool            // the server has not shown yet that it has the WAL which was read
-	publicationErr error           // the publication is not what it was: nothing is confirmed
-	growing        *checkpoint.Gap // see passedover.go
-
-	elsewhereSince time.Time       // since when another relay streams from another server
-	refillLock     sync.Mutex      // held while the relay asks for a refill
-	refillErr      string          // why the last refill could not be asked for
-	olderThan      string          // transactions that a refill waits for are older than this one; guarded by refillLock
-	waitedLong     bool            // see untilEndedAtStart
-	olderEnded     time.Time       // when they were found to have ended; guarded by refillLock
-	refillAskAt    time.Time       // when the relay looks again whether the tables are small enough for a refill; guarded by mu
-	skipTo         pglogrepl.LSN   // end of a gap that the next session leaves out; zero: none
-	streamed       bool            // the last session came to stream
-	initialFound   bool            // rows that come before the stream were found
-	initialDone    bool            // rows that come before the stream are delivered
-	expected       *slot.Published // what sessions must agree with; guarded by mu
+	// Only the goroutine of Run uses the rest.
+	skipTo       pglogrepl.LSN // end of a gap that the next session leaves out; zero: none
+	streamed     bool          // the last session came to stream
+	initialFound bool          // rows that come before the stream were found
+	initialDone  bool          // rows that come before the stream are delivered
 	// goesOn says that the slot was not what failed before a refill. The next session begins where the last
 	// one was, and not at the slot's position, which is older. Of what is between the two, a compacted topic
 	// may have let go, and it would come again after newer events of its keys, which only the table has.
-	goesOn           bool
-	olderOpen        atomic.Bool   // a refill waits for them, and the stream goes on
-	taken            atomic.Uint64 // the stream has brought everything below, see streamsFirst
-	readsReplacement atomic.Bool   // the rows that are streamed next are of a table that replaced another
-
-	received  atomic.Uint64
-	published atomic.Uint64
+	goesOn bool
 }
 
 // errStopped is the cause of an ordinary end.
@@ -239,30 +216,7 @@ func New(opt Options) (*Relay, error) {
 	if opt.Now == nil {
 		opt.Now = time.Now
 	}
-	r := &Relay{
-		opt:               opt,
-		log:               opt.Log,
-		now:               opt.Now,
-		tracker:           checkpoint.NewTracker(0),
-		decoder:           decoder.New(),
-		progress:          make(chan struct{}, 1),
-		stopping:          make(chan struct{}, 1),
-		publicationMended: make(chan struct{}, 1),
-		maybeAdvanced:     make(chan struct{}, 1),
-	}
-	r.pump = newPump(r)
-	r.status.init(r.now())
-	r.monitor = opt.NewMonitor(Watcher{Broken: r.publicationBroken, Changed: r.publicationChanged, Shutdown: r.serverStopping})
-	var err error
-	if r.sink, err = opt.NewSink(r.acked); err != nil {
-		return nil, err
-	}
-	r.recovery = &recovery{relay: r, store: opt.Store, takeover: make(chan error, 1), restart: make(chan error), writeLock: newMutex()}
-	r.recovery.sink, _ = r.sink.(recoverer)
-	r.recovery.gaps.messages, r.recovery.gaps.polled, r.recovery.gaps.marks = opt.Messages, opt.Polls, opt.Marks
-	r.quarantine = newQuarantine(r)
-	r.pump.send = r.sink.Submit
-	return r, nil
+	return assemble(&env{opt: opt, log: opt.Log, now: opt.Now})
 }
 
 // Run relays until intake ends, then drains; hard ends it at once. It returns nil when everything
@@ -316,10 +270,8 @@ func (r *Relay) Run(intake, hard context.Context) error {
 	}
 	r.recovery.leaveGaps(context.WithoutCancel(hard))
 	r.status.set(r.now(), Stopped, "", nil)
-	r.mu.Lock()
-	confirmed := r.confirmed
-	r.mu.Unlock()
-	fields := []zap.Field{zap.Uint64("published", r.published.Load())}
+	_, confirmed := r.confirmer.current()
+	fields := []zap.Field{zap.Uint64("published", r.status.published.Load())}
 	if confirmed > 0 { // otherwise this run knows of none, and the one before it told
 		fields = append(fields, zap.Stringer("confirmed_lsn", confirmed))
 	}
@@ -359,9 +311,9 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			return r.undelivered() // else a stream that ends with us is nothing to complain of
 		}
 		if errors.Is(err, errRefill) {
-			r.requestAutoRefill(intake)
-			r.recovery.gaps.refresh()
-			if err := r.recovery.gaps.update(intake, r.recovery.store, r.now()); err != nil {
+			r.refills.request(intake)
+			r.gaps.refresh()
+			if err := r.gaps.update(intake); err != nil {
 				r.log.Warn("gaps not read", zap.Error(err))
 				if r.pause(intake, passing.Next()) != nil {
 					break
@@ -369,7 +321,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 				continue
 			}
 			again := inVain
-			if inVain = len(r.dueGaps()) == 0; inVain && again {
+			if inVain = len(r.refills.dueGaps()) == 0; inVain && again {
 				wait := passing.Next()
 				r.log.Warn("no replication stream", zap.String("reason", "gap"), zap.Error(err), zap.String("hint", `"walpost status" shows the gap`), zap.Duration("retry_in", wait))
 				if r.pause(intake, wait) != nil {
@@ -400,12 +352,12 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			r.forgetPositions(err)
 			continue
 		}
-		if broken := r.publicationError(); broken != nil {
+		if broken := r.confirmer.publicationError(); broken != nil {
 			err = broken // the stream was closed for this
 		}
-		r.skipTo, _ = r.unpublishedUpTo(intake, r.unpublishedAt(err)) // without an answer it is asked again
+		r.skipTo, _ = r.publication.unpublishedUpTo(intake, r.unpublishedAt(err)) // without an answer it is asked again
 		if r.skipTo > r.tracker.Mark() {
-			r.took(r.skipTo) // the stream never brings what is before it
+			r.refills.took(r.skipTo) // the stream never brings what is before it
 			r.status.set(r.now(), Holding, "publication", err)
 			if r.pause(intake, passing.Next()) != nil {
 				break
@@ -413,7 +365,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			continue
 		}
 		kind := classify(err)
-		if r.publicationNow() == nil && !r.initialFound && kind.setup && !r.recovery.hasPublished {
+		if r.publication.current() == nil && !r.initialFound && kind.setup && !r.recovery.hasPublished {
 			return err // nothing was ever published: the set-up is at fault
 		}
 		waiting := r.status.is(WaitingForSlot, kind.reason)
@@ -441,7 +393,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			}
 			r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
 		default:
-			if wait = passing.Next(); !r.elsewhereSince.IsZero() {
+			if wait = passing.Next(); !r.copies.elsewhereSince.IsZero() {
 				wait = min(wait, 3*time.Second) // after a failover, all events wait for this
 			}
 			r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
@@ -466,14 +418,14 @@ func (r *Relay) undelivered() error {
 // session runs one replication session until it fails or intake ends; then it
 // drains. It returns nil only after a clean drain, or when only older rows were to be published.
 func (r *Relay) session(intake, delivery context.Context) error {
-	defer r.leaveGroup()
+	defer r.copies.leave()
 	r.streamed = false
 	if r.opt.Locate != nil {
 		if err := r.opt.Locate(intake); err != nil {
 			return err
 		}
 	}
-	if err := r.publicationError(); err != nil {
+	if err := r.confirmer.publicationError(); err != nil {
 		return err
 	}
 	if over, err := r.initial(intake, delivery); over || err != nil {
@@ -482,9 +434,9 @@ func (r *Relay) session(intake, delivery context.Context) error {
 	if err := r.refill(intake, delivery); err != nil {
 		return err
 	}
-	if r.recovery.gaps.unwritten() && !r.recovery.disabled() {
+	if r.gaps.unwritten() && !r.recovery.disabled() {
 		// Then this session begins with what is missing, and not with what came after it.
-		if err := r.recovery.gaps.update(intake, r.recovery.store, r.now()); err != nil {
+		if err := r.gaps.update(intake); err != nil {
 			r.log.Warn("gaps not written", zap.Error(err))
 		}
 	}
@@ -494,7 +446,7 @@ func (r *Relay) session(intake, delivery context.Context) error {
 		return err
 	}
 	begin := &resume{relay: r, loading: loading}
-	stream, err := r.opt.Open(intake, begin, r.publicationNow())
+	stream, err := r.opt.Open(intake, begin, r.publication.current())
 	if err != nil {
 		r.opt.Metrics.StreamConnect("error")
 		return err
@@ -509,15 +461,16 @@ func (r *Relay) session(intake, delivery context.Context) error {
 	}
 	r.opt.Metrics.StreamConnect("ok")
 	if left != nil && len(left.Gaps) > 0 { // known before anything says that all is well
-		r.recovery.gaps.slotBegan(stream.History().LSN)
-		if err := r.recovery.gaps.update(intake, r.recovery.store, r.now()); err != nil {
+		r.gaps.slotBegan(stream.History().LSN)
+		if err := r.gaps.update(intake); err != nil {
 			r.log.Warn("gaps not read", zap.Error(err))
 		}
 	}
 	r.beginSession(stream, begin)
 	r.streamed = true
-	defer r.endSession(stream)
-	if (left == nil || !replaced(left.Tables, stream.Published())) && r.prepareRefill(intake) {
+	defer r.status.disconnected()
+	defer r.confirmer.detach()
+	if (left == nil || !replaced(left.Tables, stream.Published())) && r.refills.prepare(intake) {
 		stream.Abort()
 		return errRefill
 	}
@@ -617,9 +570,8 @@ func closeStream(ctx context.Context, stream Stream, pumpEnded chan error) error
 func (r *Relay) beginSession(stream Stream, session *resume) {
 	h, answer := stream.History(), session.answer
 	r.goesOn = false
-	r.decoder.Reset()
-	if r.publicationNow() == nil {
-		r.expectPublication(stream.Published(), session)
+	if r.publication.current() == nil {
+		r.publication.expect(stream.Published(), session)
 	}
 	limit := h.LSN
 	if answer.proof && r.pump.newest.end > 0 {
@@ -630,20 +582,11 @@ func (r *Relay) beginSession(stream Stream, session *resume) {
 	if !answer.proof {
 		r.tracker.Idle(h.LSN)
 	}
-	r.recovery.gaps.slotBegan(h.LSN)
-	r.beganBehind(h.LSN)
+	r.gaps.slotBegan(h.LSN)
+	r.publication.beganBehind(h.LSN)
 	r.recovery.reconnected(h, answer.gap)
 	compares := r.beganAdvanced(session, h.LSN)
-	r.mu.Lock()
-	r.stream, r.unproven = stream, answer.proof
-	if session.fresh {
-		r.maxConfirmed = 0 // it was told to a server that is no more, or that another relay has told more since
-	}
-	r.maxConfirmed = max(r.maxConfirmed, h.LSN)
-	if r.standbys.rowsEnd > 0 { // the rows of this server lie below the end of its WAL
-		r.standbys = standbys{rowsEnd: session.found.WALEnd}
-	}
-	r.mu.Unlock()
+	r.confirmer.attach(stream, session)
 	r.status.connected(r.now(), h)
 	r.status.began(r.now(), session.stored)
 	if compares { // the status says by now that we have the slot
@@ -656,32 +599,22 @@ func (r *Relay) beginSession(stream Stream, session *resume) {
 	case <-r.stopping: // it was said of the server as it was before
 	default:
 	}
-	r.confirm()
-	if r.publicationError() != nil {
+	r.confirmer.confirm()
+	if r.confirmer.publicationError() != nil {
 		stream.Abort() // it was found broken before there was a stream to end
 	}
 }
 
-// proven is called when the server has shown that its WAL is the one which this
-// process has read.
-func (r *Relay) proven() {
-	r.mu.Lock()
-	r.unproven = false
-	r.mu.Unlock()
-	r.confirm()
-}
-
-// onProvenStream says that the server has the WAL that our positions belong to.
-func (r *Relay) onProvenStream() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.stream != nil && !r.unproven
-}
-
-func (r *Relay) endSession(stream Stream) {
-	r.mu.Lock()
-	_, r.confirmed, _ = stream.Positions()
-	r.stream = nil
-	r.mu.Unlock()
-	r.status.disconnected()
+// pause waits before the next session, or until the publication is mended.
+func (r *Relay) pause(ctx context.Context, wait time.Duration) error {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-r.publication.mended:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

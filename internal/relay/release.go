@@ -50,8 +50,8 @@ func (q *quarantine) run(delivery, intake context.Context) {
 		}
 		resets := q.resets.Load()
 		if q.wentBack = q.wentBack && resets == q.round; q.wentBack {
-			if q.relay.onProvenStream() { // else it has ended for this, and what it sent is awaited
-				q.relay.recovery.restartSession(&startOverError{back: true, slotKnown: true, why: checkpoint.ErrWentBack.Error()})
+			if q.confirmer.onProvenStream() { // else it has ended for this, and what it sent is awaited
+				q.recovery.restartSession(&startOverError{back: true, slotKnown: true, why: checkpoint.ErrWentBack.Error()})
 			}
 			continue
 		}
@@ -61,19 +61,19 @@ func (q *quarantine) run(delivery, intake context.Context) {
 		q.round = resets
 		// After a start, the relay publishes an event once more if it cannot tell whether Kafka has
 		// it. That must come before newer events of its key.
-		if !q.relay.onProvenStream() || !q.replayed.Load() && !q.stuck() {
+		if !q.confirmer.onProvenStream() || !q.replayed.Load() && !q.stuck() {
 			if err := q.look(delivery, false); err != nil { // what an operator discards makes room all the same
-				q.relay.log.Debug("quarantine not read", zap.Error(err))
+				q.log.Debug("quarantine not read", zap.Error(err))
 			}
 			continue
 		}
 		due, err := q.due(delivery, broken)
-		if err == nil && q.relay.now().Sub(forgotten) > forgetInterval {
-			forgotten = q.relay.now()
-			err = q.within(delivery, q.opt.Store.Forget)
+		if err == nil && q.now().Sub(forgotten) > forgetInterval {
+			forgotten = q.now()
+			err = q.within(delivery, q.opt.Quarantine.Store.Forget)
 		}
 		if err != nil {
-			q.relay.log.Debug("quarantine not read", zap.Error(err))
+			q.log.Debug("quarantine not read", zap.Error(err))
 			continue
 		}
 		broken = false
@@ -88,11 +88,11 @@ func (q *quarantine) run(delivery, intake context.Context) {
 			}
 			if err := q.releaseAll(delivery, intake, groups, until); err != nil && intake.Err() == nil {
 				if errors.Is(err, checkpoint.ErrTakenOver) {
-					q.relay.recovery.takenOver(&TakenOverError{err})
+					q.recovery.takenOver(&TakenOverError{err})
 					return
 				}
 				broken = true // the server may have done what it did not answer
-				q.relay.log.Warn("events stay in quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
+				q.log.Warn("events stay in quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
 			}
 		}
 		if len(due) > 0 {
@@ -106,8 +106,8 @@ func (q *quarantine) run(delivery, intake context.Context) {
 // stuck says that the stream waits for room in a full quarantine, and so does not get to where nothing comes
 // again. What is in quarantine is older than where it waits, and makes room when it is released.
 func (q *quarantine) stuck() bool {
-	turns := q.relay.pump.turns.Load()
-	is := q.full.Load() && q.relay.pump.blocked.Load() && turns == q.turns
+	turns, blocked := q.pumpState()
+	is := q.full.Load() && blocked && turns == q.turns
 	q.turns = turns
 	return is
 }
@@ -128,21 +128,21 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 	q.mu.Lock()
 	empty, topics, partly := q.summary.Events+q.events == 0, q.summary.Topics, q.summary.Partly
 	q.mu.Unlock()
-	if now := q.relay.now(); empty {
-		if since := now.Sub(q.askedAt); since < backInterval || q.relay.opt.Polls && since < emptyInterval {
+	if now := q.now(); empty {
+		if since := now.Sub(q.askedAt); since < backInterval || q.opt.Polls && since < emptyInterval {
 			return nil, nil
 		}
 		q.askedAt = now
 	}
 	q.partitionsBack(ctx, partly)
 	if err := q.within(ctx, func(ctx context.Context) (err error) {
-		due, err = q.opt.Store.Due(ctx)
+		due, err = q.opt.Quarantine.Store.Due(ctx)
 		return err
 	}); err != nil {
 		return nil, err
 	}
 	for _, topic := range topics {
-		if !slices.ContainsFunc(due, func(g checkpoint.Group) bool { return g.All && g.Topic == topic }) && q.topics[topic].over(q.relay.now()) && q.sink.TopicUsable(topic) {
+		if !slices.ContainsFunc(due, func(g checkpoint.Group) bool { return g.All && g.Topic == topic }) && q.topics[topic].over(q.now()) && q.sink.TopicUsable(topic) {
 			due = append(due, checkpoint.Group{Topic: topic, All: true})
 		}
 	}
@@ -163,7 +163,7 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 // look reads the summary when it is time for that. It counts everything, so it is made
 // seldom when that takes long.
 func (q *quarantine) look(ctx context.Context, broken bool) error {
-	began := q.relay.now()
+	began := q.now()
 	q.mu.Lock()
 	kept, messages, empty := q.events, q.unasked, q.summary.Events+q.events == 0
 	wanted := broken || began.Sub(q.readAt) >= emptyInterval || !empty && !began.Before(q.nextRead)
@@ -175,15 +175,15 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 	}
 	var summary *checkpoint.QuarantineSummary
 	if err := q.within(ctx, func(ctx context.Context) (err error) {
-		if summary, err = q.opt.Store.Quarantine(ctx); err == nil && (broken || summary.Behind > 0) {
-			err = q.opt.Store.Orphans(ctx)
+		if summary, err = q.opt.Quarantine.Store.Quarantine(ctx); err == nil && (broken || summary.Behind > 0) {
+			err = q.opt.Quarantine.Store.Orphans(ctx)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
 	q.mu.Lock()
-	q.summary, q.readAt = *summary, q.relay.now()
+	q.summary, q.readAt = *summary, q.now()
 	q.nextRead = q.readAt.Add(max(quarantineInterval, 20*q.readAt.Sub(began)))
 	q.events -= kept
 	q.bytes = 0
@@ -217,7 +217,7 @@ func (q *quarantine) tried(topic string, takes bool) {
 		p = &topicPause{backoff: retry.Backoff{Min: 5 * time.Second, Max: 5 * time.Minute}}
 		q.topics[topic] = p
 	}
-	p.until = q.relay.now().Add(p.backoff.Next())
+	p.until = q.now().Add(p.backoff.Next())
 }
 
 // batches puts keys of one topic together that are released at once. Their order among each
@@ -291,7 +291,7 @@ func (q *quarantine) release(delivery, intake context.Context, groups []checkpoi
 	}
 	defer q.sink.Unreserve()
 	for q.sink.Reserve(intake); intake.Err() == nil; q.sink.Reserve(intake) {
-		list, all, err := q.opt.Store.Release(delivery, groups, most)
+		list, all, err := q.opt.Quarantine.Store.Release(delivery, groups, most)
 		if errors.Is(err, checkpoint.ErrHeld) {
 			return false, nil // it stays due
 		}
@@ -337,7 +337,7 @@ func (q *quarantine) heldKeys(ctx context.Context, groups []checkpoint.Group) (h
 	if !groups[0].All {
 		return nil, nil
 	}
-	keys, err := q.opt.Store.HeldKeys(ctx, groups[0].Topic)
+	keys, err := q.opt.Quarantine.Store.HeldKeys(ctx, groups[0].Topic)
 	for _, g := range keys {
 		held = append(held, sink.Group(g))
 	}
@@ -354,9 +354,9 @@ func (q *quarantine) free(groups []checkpoint.Group, held []sink.Group) {
 	free := slices.DeleteFunc(slices.Clone(groups), func(g checkpoint.Group) bool { return !q.sink.Free(sink.Group(g), held...) })
 	switch {
 	case len(free) == 1:
-		q.relay.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.ByteString("key", free[0].Key))
+		q.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.ByteString("key", free[0].Key))
 	case len(free) > 1:
-		q.relay.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.Int("keys", len(free)))
+		q.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.Int("keys", len(free)))
 	}
 }
 
@@ -395,7 +395,7 @@ func (q *quarantine) publish(ctx context.Context, groups []checkpoint.Group, lis
 		}
 	}
 	if len(rest) > 0 {
-		if err := q.opt.Store.Unreleased(ctx, idsOf(rest), again); err != nil {
+		if err := q.opt.Quarantine.Store.Unreleased(ctx, idsOf(rest), again); err != nil {
 			return false, errors.Join(stays, err)
 		}
 	}
@@ -432,9 +432,9 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 		return false, q.notReleased(ctx, groups, list, ids, err)
 	}
 	events := len(records)
-	tx, ok := q.relay.beginRelease(events)
+	tx, ok := q.beginRelease(events)
 	if !ok {
-		return false, q.opt.Store.Unreleased(context.WithoutCancel(ctx), ids, 0)
+		return false, q.opt.Quarantine.Store.Unreleased(context.WithoutCancel(ctx), ids, 0)
 	}
 	over := true
 	defer func() {
@@ -443,10 +443,10 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 		}
 		q.releaseTx.Store(0)
 		q.sink.Released(!q.wentBack)
-		if _, moved := q.relay.tracker.Done(tx, events); moved {
-			q.relay.confirm()
+		if _, moved := q.tracker.Done(tx, events); moved {
+			q.confirmer.confirm()
 		}
-		q.relay.signal()
+		q.confirmer.signal()
 	}()
 	for _, r := range records {
 		r.Tag.Tx = tx
@@ -479,7 +479,7 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 		if errors.Is(err, checkpoint.ErrWentBack) {
 			return false, err // the next session finds these events in Kafka
 		}
-		q.relay.log.Warn("it cannot be noted what was published from quarantine", zap.Error(err))
+		q.log.Warn("it cannot be noted what was published from quarantine", zap.Error(err))
 		if retry.Wait(ctx, backoff.Next()) != nil {
 			over = false
 			return false, err
@@ -492,7 +492,7 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 
 // published notes what has become of some events of a list. That makes room for others at once.
 func (q *quarantine) published(ctx context.Context, list []checkpoint.Quarantined, ids []int64, because string) error {
-	if err := q.opt.Store.Published(ctx, ids, because); err != nil {
+	if err := q.opt.Quarantine.Store.Published(ctx, ids, because); err != nil {
 		q.wentBack = q.wentBack || errors.Is(err, checkpoint.ErrWentBack)
 		return err
 	}
@@ -521,13 +521,13 @@ func idsOf(list []checkpoint.Quarantined) []int64 {
 func (q *quarantine) made(ctx context.Context, was *checkpoint.Quarantined) (r *sink.Record, needed bool, err error) {
 	r, needed = q.recordOf(was), true
 	if was.Row {
-		if q.opt.Remake == nil {
+		if q.opt.Quarantine.Remake == nil {
 			return nil, false, errors.New("this relay makes no records of rows in quarantine")
 		}
 		if tooLarge(was) && was.RetryAt.Year() <= 1 {
-			return nil, false, errors.Join(errUnasked, q.opt.Store.Unreleased(ctx, []int64{was.ID}, -1))
+			return nil, false, errors.Join(errUnasked, q.opt.Quarantine.Store.Unreleased(ctx, []int64{was.ID}, -1))
 		}
-		if r, needed, err = q.opt.Remake(ctx, was); err == nil {
+		if r, needed, err = q.opt.Quarantine.Remake(ctx, was); err == nil {
 			r = late(r, was)
 		}
 	}
@@ -539,7 +539,7 @@ func (q *quarantine) made(ctx context.Context, was *checkpoint.Quarantined) (r *
 	}
 	again := *was
 	again.State, again.Reason, again.Detail, again.RetryAt = checkpoint.StateRefused, reasonOf(err), explained(err), time.Time{}
-	return nil, false, errors.Join(err, q.opt.Store.Keep(ctx, []checkpoint.Quarantined{again}))
+	return nil, false, errors.Join(err, q.opt.Quarantine.Store.Keep(ctx, []checkpoint.Quarantined{again}))
 }
 
 // acked takes the acks of what is being released. It is false for others.
@@ -555,18 +555,18 @@ func (q *quarantine) acked(a *sink.Ack) bool {
 
 // beginRelease adds a transaction of our own after all others: nothing is forgotten, and
 // no session ends in peace, before it is settled.
-func (r *Relay) beginRelease(events int) (tx uint32, ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.stream == nil || r.unproven || r.quarantine.wentBack || r.quarantine.round != r.quarantine.resets.Load() {
-		return 0, false
-	}
-	tx = r.tracker.Begin(0, r.now())
-	for range events {
-		r.tracker.Add(tx)
-	}
-	r.tracker.Seal(tx, 0)
-	return tx, true
+func (q *quarantine) beginRelease(events int) (tx uint32, ok bool) {
+	q.confirmer.whileProven(func() {
+		if q.wentBack || q.round != q.resets.Load() {
+			return
+		}
+		tx, ok = q.tracker.Begin(0, q.now()), true
+		for range events {
+			q.tracker.Add(tx)
+		}
+		q.tracker.Seal(tx, 0)
+	})
+	return tx, ok
 }
 
 // late marks a record of a row whose event had been discarded.

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -267,15 +266,6 @@ func openEnded(c *checkpoint.Checkpoint) bool {
 	return slices.ContainsFunc(c.Gaps, func(g checkpoint.Gap) bool { return g.To == 0 && !g.Unconfigured() })
 }
 
-// refills says whether gaps are filled before this session streams.
-func (r *Relay) refills(c *checkpoint.Checkpoint) bool {
-	if r.quarantine.full.Load() { // see errFull
-		return false
-	}
-	return !r.olderOpen.Load() && slices.ContainsFunc(c.Gaps, func(g checkpoint.Gap) bool { return g.Requested && !r.streamsFirst(g) }) ||
-		slices.ContainsFunc(c.Gaps, func(g checkpoint.Gap) bool { return g.Refillable() && !r.streamsFirst(g) }) && r.mayAskForRefill()
-}
-
 // resume implements slot.Begin for one session.
 type resume struct {
 	relay   *Relay
@@ -300,17 +290,17 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	}
 	r.found = found
 	if r.stored != nil {
-		r.relay.endUnconfigured(r.stored, found)
+		r.relay.publication.endUnconfigured(r.stored, found)
 	}
 	b := r.relay.priorState(r.stored)
 	if err := b.cutToHistory(found); err != nil {
 		return 0, false, err
 	}
 	r.stored = b.stored
-	r.relay.took(max(found.Slot, b.checkpointStart(found)))
-	r.relay.awaitPassedAgain(r.stored, found)
-	if c := r.stored; c != nil && r.relay.opt.Refill != nil && r.relay.refills(c) && !replaced(c.Tables, found.Published) {
-		r.relay.recovery.gaps.slotBegan(found.Slot)
+	r.relay.refills.took(max(found.Slot, b.checkpointStart(found)))
+	r.relay.publication.awaitPassedAgain(r.stored, found)
+	if c := r.stored; c != nil && r.relay.opt.Refill != nil && r.relay.refills.comeFirst(c) && !replaced(c.Tables, found.Published) {
+		r.relay.gaps.slotBegan(found.Slot)
 		return 0, false, errRefill
 	}
 	r.fresh, r.alone = b.systemID == "", b.stored != nil && b.alone()
@@ -341,33 +331,6 @@ func (r *Relay) unpublishedAt(err error) pglogrepl.LSN {
 	return 0
 }
 
-// unpublishedUpTo is where the stream can go on that lacks rows at a position: the end of the nearest gap that has the
-// rows of all tables from there on; zero: there is none. The gap may be closed: what was missing came from the table.
-func (r *Relay) unpublishedUpTo(ctx context.Context, at pglogrepl.LSN) (end pglogrepl.LSN, err error) {
-	now := r.publicationNow()
-	if at == 0 || now == nil {
-		return 0, nil
-	}
-	var tables []string
-	for _, t := range now.Tables {
-		tables = append(tables, t.Table.String())
-	}
-	gaps := r.recovery.gaps.all()
-	if r.opt.Store != nil {
-		ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-		defer cancel()
-		var kept []checkpoint.Gap
-		kept, err = r.opt.Store.Unpublished(ctx, at)
-		gaps = append(gaps, kept...)
-	}
-	for _, gap := range gaps {
-		if gap.Unpublished(at, tables) && (end == 0 || gap.To < end) {
-			end = gap.To
-		}
-	}
-	return end, err
-}
-
 // skipGap begins after the time in which there was no publication, or one without all
 // columns. That part of the WAL gives no events, and it is known as a gap. While events from before it
 // are in flight, the slot stays where it is. It passes the gap when they are settled.
@@ -381,10 +344,7 @@ func (r *Relay) skipGap(answer *sessionStart) {
 
 // priorState collects what is known from before this session.
 func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
-	r.mu.Lock()
-	told := r.maxConfirmed
-	r.mu.Unlock()
-	b := &priorState{last: r.pump.newest, maxConfirmed: told, stored: stored}
+	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), stored: stored}
 	b.restored = r.recovery.restored && !r.recovery.slotKnown && !r.opt.Polls // a cursor is restored with the rows
 	if r.recovery.claimed.Load() {
 		b.instance, b.onlyClaim, b.epoch = r.opt.Instance, r.recovery.onlyClaim.Load(), r.recovery.epoch
@@ -402,11 +362,10 @@ func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
 func (r *Relay) forgetPositions(cause error) {
 	r.log.Warn("beginning again at the slot's own position: the database may lack events that are in Kafka", zap.Error(cause),
 		zap.Stringer("published_up_to", r.tracker.Mark()), zap.Time("newest_event", r.status.newestEvent()))
-	r.taken.Store(0)
-	r.skipTo = 0 // it is a position of the WAL of before
-	r.mu.Lock()
-	r.expected, r.initialFound = nil, true // it was restored, too
-	r.mu.Unlock()
+	r.refills.taken.Store(0)
+	r.skipTo = 0           // it is a position of the WAL of before
+	r.publication.set(nil) // it was restored, too
+	r.initialFound = true
 	r.resetPositions()
 	e, _ := errors.AsType[*startOverError](cause)
 	r.recovery.restored = e == nil || !e.moved
@@ -417,7 +376,7 @@ func (r *Relay) forgetPositions(cause error) {
 // resetPositions makes the next session begin as that of a new process. Nothing may be in flight.
 func (r *Relay) resetPositions() {
 	r.goesOn = false
-	r.readsReplacement.Store(false)
+	r.refills.readsReplacement.Store(false)
 	r.tracker.Reset()
 	r.pump.reset()
 	r.recovery.recoverAgain()

@@ -36,30 +36,30 @@ const notKnown = pglogrepl.LSN(math.MaxUint64)
 
 // noteStandbyRow is called when such a row was written, and before its event counts as settled. If it
 // fails, nothing is confirmed until it has succeeded.
-func (r *Relay) noteStandbyRow(ctx context.Context) error {
-	end, err := r.recovery.store.StandbysNeed(ctx)
+func (c *confirmer) noteStandbyRow(ctx context.Context) error {
+	end, err := c.opt.Store.StandbysNeed(ctx)
 	if err != nil {
 		end = notKnown
 	}
-	r.mu.Lock()
-	if end > r.standbys.rowsEnd || r.standbys.rowsEnd == notKnown { // an older answer may come later
-		r.standbys.rowsEnd = end
+	c.mu.Lock()
+	if end > c.standbys.rowsEnd || c.standbys.rowsEnd == notKnown { // an older answer may come later
+		c.standbys.rowsEnd = end
 	}
-	r.mu.Unlock()
+	c.mu.Unlock()
 	return err
 }
 
 // standbyRowUnknown says that the last noteStandbyRow has failed.
-func (r *Relay) standbyRowUnknown() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.standbys.rowsEnd == notKnown
+func (c *confirmer) standbyRowUnknown() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.standbys.rowsEnd == notKnown
 }
 
 // passedStandbyRows says whether the stream has come past all such rows.
-func (r *Relay) passedStandbyRows(stream Stream) bool {
+func (c *confirmer) passedStandbyRows(stream Stream) bool {
 	received, _, _ := stream.Positions()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return received >= r.standbys.rowsEnd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return received >= c.standbys.rowsEnd
 }

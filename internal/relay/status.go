@@ -12,6 +12,9 @@ import (
 // status is what the goroutines tell about themselves. Snapshot derives the
 // rest.
 type status struct {
+	*env
+	published atomic.Uint64 // events that Kafka has acknowledged
+
 	mu      sync.Mutex
 	started time.Time
 	state   State // as set; Snapshot refines "connected" states
@@ -51,9 +54,9 @@ type sample struct {
 // sample that travelled fastest is the truest.
 const skewPeriod = 150 * time.Second
 
-func (s *status) init(now time.Time) {
-	s.started, s.since, s.state = now, now, Starting
-	s.ignored = make(map[string]uint64)
+func newStatus(e *env) *status {
+	now := e.now()
+	return &status{env: e, started: now, since: now, state: Starting, ignored: make(map[string]uint64)}
 }
 
 func (s *status) set(now time.Time, state State, reason string, err error) {
@@ -206,7 +209,9 @@ func (s *status) clearPoison() {
 
 func (s *status) ignore(reason string) { s.ignoreN(reason, 1) }
 
+// ignoreN counts changes that this relay does not send.
 func (s *status) ignoreN(reason string, n int) {
+	s.opt.Metrics.EventIgnored(reason, n)
 	s.mu.Lock()
 	s.ignored[reason] += uint64(n)
 	s.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 
 // unasked says that the configuration does not ask for the logical messages that are published.
 func (p *pump) unasked() bool {
-	t, ok := p.relay.opt.Translator.(route.Unasked)
+	t, ok := p.opt.Translator.(route.Unasked)
 	return ok && t.Unasked()
 }
 
@@ -25,7 +25,7 @@ func (p *pump) leaveOut(publish bool, err error) (bool, error) {
 	}
 	if !p.saidUnasked {
 		p.saidUnasked = true
-		p.relay.log.Warn("a logical message is left out, and so are later ones like it", zap.Error(err), zap.String("hint", unaskedWay))
+		p.log.Warn("a logical message is left out, and so are later ones like it", zap.Error(err), zap.String("hint", unaskedWay))
 	}
 	return false, nil
 }
@@ -46,13 +46,13 @@ func (q *quarantine) withoutUnasked(list []sink.Quarantined) []sink.Quarantined 
 			return false
 		}
 		if r.Scope != sink.Refused || r.Reason == sink.Unavailable {
-			if kept.events < max(1, q.opt.MaxEvents/10) && kept.bytes+int64(len(r.Value)) <= q.opt.MaxBytes/10 {
+			if kept.events < max(1, q.opt.Quarantine.MaxEvents/10) && kept.bytes+int64(len(r.Value)) <= q.opt.Quarantine.MaxBytes/10 {
 				kept.add(r)
 				return false
 			}
 			q.noteLeftOut(r)
 		}
-		q.relay.ignored("unasked")
+		q.status.ignore("unasked")
 		return true
 	})
 }
@@ -87,7 +87,7 @@ func (q *quarantine) withLeftOut(due []checkpoint.Group) []checkpoint.Group {
 			continue
 		}
 		if _, known := usable[g.Topic]; !known {
-			usable[g.Topic] = q.topics[g.Topic].over(q.relay.now()) && q.sink.TopicUsable(g.Topic)
+			usable[g.Topic] = q.topics[g.Topic].over(q.now()) && q.sink.TopicUsable(g.Topic)
 			if usable[g.Topic] {
 				q.tried(g.Topic, false)
 			}

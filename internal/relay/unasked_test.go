@@ -56,7 +56,7 @@ func TestUnaskedMessages(t *testing.T) {
 
 	var k keeping
 	q := withLeft(t, &left{}).relay.quarantine
-	q.opt = QuarantineOptions{Store: &k, MaxEvents: 30, MaxBytes: 1000}
+	q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 30, MaxBytes: 1000}
 	of := func(source uint32, scope sink.Scope, n int) (list []sink.Quarantined) {
 		for range n {
 			list = append(list, sink.Quarantined{Record: &sink.Record{Topic: "t", Tag: sink.Tag{Tx: 7, Source: source}}, Scope: scope})
@@ -126,7 +126,7 @@ func TestUnaskedMessagesComeBack(t *testing.T) {
 	for most, part := range map[int64]int{30: 3, 5: 1} {
 		var c counted
 		q := withLeft(t, &left{}).relay.quarantine
-		q.sink, q.opt = &forgetful{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
+		q.sink, q.opt.Quarantine = &forgetful{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
 		for round := range 2 {
 			c.list, c.summary.Events = nil, 1 // which Kafka refuses
 			must.OK(t, q.look(t.Context(), false))
@@ -153,7 +153,7 @@ func TestHeldWithoutEvents(t *testing.T) {
 	} {
 		var u usable
 		q := withLeft(t, &left{}).relay.quarantine
-		q.sink, q.opt = &u, QuarantineOptions{Store: &counted{summary: checkpoint.QuarantineSummary{Events: 1}}, MaxEvents: 30, MaxBytes: 1000}
+		q.sink, q.opt.Quarantine = &u, QuarantineOptions{Store: &counted{summary: checkpoint.QuarantineSummary{Events: 1}}, MaxEvents: 30, MaxBytes: 1000}
 		for i := range c.list {
 			c.list[i].Value = make([]byte, 101) // more than there is room for
 		}

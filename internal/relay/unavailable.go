@@ -20,7 +20,7 @@ const probeInterval = time.Minute
 // partitionsBack has the events of such topics tried again when it is time for that.
 func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 	for _, topic := range topics {
-		most, now := 0, q.relay.now() // all
+		most, now := 0, q.now() // all
 		if q.probed[topic].IsZero() {
 			q.probed[topic] = now
 		}
@@ -30,8 +30,8 @@ func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 			}
 			q.probed[topic], most = now, 1
 		}
-		if err := q.within(ctx, func(call context.Context) error { return q.opt.Store.TryAgain(call, topic, most) }); err != nil {
-			q.relay.log.Warn("events stay in quarantine", zap.String("topic", topic), zap.Error(err))
+		if err := q.within(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.TryAgain(call, topic, most) }); err != nil {
+			q.log.Warn("events stay in quarantine", zap.String("topic", topic), zap.Error(err))
 		}
 	}
 }
@@ -40,22 +40,22 @@ func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 // once.
 func (q *quarantine) notReleased(ctx context.Context, groups []checkpoint.Group, list []checkpoint.Quarantined, ids []int64, why error) error {
 	if len(groups) > 1 {
-		return q.opt.Store.Unreleased(ctx, ids, 0)
+		return q.opt.Quarantine.Store.Unreleased(ctx, ids, 0)
 	}
 	if groups[0].All { // the first one says it for all
-		if err := q.opt.Store.NotTried(ctx, ids[:1], 0, explained(why)); err != nil || len(ids) == 1 {
+		if err := q.opt.Quarantine.Store.NotTried(ctx, ids[:1], 0, explained(why)); err != nil || len(ids) == 1 {
 			return err
 		}
-		return q.opt.Store.Unreleased(ctx, ids[1:], -1)
+		return q.opt.Quarantine.Store.Unreleased(ctx, ids[1:], -1)
 	}
 	if e, ok := errors.AsType[*sink.DeliveryError](why); ok && e.Class == sink.Poison {
-		return q.opt.Store.Unreleased(ctx, ids, 5*time.Second) // it is refused for the same reason as before
+		return q.opt.Quarantine.Store.Unreleased(ctx, ids, 5*time.Second) // it is refused for the same reason as before
 	}
 	var head int64 // what the others wait for from now on; zero: they do already
 	if !slices.ContainsFunc(list, func(e checkpoint.Quarantined) bool { return e.State != checkpoint.StateBehind }) {
 		head = ids[0]
 	}
-	return q.opt.Store.NotTried(ctx, ids, head, explained(why))
+	return q.opt.Quarantine.Store.NotTried(ctx, ids, head, explained(why))
 }
 
 // split tells the records that are there from the rest.

@@ -1,0 +1,141 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/slot"
+)
+
+// planOf is nil for a table that is no outbox.
+func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error) {
+	plan, known := p.plans[c.Relation]
+	if known {
+		return plan, nil
+	}
+	plan, err := p.findPlan(ctx, c)
+	if err != nil {
+		if reject, ok := errors.AsType[*event.Reject](err); ok {
+			reject.LSN = c.Transaction.CommitLSN // the table is at fault; here is where
+		}
+		return nil, err
+	}
+	p.plans[c.Relation] = plan
+	return plan, nil
+}
+
+// findPlan finds out which outbox table a relation is: by its OID, by the name that it
+// had when the row was written (the table may have been replaced since), or as a
+// partition.
+func (p *pump) findPlan(ctx context.Context, c *decoder.Change) (route.Plan, error) {
+	translator, rel := p.opt.Translator, c.Relation
+	if len(translator.Tables()) == 0 {
+		return nil, nil // only logical messages are events
+	}
+	table, ok := p.tables.index[rel.OID]
+	if !ok {
+		if table, ok = translator.Lookup(rel.Namespace, rel.Name); ok {
+			p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		}
+	}
+	if !ok {
+		root, published, exists, err := p.findRoot(ctx, rel)
+		if err != nil {
+			return nil, err
+		}
+		if !exists {
+			root = slot.Table{Schema: rel.Namespace, Name: rel.Name}
+		}
+		table, ok = translator.Lookup(root.Schema, root.Name)
+		if adopter, can := translator.(route.Adopter); can && !ok && (!exists || p.tables.gone[rel.OID] == "" && (published || !p.ownNames)) {
+			if adopted, err := p.adopt(ctx, adopter, rel, root); err != nil {
+				return nil, err
+			} else if adopted {
+				return p.findPlan(ctx, c)
+			}
+		}
+		switch {
+		case exists && ok:
+		case p.tables.gone[rel.OID] != "":
+			return nil, &unconfiguredError{rel.OID, p.tables.gone[rel.OID], rel.Namespace + "." + rel.Name}
+		case exists && published, !p.ownNames:
+			// Another application's table, in a publication that has more tables than ours;
+			// or a new one that is not configured yet; or a copy of the outbox that was dropped again.
+			defer p.blocked.Store(p.blocked.Swap(true))
+			p.publication.noteUnconfigured(ctx, rel, root, exists, c.LSN)
+			return nil, nil
+		default:
+			// Dropped since, or detached from its table, or taken out of the
+			// publication: what it was can only be told by its looks. A partition of
+			// an outbox table has the columns of one.
+			for table = range translator.Tables() {
+				plan, err := p.compile(ctx, rel, table)
+				if _, differs := errors.AsType[*event.Reject](err); !differs {
+					return plan, err // an error here says that the relay could not look
+				}
+			}
+			if !exists {
+				return nil, &unknownRelationError{rel, c.Transaction.CommitLSN} // a partition may have had other columns
+			}
+			// Outbox tables are known by their OIDs, whatever became of their names and columns.
+			return nil, nil
+		}
+	}
+	return p.compile(ctx, rel, table)
+}
+
+// adopt lets a connector's translator ask the catalog, too.
+func (p *pump) adopt(ctx context.Context, adopter route.Adopter, rel *decoder.Relation, root slot.Table) (bool, error) {
+	defer p.blocked.Store(p.blocked.Swap(true))
+	return adopter.Adopt(ctx, rel, root.Schema, root.Name)
+}
+
+// compile makes a plan. For that, a connector's translator asks the catalog, until it has an answer.
+func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (route.Plan, error) {
+	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
+	plan, err := p.opt.Translator.Compile(ctx, rel, table)
+	if err == nil {
+		p.warnOfHeaders(rel, table, plan)
+	}
+	return plan, err
+}
+
+// findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an
+// answer.
+func (p *pump) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
+	defer p.blocked.Store(p.blocked.Swap(true))
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	for {
+		root, published, exists, err = p.monitor.Root(ctx, rel.OID)
+		if err == nil || ctx.Err() != nil {
+			return root, published, exists, err
+		}
+		p.log.Warn("cannot look up a relation", zap.String("relation", rel.Namespace+"."+rel.Name), zap.Error(err))
+		if err := retry.Wait(ctx, backoff.Next()); err != nil {
+			return slot.Table{}, false, false, err
+		}
+	}
+}
+
+type unknownRelationError struct {
+	rel    *decoder.Relation
+	commit pglogrepl.LSN
+}
+
+func (e *unknownRelationError) Error() string {
+	return fmt.Sprintf("relation %s.%s (OID %d) no longer exists, and may have been a partition of an outbox table whose columns had other names", e.rel.Namespace, e.rel.Name, e.rel.OID)
+}
+
+func (e *unknownRelationError) Hint() string {
+	return fmt.Sprintf(`if it was none: stop walpost, pass this one transaction with "walpost slot advance --to %s --leave-gap", and start it again; "walpost recover" publishes its events from the table, and "walpost recover --give-up REASON" closes the gap; `+
+		"then limit the publication to the outbox tables, so that no other table can get in here", e.commit+1)
+}
