@@ -364,7 +364,7 @@ func (l *lane) refusal() error {
 	case l.hold != nil:
 		return l.hold.Err
 	case l.leader < 0:
-		return failure(l.topic.name, l.partition, l.leaderless(), "no broker leads it")
+		return failure(l.topic.name, l.partition, l.leaderless(), leaderMissing.String())
 	}
 	return nil
 }

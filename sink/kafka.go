@@ -431,6 +431,9 @@ func (k *Kafka) Status() Status {
 		s.Holds = append(s.Holds, h)
 	}
 	s.HoldCount = len(s.Holds)
+	if s.HoldCount == 0 && k.records > 0 && time.Since(k.lastAck) > time.Second {
+		s.Unsent = k.unsent()
+	}
 	sort.Slice(s.Holds, func(i, j int) bool {
 		a, b := &s.Holds[i], &s.Holds[j]
 		return cmp.Or(

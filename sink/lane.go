@@ -83,33 +83,18 @@ type broker struct {
 // answer is what lets batches grow.
 func (b *broker) open() bool { return b.underWay == 0 || b.cut && b.underWay < 2 }
 
-// awaitsCount says that the lane may begin no new batch, because its records may belong into other
-// partitions. updateTopic offers it again. A batch that may have been stored goes again all the same.
-func (l *lane) awaitsCount() bool {
-	return (l.topic.repartitioning || l.topic.countDoubted) && l.maybeStored == 0
-}
-
 // offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
-	if l.state != idle || l.queue.count == 0 || l.noPartition {
+	if l.state != idle || l.queue.count == 0 {
 		return
 	}
-	if l.awaitsCount() {
+	b, o := k.laneObstacle(l)
+	if o == leaderMissing && !k.cannotBegin(l, l.leaderless(), o.String()) {
+		k.delay(l, k.timing.backoff(Passing, l.attempts))
+		k.askMetadata()
+	}
+	if o != noObstacle {
 		return
-	}
-	if l.topic.hold != nil {
-		return // one unknown topic would fail the whole request; updateTopic offers it again
-	}
-	b := k.brokers[l.leader]
-	if b == nil {
-		if !k.cannotBegin(l, l.leaderless(), "no broker leads it") {
-			k.delay(l, k.timing.backoff(Passing, l.attempts))
-			k.askMetadata()
-		}
-		return
-	}
-	if !k.mayWrite(l) {
-		return // registerPiece offers it again, or holds it
 	}
 	if l.needsNewEpoch {
 		k.bumpEpoch(l)

@@ -83,15 +83,6 @@ type sender struct {
 	index   map[string]int // of topics in the request
 }
 
-// mustWait says whether the broker may get no request now, whatever there is to send.
-func (s *sender) mustWait(b *broker, troubled bool) bool {
-	return !s.kafka.producer.known || // the cluster has given no session yet
-		s.kafka.wantsEpoch || // a new session is on its way
-		!troubled && !b.open() || // enough requests are under way
-		b.doubtful || // another broker may have its address now
-		time.Now().Before(b.throttled)
-}
-
 // take waits for lanes and takes as many as fit a request. It reports false
 // when the sink is closed.
 func (s *sender) take(b *broker, troubled bool) bool {
@@ -104,7 +95,7 @@ func (s *sender) take(b *broker, troubled bool) bool {
 	}
 	s.lanes, s.counts = s.lanes[:0], s.counts[:0]
 	for {
-		for !k.closed && (len(*list) == 0 || s.mustWait(b, troubled)) {
+		for !k.closed && (len(*list) == 0 || k.brokerObstacle(b, troubled) != noObstacle) {
 			cond.Wait()
 		}
 		if k.closed {
@@ -156,7 +147,7 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 		return false // repartition emptied it, or it is in the list twice
 	}
 	l.state = idle
-	if l.leader != b.id || l.troubled != troubled || l.topic.hold != nil || l.awaitsCount() {
+	if leader, _ := k.laneObstacle(l); leader != b || l.troubled != troubled {
 		k.offer(l)
 		return false
 	}

@@ -116,6 +116,7 @@ type Status struct {
 	Beat               time.Time // last turn of the sink's own loop: it is alive
 	Holds              []Hold    // worst first, at most MaxHolds; HoldCount has them all
 	HoldCount          int
+	Unsent             string // why a partition is not sent, where nothing is held and no ack has come for a second; else empty
 	Records            uint64 // acked so far
 	Cluster            string // the id that the cluster gave last; empty: none
 	Moved              error  // the configured addresses lead to another cluster, and events still go to this one; nil: they do not

@@ -293,6 +293,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		s.tell("postgres_silent", fmt.Sprintf("no message from PostgreSQL for %s", silence), "look at that server, and at what is between the two; the connection is made anew by itself")
 	case events > 0 && now.Sub(later(t.lastAck, s.OldestPending.Add(-s.ClockSkew), s.Since)) > silence:
 		s.tell("kafka_silent", fmt.Sprintf("events are pending and Kafka acknowledged none for %s", silence), "look at the log of the brokers")
+		if s.Sink.Unsent != "" {
+			s.Detail += "; " + s.Sink.Unsent
+		}
 	case s.PublicationOK != nil && !*s.PublicationOK:
 		s.tell("publication", "the publication does not publish the outbox tables", `"walpost status" says what is wrong with it, and what mends it`)
 	case s.Slot != nil && s.Slot.Standstill != nil && now.Sub(s.Slot.Standstill.Since) > standstill:
