@@ -83,7 +83,7 @@ const fromNeighbours = `
   from walpost.checkpoint c` + areNeighbours
 
 const areNeighbours = `
- where c.slot <> $1 and ` + hasGivenTables + `
+ where ` + ofOtherRelay + ` and ` + hasGivenTables + `
    and coalesce((select kafka_cluster from walpost.checkpoint where slot = $1), '') in ('', c.kafka_cluster)`
 
 // Neighbour is another slot that publishes the same tables.
@@ -99,6 +99,9 @@ func (n *Neighbour) Polls() bool { return strings.Contains(n.Slot, ".") }
 // RelayFlags name the relay of a slot, or of a cursor, on the command line.
 func RelayFlags(slot string) string {
 	name, _, polls := strings.Cut(slot, ".") // behind it comes .poll, and a slot's name has no dot
+	if _, _, of := ShareOf(slot); of > 1 {
+		return "--source poll --slot " + shell.Quote(name) + " --shares " + strconv.Itoa(of)
+	}
 	if polls {
 		return "--source poll --slot " + shell.Quote(name)
 	}

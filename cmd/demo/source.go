@@ -51,7 +51,7 @@ const (
 func (d *demonstration) behind(ctx context.Context, conn *pgx.Conn, instance *wire.Instance) (func() (over bool, at string, err error), error) {
 	if d.polls() {
 		return func() (bool, string, error) {
-			left, _, err := poll.Waiting(ctx, conn, d.names.cursor(), d.table(), 1)
+			left, _, err := poll.Waiting(ctx, conn, d.names.cursor(), d.table(), nil, 1)
 			return left == 0, fmt.Sprintf("%d events", instance.Snapshot().EventsPublished), err
 		}, nil
 	}
@@ -78,7 +78,7 @@ const mostWaiting = 10_000
 // lag is what PostgreSQL keeps for the relay, or how many rows wait for it.
 func (d *demonstration) lag(ctx context.Context, conn *pgx.Conn) (string, error) {
 	if d.polls() {
-		rows, _, err := poll.Waiting(ctx, conn, d.names.cursor(), d.table(), mostWaiting)
+		rows, _, err := poll.Waiting(ctx, conn, d.names.cursor(), d.table(), nil, mostWaiting)
 		return fmt.Sprintf("%d events", rows), err
 	}
 	var bytes int64

@@ -35,6 +35,8 @@ type app struct {
 	given   *given         // nil before load
 	running *wire.Instance // the relay that a command runs itself; nil: none
 
+	share string // the one for which the command works now; empty: all, or there are none
+
 	connector      *connectorconfig.Spec // what load has read of a connector's file; nil: none
 	connectorState string                // what a running Kafka Connect says of the connector; empty: nothing
 	storage        takeover.Storage      // of the connector's position
@@ -64,6 +66,9 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		}
 	}
 	a.warned = true
+	if a.share != "" {
+		cfg = wire.OfShare(cfg, a.share)
+	}
 	return cfg, nil
 }
 

@@ -293,7 +293,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 // drillConfig is the configuration with the drill's names.
 func drillConfig(cfg *config.Config, spec drill.Spec) *config.Config {
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Snapshot = spec.Source, spec.Name, config.SnapshotNone
-	cfg.Postgres.MarkColumn = ""
+	cfg.Postgres.MarkColumn, cfg.Postgres.Shares = "", 1
 	cfg.Postgres.Tables = []config.Table{{Schema: spec.Name, Name: "outbox_events"}}
 	cfg.Topic, cfg.Topics = spec.Topic, config.Topics{Partitions: -1, ReplicationFactor: -1}
 	cfg.Sink, cfg.Admin, cfg.Debezium, cfg.Retention = config.SinkKafka, config.Admin{}, config.Debezium{}, config.Retention{}

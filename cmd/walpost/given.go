@@ -28,7 +28,7 @@ type givenFlag struct{ name, value string }
 
 func givenTo(cmd *cobra.Command, cfg *config.Config) *given {
 	g := &given{root: cmd.Root(), slot: strings.TrimSuffix(cfg.Postgres.Slot, config.PollSuffix), polls: cfg.Source == config.SourcePoll}
-	for _, name := range []string{config.FileFlag, "debezium", "worker", "source", "slot", "publication", "mark-column"} {
+	for _, name := range []string{config.FileFlag, "debezium", "worker", "source", "slot", "publication", "mark-column", "shares"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
 			g.flags = append(g.flags, givenFlag{name, flag.Value.String()})
 		} else if name == "source" && g.polls && cmd.Flags().Changed("slot") { // the name alone could be that of a slot

@@ -111,6 +111,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		CheckIDs:  wire.CheckIDs(cfg),
 		Messages:  cfg.Messages(),
 		Marks:     cfg.Postgres.MarkColumn,
+		Shares:    cfg.Postgres.Shares,
 		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,
@@ -136,10 +137,20 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
 		return err
 	}
-	ended := func(error) {}
+	var ends []func(error)
+	ended := func(err error) {
+		for _, end := range ends {
+			end(err)
+		}
+	}
 	if f.copy {
-		if ended, err = a.leaveToOriginal(cmd, cfg, f.reason); err != nil {
-			return err
+		for _, share := range sharesOf(cfg) {
+			end, err := a.leaveToOriginal(cmd, wire.OfShare(cfg, share), f.reason)
+			if err != nil {
+				ended(err)
+				return err
+			}
+			ends = append(ends, end)
 		}
 	}
 	result, err := run(cmd.Context(), conn, opt)

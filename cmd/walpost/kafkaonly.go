@@ -54,6 +54,16 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Postgres.Shares > 1 {
+		shares, err := a.concerned(cmd.Context(), cfg, func(conn *pgx.Conn, share string) (bool, error) {
+			sum, err := checkpoint.SumKafkaOnly(cmd.Context(), conn, share)
+			return sum.Events > 0, err
+		})
+		if err != nil {
+			return err
+		}
+		return a.inShares(shares, func() error { return a.kafkaOnly(cmd, reason, plan) })
+	}
 	at, err := pg.ParseDSN(cfg.Postgres.DSN)
 	if err != nil {
 		return setupExit(err)

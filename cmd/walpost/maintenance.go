@@ -134,6 +134,9 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 	if err != nil {
 		return err
 	}
+	if cfg.Postgres.Shares > 1 {
+		return a.inShares(sharesOf(cfg), func() error { return a.onMaintenance(cmd, op, do) })
+	}
 	conn, err := a.operatorConn(cmd.Context(), cfg, "maintenance")
 	if err != nil {
 		return err

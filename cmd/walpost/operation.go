@@ -163,7 +163,11 @@ func arguments(cmd *cobra.Command) []string {
 // warnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
 // never existed, as if all were well.
 func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, cfg.Postgres.Slot, a.namedTables(cfg))); ok && unknown.Kind == slot.ErrNotFound {
+	name := sharesOf(cfg)[0]
+	if cfg.Source == config.SourcePoll && a.warnOfOtherShares(ctx, conn, name) {
+		return
+	}
+	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, name, a.namedTables(cfg))); ok && unknown.Kind == slot.ErrNotFound {
 		a.warn(unknown.Text, unknown.Way)
 	}
 }

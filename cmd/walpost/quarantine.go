@@ -133,6 +133,9 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 		r.sel.Numbers = append(r.sel.Numbers, id)
 	}
 	ctx := cmd.Context()
+	if cfg.Postgres.Shares > 1 && cmd.Name() != "list" && cmd.Name() != "export" {
+		return r.inShares(ctx, func() error { return a.quarantine(cmd, f, args, do) })
+	}
 	if r.conn, err = a.operatorConn(ctx, cfg, "quarantine"); err != nil {
 		return err
 	}
@@ -193,18 +196,24 @@ func printable(b []byte) string {
 }
 
 func (r *quarantineRun) list(ctx context.Context) error {
-	summary, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
-	if err != nil {
-		return err
-	}
-	found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, r.flags.limit)
-	if err != nil {
-		return err
-	}
-	events := make([]quarantinedEvent, len(found))
-	for i := range found {
-		if events[i], err = r.event(ctx, &found[i]); err != nil {
+	var summary checkpoint.QuarantineSummary
+	events := []quarantinedEvent{}
+	for _, r.slot = range sharesOf(r.cfg) {
+		own, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
+		if err != nil {
 			return err
+		}
+		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
+		found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, r.flags.limit-len(events))
+		if err != nil {
+			return err
+		}
+		for i := range found {
+			e, err := r.event(ctx, &found[i])
+			if err != nil {
+				return err
+			}
+			events = append(events, e)
 		}
 	}
 	if r.app.json() {
@@ -229,7 +238,7 @@ func (r *quarantineRun) list(ctx context.Context) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(r.app.stdout, "%d events, of which %d are held behind others; \"walpost quarantine show ID\" tells what to do\n", summary.Events, summary.Behind)
+	_, err := fmt.Fprintf(r.app.stdout, "%d events, of which %d are held behind others; \"walpost quarantine show ID\" tells what to do\n", summary.Events, summary.Behind)
 	return err
 }
 
@@ -287,7 +296,16 @@ func (r *quarantineRun) show(ctx context.Context) error {
 }
 
 func (r *quarantineRun) export(ctx context.Context) error {
-	for {
+	for _, r.slot = range sharesOf(r.cfg) {
+		if err := r.exportShare(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *quarantineRun) exportShare(ctx context.Context) error {
+	for r.sel.After = 0; ; {
 		found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, 100)
 		if err != nil || len(found) == 0 {
 			return err

@@ -101,6 +101,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Postgres.Shares > 1 {
+		return a.recoverShares(cmd, cfg, f)
+	}
 	config, err := pg.ParseDSN(cfg.Postgres.DSN)
 	if err != nil {
 		return setupExit(err)

@@ -65,6 +65,9 @@ func (a *app) status(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Postgres.Shares > 1 {
+		return a.sharesStatus(cmd, cfg)
+	}
 	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
 	if err != nil {
 		return setupExit(err)

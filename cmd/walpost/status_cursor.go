@@ -128,7 +128,7 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 		return setupExit(pg.Describe(err))
 	}
 	if v.cursor != nil {
-		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], mostWaiting); err != nil {
+		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting); err != nil {
 			return setupExit(err)
 		}
 		if v.quarantine, err = checkpoint.ReadQuarantine(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {

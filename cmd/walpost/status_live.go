@@ -70,7 +70,7 @@ func askInstance(ctx context.Context, listen, slot string) *admin.Status {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	url := "http://" + net.JoinHostPort(host, port) + "/status.json"
+	url := "http://" + net.JoinHostPort(host, port) + "/status.json?slot=" + slot
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil

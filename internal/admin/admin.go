@@ -26,7 +26,7 @@ const (
 	grace    = time.Second // of answers under way at the end
 )
 
-// Options of a Server; all but Log, Way and WALGuard are required.
+// Options of a Server; all but Log, Way, WALGuard and Shares are required.
 type Options struct {
 	Listen   string // host:port; an empty host is every address
 	Snapshot func() relay.Snapshot
@@ -35,6 +35,9 @@ type Options struct {
 	Log      *zap.Logger
 	Way      func(hint string) string // completes the commands in a hint; nil: they stay
 	WALGuard func() *WALGuard
+	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
+	// gives each to Observe.
+	Shares map[string]func() relay.Snapshot
 }
 
 // Server is the admin listener.
@@ -47,6 +50,7 @@ type Server struct {
 	http     *http.Server
 	alive    *singleflight.Query[error]
 	snapshot *singleflight.Query[relay.Snapshot]
+	shares   map[string]*singleflight.Query[relay.Snapshot]
 }
 
 // ListenError says that the address cannot be used.
@@ -76,11 +80,17 @@ func New(opt Options) (*Server, error) {
 		opt: opt, log: opt.Log,
 		alive:    &singleflight.Query[error]{Ask: opt.Live, Timeout: patience},
 		snapshot: &singleflight.Query[relay.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
+		shares:   make(map[string]*singleflight.Query[relay.Snapshot]),
 	}
 	if opt.Way == nil {
 		s.opt.Way = asIs
 	}
-	opt.Metrics.Observe(func() metrics.Values { return values(opt.Snapshot()) })
+	for name, snapshot := range opt.Shares {
+		s.shares[name] = &singleflight.Query[relay.Snapshot]{Ask: snapshot, Timeout: patience}
+	}
+	if opt.Shares == nil {
+		Observe(opt.Metrics, opt.Snapshot)
+	}
 	listener, err := net.Listen("tcp", opt.Listen)
 	if err != nil {
 		return nil, &ListenError{opt.Listen, err}
@@ -102,6 +112,11 @@ func New(opt Options) (*Server, error) {
 		ErrorLog:          s.stdlog(),
 	}
 	return s, nil
+}
+
+// Observe lets the gauges tell of a relay.
+func Observe(m *metrics.Metrics, snapshot func() relay.Snapshot) {
+	m.Observe(func() metrics.Values { return values(snapshot()) })
 }
 
 func asIs(hint string) string { return hint }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"time"
@@ -96,7 +97,7 @@ func (s *Server) status(r *http.Request) (int, any) {
 			"hint":  "run walpost status on the machine (or in the pod) itself; or let it listen to this machine alone: admin.listen=127.0.0.1:8642",
 		}
 	}
-	snapshot, ok := s.snapshot.Get(r.Context())
+	snapshot, ok := cmp.Or(s.shares[r.URL.Query().Get("slot")], s.snapshot).Get(r.Context())
 	if !ok {
 		return http.StatusServiceUnavailable, map[string]any{"error": locked}
 	}

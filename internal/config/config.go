@@ -97,6 +97,7 @@ type Postgres struct {
 	Snapshot        string        // SnapshotNone or SnapshotInitial
 	SnapshotOrder   string        // column or expression; empty: the table tells
 	MarkColumn      string        // with SourcePoll: has the time when a row was published; empty: there is none
+	Shares          int           // with MarkColumn: into how many parts the aggregates are divided
 }
 
 // Kafka is where events go.

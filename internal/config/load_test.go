@@ -56,7 +56,7 @@ func TestDefaults(t *testing.T) {
 			Slot: "walpost", Publication: "walpost",
 			Tables:         []Table{{Schema: "public", Name: "outbox_events"}},
 			StatusInterval: 10 * time.Second, ConfirmInterval: 100 * time.Millisecond, PollInterval: 10 * time.Second,
-			Snapshot: SnapshotNone,
+			Snapshot: SnapshotNone, Shares: 1,
 		},
 		Kafka: Kafka{
 			ClientID: "walpost-walpost", Compression: "none",
@@ -105,7 +105,7 @@ func TestEverythingSet(t *testing.T) {
 				},
 			},
 			StatusInterval: 5 * time.Second, ConfirmInterval: 50 * time.Millisecond, PollInterval: time.Minute,
-			Snapshot: SnapshotInitial, SnapshotOrder: "version",
+			Snapshot: SnapshotInitial, SnapshotOrder: "version", Shares: 1,
 		},
 		Kafka: Kafka{
 			Brokers:  []string{"kafka-1:9092", "kafka-2:9092", "[::1]:9094"},
@@ -135,7 +135,7 @@ func TestEverythingSet(t *testing.T) {
 	}
 	for _, s := range got.Settings() {
 		unset := strings.HasPrefix(s.Name, "kafka.tls.") && s.Name != "kafka.tls.enabled" && s.Name != "kafka.tls.server_name" ||
-			s.Name == "kafka.sasl.allow_plaintext" || s.Name == "postgres.mark_column" || strings.HasPrefix(s.Name, "debezium.")
+			s.Name == "kafka.sasl.allow_plaintext" || s.Name == "postgres.mark_column" || s.Name == "postgres.shares" || strings.HasPrefix(s.Name, "debezium.")
 		if got := s.Origin != "default"; got == unset {
 			t.Errorf("%s has the origin %q: a new option is set in testdata/good.yaml, and in want above", s.Name, s.Origin)
 		}

@@ -75,6 +75,11 @@ func Options() []Option {
 			Help: "with source poll, for a table that may not be altered: the column, such as published_at, in which each published row gets the time",
 			at:   func(c *Config) any { return &c.Postgres.MarkColumn },
 		},
+		{
+			Name: "postgres.shares", Flag: "shares", Group: groupPostgres, Default: "1", Global: true,
+			Help: "with a mark column: into how many shares the aggregates are divided, so that as many instances can publish; at most 16",
+			at:   func(c *Config) any { return &c.Postgres.Shares },
+		},
 
 		{
 			Name: "kafka.brokers", Flag: "brokers", Group: groupKafka, Global: true,

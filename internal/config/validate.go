@@ -84,6 +84,13 @@ func (l *loader) set(name string) bool { return l.cfg.origins[name].Text != from
 func (l *loader) checkPostgres() {
 	p := &l.cfg.Postgres
 	l.checkDSN()
+	switch {
+	case l.bad["postgres.shares"]:
+	case p.Shares < 1 || p.Shares > mostShares:
+		l.failAt("postgres.shares", "is out of range", "use 1 to 16: each share is a relay with connections of its own")
+	case p.Shares > 1 && p.MarkColumn == "":
+		l.failAt("postgres.shares", "only rows with marks are divided into shares", "leave it out, or set postgres.mark_column")
+	}
 	if !l.bad["postgres.slot"] && !validSlot(p.Slot) {
 		l.failAt("postgres.slot", quote(p.Slot)+" is not a slot name", "use a-z, 0-9 and _, at most 63 of them")
 	}
@@ -267,6 +274,9 @@ func (l *loader) checkRelay() {
 	}
 	l.checkListen()
 }
+
+// mostShares bounds the connections of an instance that has all shares.
+const mostShares = 16
 
 // PollSuffix ends the name of a cursor: what is kept for it is not that of a slot, which can have
 // no dot in its name.

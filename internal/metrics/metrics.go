@@ -22,6 +22,8 @@ type Options struct {
 	Revision  string
 	MaxTopics int  // distinct topic labels; the rest is "other". Default 200
 	NoTopics  bool // all of them are "other"
+	// Beside are the metrics of another relay in this process. They serve these, too, and they alone tell of the process.
+	Beside *Metrics
 }
 
 // Metrics holds the registry. Its methods are safe for concurrent use.
@@ -69,6 +71,9 @@ func New(opt Options) *Metrics {
 		gauges:     make(map[string]*prometheus.Desc),
 		reasons:    newBounded(maxReasons, func(label string) string { return label }),
 	}
+	if opt.Beside != nil {
+		m.registry = opt.Beside.registry
+	}
 	slot := prometheus.Labels{"slot": opt.Slot}
 	register := prometheus.WrapRegistererWith(slot, m.registry)
 	for _, d := range definitions() {
@@ -84,8 +89,10 @@ func New(opt Options) *Metrics {
 			m.gauges[d.name] = prometheus.NewDesc(name, d.help, d.labels, nil)
 		}
 	}
-	register.MustRegister((*gauges)(m), collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	register.MustRegister((*gauges)(m))
+	if opt.Beside == nil {
+		register.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	}
 	m.received = m.counters["events_received_total"].WithLabelValues()
 	m.duplicates = m.counters["broker_duplicates_total"].WithLabelValues()
 	m.sequence = m.counters["sequence_errors_total"].WithLabelValues()

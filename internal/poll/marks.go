@@ -166,7 +166,7 @@ func (c *cursor) mark(ctx context.Context) {
 func (o *outbox) unmarked(source string, next int64, values string, most int) string {
 	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
 	return "select null, " + strconv.FormatInt(next-1, 10) + " + row_number() over (order by w." + number + "), w." + number + "::text, " + o.startedSQL() + ", v.* from (select * from " +
-		table + " where " + pg.QuoteIdent(o.marks) + " is null and " + number + " not in (select unnest(marks) from walpost.poll_cursor where source = " + pg.QuoteLiteral(source) + ")" +
+		table + " where " + o.waits() + " and " + number + " not in (select unnest(marks) from walpost.poll_cursor where source = " + pg.QuoteLiteral(source) + ")" +
 		" order by " + number + " limit " + strconv.Itoa(most) + ") w" + values + " order by w." + number
 }
 
@@ -179,8 +179,8 @@ func (o *outbox) handedOver(next int64, rows []int64, values string, most int) s
 
 // countMarked finds the end of what is there now: see present.
 func (s *Stream) countMarked(ctx context.Context) error {
-	rows, err := s.count(ctx, "select count(*) from "+pg.QuoteQualified(s.outbox.table.Schema, s.outbox.table.Name)+" where "+pg.QuoteIdent(s.outbox.marks)+
-		" is null and "+pg.QuoteIdent(s.outbox.number)+" not in (select unnest(marks) from walpost.poll_cursor where source = "+pg.QuoteLiteral(s.cursor.name)+")")
+	rows, err := s.count(ctx, "select count(*) from "+pg.QuoteQualified(s.outbox.table.Schema, s.outbox.table.Name)+" where "+s.outbox.waits()+
+		" and "+pg.QuoteIdent(s.outbox.number)+" not in (select unnest(marks) from walpost.poll_cursor where source = "+pg.QuoteLiteral(s.cursor.name)+")")
 	if err != nil {
 		return pg.Describe(err)
 	}
@@ -278,7 +278,7 @@ func (s *Stream) handed() (rows int, end int64, err error) {
 }
 
 // CheckMarks refuses a second cursor for the same marks: a row that one relay has published, and marked, is none for the other. used
-// says that only those cursors count from which a relay has polled.
+// says that only those cursors count from which a relay has polled. Shares of one cursor have different rows, if their number is the same.
 func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, column string, used bool) error {
 	if column == "" {
 		return nil
@@ -287,8 +287,13 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Tab
 	if err != nil {
 		return err
 	}
+	cursor, _, of := checkpoint.ShareOf(name)
 	for _, other := range others {
-		if other.Source != name && other.MarkColumn == column && (other.Used || !used) {
+		switch same, _, was := checkpoint.ShareOf(other.Source); {
+		case same == cursor && was == of, other.MarkColumn != column, used && !other.Used:
+		case same == cursor:
+			return otherNumber(name, other.Source)
+		default:
 			return &slot.Error{
 				Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q has the marks in column %s of table %s: with a second one, each relay would publish only a part of the rows", other.Source, column, table),
 				Way: "if this relay takes the place of the other one, it goes on with that cursor, and what is in quarantine there: " + checkpoint.RelayFlags(other.Source) +
@@ -296,7 +301,7 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Tab
 			}
 		}
 	}
-	return nil
+	return checkFinished(ctx, conn, name)
 }
 
 // A row needs a time that stays: how long events wait is told by it. Where no default says when a row was written, this is the

@@ -204,7 +204,7 @@ func TestWaitingSince(t *testing.T) {
 			}
 			waiting := func() (since time.Time) {
 				t.Helper()
-				rows, since, err := poll.Waiting(t.Context(), db, "walpost.poll", table, 10)
+				rows, since, err := poll.Waiting(t.Context(), db, "walpost.poll", table, nil, 10)
 				if err != nil || rows == 0 {
 					t.Fatalf("%d rows wait: %v", rows, err)
 				}

@@ -54,6 +54,8 @@ type Options struct {
 	Initial bool
 	// Marks is the column with the time when a row was published, for a table without a column tx. Empty: there is none.
 	Marks string
+	// Key is needed where Cursor is the name of a share.
+	Key Key
 	// Unmoved looks without taking: no lease, and the cursor stays where it is.
 	Unmoved bool
 	// LongMessage is the size above which a row is handed over as a Reader. Zero: none is.
@@ -161,6 +163,9 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 		}
 	}()
 	outbox, def, err := columnsOf(ctx, s.reader, opt.Table, opt.Marks, opt.Fits)
+	if err == nil {
+		err = outbox.share(opt.Cursor, def, opt.Key)
+	}
 	if err != nil {
 		return nil, err
 	}

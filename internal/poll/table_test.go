@@ -222,7 +222,7 @@ func TestCursorOfAnotherServer(t *testing.T) {
 		conn, err := pg.Connect(t.Context(), config(t, dsn), "status")
 		must.OK(t, err)
 		defer func() { _ = conn.Close(context.WithoutCancel(t.Context())) }()
-		if n, _, err := poll.Waiting(t.Context(), conn, "walpost.poll", table, 10); !errors.Is(err, slot.ErrForeign) {
+		if n, _, err := poll.Waiting(t.Context(), conn, "walpost.poll", table, nil, 10); !errors.Is(err, slot.ErrForeign) {
 			t.Errorf("%s: %d rows are said to wait, and %v", when, n, err)
 		}
 	}

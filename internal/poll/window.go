@@ -45,6 +45,7 @@ type outbox struct {
 	tx      int16  // the place of the column tx; zero: the rows have marks
 	unique  bool   // two rows cannot have one number
 	marks   string // has the time when a row was published; empty: tx tells what is new
+	ours    string // ends a condition: the row is of our share; empty: all are
 	writes  bool   // a look at the table may also write to the cursor
 
 	wide    []string // columns whose values can be large
@@ -197,9 +198,9 @@ func clamp(started, done, open time.Time) time.Time {
 
 // Waiting counts the rows of a table that the cursor has not passed yet, up to most, and says since when the oldest waits:
 // since its transaction began, or, where no column tells that, since a relay has found it, or has published the one before.
-// Zero: nothing tells.
-func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, most int) (rows int, since time.Time, err error) {
-	o, from, found, err := unpublished(ctx, conn, name, table)
+// Zero: nothing tells. Only a share needs key.
+func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key, most int) (rows int, since time.Time, err error) {
+	o, from, found, err := unpublished(ctx, conn, name, table, key)
 	if err != nil {
 		return 0, since, err
 	}
@@ -225,7 +226,7 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 }
 
 // unpublished gives the rows that the cursor has not passed as w, and when a relay has found the first of them.
-func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table) (o *outbox, from string, found *time.Time, err error) {
+func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key) (o *outbox, from string, found *time.Time, err error) {
 	var done snapshot
 	var marks string
 	var strange bool
@@ -236,11 +237,15 @@ func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Ta
 	if strange {
 		return nil, "", nil, stranger(name, at)
 	}
-	if o, _, err = columnsOf(ctx, conn, table, marks, nil); err != nil {
+	o, def, err := columnsOf(ctx, conn, table, marks, nil)
+	if err == nil {
+		err = o.share(name, def, key)
+	}
+	if err != nil {
 		return nil, "", nil, err
 	}
 	if marks != "" {
-		return o, pg.QuoteQualified(table.Schema, table.Name) + " w where " + pg.QuoteIdent(marks) + " is null", found, nil
+		return o, pg.QuoteQualified(table.Schema, table.Name) + " w where " + o.waits(), found, nil
 	}
 	from, err = o.between(done, "", 0)
 	return o, from, found, err
@@ -248,8 +253,8 @@ func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Ta
 
 // OnlyThere counts the rows that wait on an old primary, and that this server lacks. It looks at the newest ones, and gives their
 // highest number. Both servers give out the same numbers and transaction ids, so it compares the content. Where here is nil, all count.
-func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table) (rows int, highest int64, err error) {
-	o, from, _, err := unpublished(ctx, there, name, table)
+func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table, key Key) (rows int, highest int64, err error) {
+	o, from, _, err := unpublished(ctx, there, name, table, key)
 	if err != nil {
 		return 0, 0, err
 	}

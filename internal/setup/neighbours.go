@@ -119,6 +119,24 @@ func adoptByCursor(ctx context.Context, conn *pgx.Conn, opt Options) (note strin
 	return strings.Join(notes, "; "), nil
 }
 
+// checkNothingToTake refuses shares while a slot or cursor that was dropped has events in quarantine. A share cannot take these over:
+// it holds back only the events of its own aggregates.
+func checkNothingToTake(ctx context.Context, conn *pgx.Conn, opt Options) error {
+	list, err := neighbours(ctx, conn, opt.Slot, opt.Tables)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	there, err := existing(ctx, conn)
+	for _, other := range list {
+		if err == nil && other.Dropped && other.Events > 0 && !slices.Contains(there, other.Slot) {
+			e := stranded(opt.Slot, other)
+			e.Way = `shares cannot take them over: run "walpost init --shares 1" and "walpost run --shares 1", and empty the quarantine before you change the number`
+			return e
+		}
+	}
+	return err
+}
+
 func kind(name string) string {
 	if n := (checkpoint.Neighbour{Slot: name}); n.Polls() {
 		return "cursor"

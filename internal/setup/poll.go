@@ -85,23 +85,22 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		return nil, err
 	}
 	steps = append(steps, s)
-	cursor, err := planCursor(ctx, conn, opt)
-	if err != nil {
-		return nil, err
-	}
-	if steps = append(steps, cursor); cursor.State == Created {
-		systemID, err := poll.SystemID(ctx, conn)
+	first := len(steps) // the cursor, or that of each share
+	for _, name := range checkpoint.Shares(opt.Slot, opt.Shares) {
+		cursor, err := planCursor(ctx, conn, opt.ofShare(name))
 		if err != nil {
-			return nil, failed("identify the server", err)
+			return nil, err
 		}
-		last := &steps[len(steps)-1]
-		for _, t := range opt.Tables {
-			last.statements = append(last.statements, poll.CreateSQL(opt.Slot, t, opt.Marks, pg.QuoteLiteral(systemID)))
+		steps = append(steps, cursor)
+	}
+	if opt.Shares > 1 {
+		if err := checkNothingToTake(ctx, conn, opt.ofShare(steps[first].Object)); err != nil {
+			return nil, err
 		}
-		last.statements = append(last.statements, checkpoint.BeginSQL(opt.Slot)+" on conflict do nothing")
+		steps[first].statements = append(steps[first].statements, checkpoint.CreateWorkers)
 	}
 	older := 0
-	if cursor.State == Created && opt.Marks == "" {
+	if steps[first].State == Created && opt.Marks == "" {
 		for i, t := range opt.Tables {
 			if !polled[i] {
 				continue
@@ -125,25 +124,36 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		}
 		return pg.CheckSchemaOwners(ctx, conn.PgConn())
 	})
-	if err == nil {
-		err = markDatabase(ctx, conn, opt)
-	}
 	if err != nil {
 		return nil, err
 	}
-	if steps[len(steps)-1].Note, err = adoptByCursor(ctx, conn, opt); err != nil {
-		return nil, err
-	}
 	result := &Result{Older: older}
-	if cursor.State == Created {
-		if result.Gaps, err = checkpoint.OpenGaps(ctx, conn, opt.Slot); err != nil {
-			return nil, failed("read the gaps", err)
+	for _, cursor := range steps[first:] {
+		if err := markDatabase(ctx, conn, opt.ofShare(cursor.Object)); err != nil {
+			return nil, err
+		}
+		if cursor.State == Created {
+			gaps, err := checkpoint.OpenGaps(ctx, conn, cursor.Object)
+			if err != nil {
+				return nil, failed("read the gaps", err)
+			}
+			result.Gaps = append(result.Gaps, gaps...)
+		}
+	}
+	if opt.Shares <= 1 {
+		if steps[first].Note, err = adoptByCursor(ctx, conn, opt); err != nil {
+			return nil, err
 		}
 	}
 	for _, s := range steps {
 		result.Steps = append(result.Steps, s.Step)
 	}
 	return result, nil
+}
+
+func (opt Options) ofShare(name string) Options {
+	opt.Slot = name
+	return opt
 }
 
 // ours is what a table of ours has: a column seq.
@@ -182,13 +192,22 @@ func planCursor(ctx context.Context, conn *pgx.Conn, opt Options) (step, error) 
 	case err != nil:
 		return s, failed("look for the cursor", err)
 	case there == nil:
-		s.State, s.statements = Created, []string{checkpoint.CreateCursor}
+		systemID, err := poll.SystemID(ctx, conn)
+		if err != nil {
+			return s, failed("identify the server", err)
+		}
+		s.State, s.statements = Created, append([]string{checkpoint.CreateCursor}, beginCursor(opt, pg.QuoteLiteral(systemID))...)
 		return s, poll.CheckMarks(ctx, conn, opt.Slot, opt.Tables[0], opt.Marks, false)
 	case there.Outbox != opt.Tables[0].String():
 		s.State, s.statements = Upgraded, []string{poll.RenameSQL(opt.Slot, opt.Tables[0])}
 		return s, poll.Renamed(ctx, conn, opt.Slot, there.Outbox, opt.Tables[0])
 	}
 	return s, nil
+}
+
+// beginCursor makes the row of a cursor, and its checkpoint.
+func beginCursor(opt Options, systemID string) []string {
+	return []string{poll.CreateSQL(opt.Slot, opt.Tables[0], opt.Marks, systemID), checkpoint.BeginSQL(opt.Slot) + " on conflict do nothing"}
 }
 
 // PollSQL is everything that Poll would do in a database that has none of it, with the grants of the
@@ -245,14 +264,23 @@ func PollSQL(opt Options) (string, error) {
 		line(s + ";")
 	}
 	line("", "-- How far it is. What is committed from here on is published; what was there before, by:",
-		"-- walpost run --source poll --snapshot initial", checkpoint.CreateCursor+";",
-		poll.CreateSQL(opt.Slot, t, opt.Marks, "(select system_identifier::text from pg_control_system())")+";",
-		checkpoint.BeginSQL(opt.Slot)+" on conflict do nothing;", "", "commit;", "",
+		"-- walpost run --source poll --snapshot initial", checkpoint.CreateCursor+";")
+	for _, name := range checkpoint.Shares(opt.Slot, opt.Shares) {
+		for _, s := range beginCursor(opt.ofShare(name), "(select system_identifier::text from pg_control_system())") {
+			line(s + ";")
+		}
+	}
+	grants := append(checkpoint.Grants("walpost_relay"), "grant select, insert, update on walpost.poll_cursor to walpost_relay")
+	if opt.Shares > 1 {
+		line("", "-- The instances that divide the shares among them.", checkpoint.CreateWorkers+";")
+		grants = append(grants, checkpoint.GrantWorkers("walpost_relay"))
+	}
+	line("", "commit;", "",
 		"-- Roles. The relay needs neither REPLICATION nor a right to create:",
 		"--   create role walpost_relay login password '...';",
 		"--   grant connect on database ... to walpost_relay;",
 		"--   grant "+rights+" on "+name+" to walpost_relay;")
-	for _, grant := range append(checkpoint.Grants("walpost_relay"), "grant select, insert, update on walpost.poll_cursor to walpost_relay") {
+	for _, grant := range grants {
 		line("--   " + grant + ";")
 	}
 	line("-- The application inserts, and nothing else:")

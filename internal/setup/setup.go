@@ -30,6 +30,7 @@ type Options struct {
 	Payload      string // type of the payload column; default jsonb
 	// Marks is for Poll: the column with the time when a row was published. The table stays as it is then.
 	Marks    string
+	Shares   int  // with Marks: into how many the aggregates are divided
 	Failover bool // let standbys synchronize the slot, on 17 and later
 	// Checkpoint makes the tables in which a relay leaves what its successor
 	// needs to send nothing twice.

@@ -220,7 +220,7 @@ func (w *wiring) countInTable(ctx context.Context, conn *pgx.Conn, at *pgx.ConnC
 		}
 		aside = slices.DeleteFunc(aside, func(id string) bool { return here[id] })
 	}
-	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, t.Tables[0])
+	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, t.Tables[0], KeyOf(w.opt.Config))
 	if n := rows + len(aside); n > 0 {
 		gap.To = gap.From + pglogrepl.LSN(max(highest, 0)) + pglogrepl.LSN(n)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/poll"
 	"github.com/walpost/walpost/internal/relay"
@@ -27,7 +28,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
-			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
+			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval,
 		})
@@ -61,6 +62,22 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 	}
 	t := cfg.Postgres.Tables[0]
 	return checkpoint.Marks{Table: pg.QuoteQualified(t.Schema, t.Name), Column: pg.QuoteIdent(cfg.Postgres.MarkColumn)}
+}
+
+// KeyOf names the column that gives the records of a polled table their key.
+func KeyOf(cfg *config.Config) poll.Key {
+	return func(def *slot.Definition) string {
+		mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
+		if err != nil {
+			return ""
+		}
+		plan, err := mapper.Compile(relay.RelationOf(def), 0)
+		if err != nil {
+			return ""
+		}
+		_, _, key := plan.LookupColumns()
+		return key
+	}
 }
 
 // timeline is that of the server of the session; zero: it does not tell.

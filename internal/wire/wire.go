@@ -95,15 +95,9 @@ type Translation struct {
 
 // Instance is a relay with its admin listener, ready to run.
 type Instance struct {
-	relay *relay.Relay
-	admin *admin.Server // nil: off
-	// beside runs as long as the relay; may be nil.
-	beside  func(context.Context)
-	watch   func(context.Context) // for a newer primary
-	cleanup func(context.Context) // nil: rows stay for ever
-	// standbys looks at the slot on them; nil: there is no slot.
-	standbys func(context.Context)
-	guard    func(context.Context) // tells how much room there is for WAL; nil: nothing holds any back
+	run      func(intake, hard context.Context) error
+	snapshot func() relay.Snapshot
+	admin    *admin.Server // nil: off
 }
 
 // New builds an instance. It connects to nothing; its errors are faults of the
@@ -115,6 +109,33 @@ func New(opt Options) (*Instance, error) {
 		return nil, err
 	}
 	conn = pg.Renewed(conn, cfg.Reread("postgres.dsn"))
+	if cfg.Postgres.Shares > 1 {
+		return newWorker(opt, conn)
+	}
+	w, err := newWiring(opt, conn, newInstanceID(), newMetrics(opt, cfg.Postgres.Slot, nil))
+	if err != nil {
+		return nil, err
+	}
+	i := &Instance{run: w.run, snapshot: w.relay.Snapshot}
+	if cfg.Admin.Listen != "" {
+		if i.admin, err = admin.New(admin.Options{
+			Listen: cfg.Admin.Listen, Snapshot: w.relay.Snapshot, Live: w.relay.Live, Metrics: w.metrics, Log: log, Way: opt.Way, WALGuard: w.guarded.Load,
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return i, nil
+}
+
+func newInstanceID() string { return strings.ReplaceAll(uuid.NewString(), "-", "")[:12] }
+
+func newMetrics(opt Options, slot string, beside *metrics.Metrics) *metrics.Metrics {
+	return metrics.New(metrics.Options{Slot: slot, Version: opt.Version, Revision: opt.Revision, NoTopics: !opt.Config.Admin.TopicNames, Beside: beside})
+}
+
+// newWiring builds one relay.
+func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Metrics) (_ *wiring, err error) {
+	cfg, log := opt.Config, opt.Log
 	translation := opt.Translation
 	if translation == nil {
 		if translation, err = Own(cfg); err != nil {
@@ -124,8 +145,6 @@ func New(opt Options) (*Instance, error) {
 	if translation.Topics == nil && translation.Delivered != nil {
 		translation.Topics = translation.Delivered.Topics
 	}
-	m := metrics.New(metrics.Options{Slot: cfg.Postgres.Slot, Version: opt.Version, Revision: opt.Revision, NoTopics: !cfg.Admin.TopicNames})
-	instance := strings.ReplaceAll(uuid.NewString(), "-", "")[:12]
 	name := "walpost/" + cfg.Postgres.Slot + "/" + instance
 	if cfg.Sink == config.SinkStdout {
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
@@ -166,10 +185,8 @@ func New(opt Options) (*Instance, error) {
 		InitialOnly:      translation.SnapshotMode == modeInitialOnly,
 		Log:              log,
 	}
-	guard, standbys := w.guard, w.lookAtStandbys
 	switch cfg.Source {
 	case config.SourcePoll:
-		guard, standbys = nil, nil
 		w.polls(&options, instance)
 	case config.SourceMessage: // no table has the events
 		options.Initial, options.Refill, options.TablesSmall, options.GrowingColumn, options.CountMissing = nil, nil, nil, nil, nil
@@ -179,21 +196,7 @@ func New(opt Options) (*Instance, error) {
 		return nil, err
 	}
 	w.relay, w.staleGaps = r, make(map[int32]checkpoint.Gap)
-	i := &Instance{relay: r, watch: w.watch, guard: guard, standbys: standbys}
-	if translation.Heartbeat != nil && translation.HeartbeatQuery != "" {
-		i.beside = w.heartbeatQuery
-	}
-	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
-		i.cleanup = w.cleanup
-	}
-	if cfg.Admin.Listen != "" {
-		if i.admin, err = admin.New(admin.Options{
-			Listen: cfg.Admin.Listen, Snapshot: r.Snapshot, Live: r.Live, Metrics: m, Log: log, Way: w.opt.Way, WALGuard: w.guarded.Load,
-		}); err != nil {
-			return nil, err
-		}
-	}
-	return i, nil
+	return w, nil
 }
 
 // Own is what walpost's own configuration says.
@@ -238,22 +241,8 @@ func (i *Instance) Run(intake, hard context.Context) error {
 	group.Go(func() error { Processors(hard); return nil })
 	group.Go(func() error {
 		defer stop()
-		defer stopIntake(nil) // the cleanup ends with it
-		return i.relay.Run(intake, hard)
+		return i.run(intake, hard)
 	})
-	group.Go(func() error { i.watch(hard); return nil })
-	if i.guard != nil {
-		group.Go(func() error { i.guard(hard); return nil })
-	}
-	if i.standbys != nil {
-		group.Go(func() error { i.standbys(hard); return nil })
-	}
-	if i.beside != nil {
-		group.Go(func() error { i.beside(hard); return nil })
-	}
-	if i.cleanup != nil {
-		group.Go(func() error { i.cleanup(intake); return nil })
-	}
 	if i.admin != nil {
 		group.Go(func() error {
 			err := i.admin.Run(hard)
@@ -268,7 +257,41 @@ func (i *Instance) Run(intake, hard context.Context) error {
 }
 
 // Snapshot tells how things are.
-func (i *Instance) Snapshot() relay.Snapshot { return i.relay.Snapshot() }
+func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
+
+// run runs the relay, and what runs as long as it does.
+func (w *wiring) run(intake, hard context.Context) error {
+	cfg := w.opt.Config
+	beside := []func(context.Context){w.watch}
+	if cfg.Source != config.SourcePoll { // a cursor holds no WAL back
+		beside = append(beside, w.guard, w.lookAtStandbys)
+	}
+	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
+		beside = append(beside, w.heartbeatQuery)
+	}
+	var cleanup func(context.Context)
+	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
+		cleanup = w.cleanup
+	}
+	return runBeside(intake, hard, w.relay, cleanup, beside...)
+}
+
+// runBeside runs a relay. beside ends with it, and cleanup, which may be nil, already with its intake.
+func runBeside(intake, hard context.Context, r *relay.Relay, cleanup func(context.Context), beside ...func(context.Context)) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	hard, stop := context.WithCancel(hard)
+	defer stop()
+	intake, stopIntake := context.WithCancel(intake)
+	defer stopIntake()
+	for _, f := range beside {
+		all.Go(func() { f(hard) })
+	}
+	if cleanup != nil {
+		all.Go(func() { cleanup(intake) })
+	}
+	return r.Run(intake, hard)
+}
 
 // wiring makes the parts when the relay asks for them.
 type wiring struct {

@@ -38,7 +38,7 @@ func TestRelayEndsByItself(t *testing.T) {
 	})
 	must.OK(t, err)
 	beside := func(ctx context.Context) { <-ctx.Done() }
-	i := &Instance{relay: r, watch: beside, cleanup: beside, guard: beside, standbys: beside, beside: beside}
+	i := &Instance{run: func(intake, hard context.Context) error { return runBeside(intake, hard, r, beside, beside) }}
 	intake, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if err := i.Run(intake, t.Context()); !errors.Is(err, slot.ErrForeign) {

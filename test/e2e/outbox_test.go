@@ -105,7 +105,7 @@ func (o *outbox) runPlain(args ...string) (stdout, stderr string, code int) {
 // is meant.
 func plain(text string, args []string) string {
 	all, without := "", "" // a command that names the source itself gets the others
-	for _, name := range []string{"config", "debezium", "worker", "source", "slot", "publication", "mark-column", "table"} {
+	for _, name := range []string{"config", "debezium", "worker", "source", "slot", "publication", "mark-column", "shares", "table"} {
 		added := ""
 		for i, arg := range args {
 			value, given := strings.CutPrefix(arg, "--"+name+"=")

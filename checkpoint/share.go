@@ -1,0 +1,106 @@
+package checkpoint
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// The aggregates of a table with marks can be divided into shares. Each share is a cursor of its own, with its own lease, checkpoint,
+// quarantine and gaps. Its name tells which share it is, and of how many: walpost.poll.2of4.
+
+// Shares are the names of the shares of a cursor. A cursor that is not divided is its only share.
+func Shares(cursor string, of int) []string {
+	if of <= 1 {
+		return []string{cursor}
+	}
+	names := make([]string, of)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s.%dof%d", cursor, i+1, of)
+	}
+	return names
+}
+
+// ShareOf takes such a name apart. Any other name is share 1 of 1.
+func ShareOf(name string) (cursor string, share, of int) {
+	if dot := strings.LastIndex(name, "."); dot > 0 {
+		if _, err := fmt.Sscanf(name[dot:], ".%dof%d", &share, &of); err == nil {
+			return name[:dot], share, of
+		}
+	}
+	return name, 1, 1
+}
+
+// ofOtherRelay is a condition: the checkpoint c is not that of $1, nor of another share of the same number.
+const ofOtherRelay = `regexp_replace(c.slot, '[.][0-9]+of', '.') <> regexp_replace($1::text, '[.][0-9]+of', '.')`
+
+const unfinishedSQL = `
+select coalesce(min(slot), '') from (
+  select slot from walpost.quarantine where ` + openStates + ` union select slot from walpost.gap where closed_at is null) c
+ where regexp_replace(slot, '[.][0-9]+of[0-9]+$', '') = $2 and ` + ofOtherRelay
+
+// Unfinished names a share of the same cursor that has events in quarantine, or an open gap, from a time when the number of shares
+// was another one. Empty: there is none.
+func Unfinished(ctx context.Context, conn *pgx.Conn, name string) (other string, err error) {
+	cursor, _, _ := ShareOf(name)
+	err = conn.QueryRow(ctx, unfinishedSQL, name, cursor).Scan(&other)
+	return other, noStore(err)
+}
+
+// CreateWorkers makes the table by which instances know of each other, so that each takes its part of the shares. Nothing
+// depends on it but that: the lease of a share decides who publishes it.
+const CreateWorkers = `create table if not exists walpost.poll_worker (
+  source   text not null,
+  instance text not null,
+  since    timestamptz not null default now(),
+  seen_at  timestamptz not null default now(),
+  primary key (source, instance)
+) with (fillfactor = 50)`
+
+// GrantWorkers is what the relay's role needs of it.
+func GrantWorkers(role string) string {
+	return "grant select, insert, update, delete on walpost.poll_worker to " + role
+}
+
+// WorkerSilence is how long an instance counts as there after it has said so. It is shorter than a lease.
+const WorkerSilence = 5 * time.Second
+
+// Workers is what one instance knows of all.
+type Workers struct {
+	Count  int      // instances that are there
+	Place  int      // how many of them came before this one
+	Owners []string // who has the lease of each share; empty: nobody
+}
+
+const attendSQL = `
+with gone as (delete from walpost.poll_worker where source = $1 and instance <> $2 and seen_at < now() - interval '1 hour'),
+we as (insert into walpost.poll_worker (source, instance) values ($1, $2) on conflict (source, instance) do update set seen_at = now() returning since)
+select count(*) + 1, count(*) filter (where (w.since, w.instance) < (we.since, $2)),
+       array(select coalesce((select owner from walpost.poll_cursor where source = name and ` + Leased + `), '')
+               from unnest($3::text[]) with ordinality s (name, place) order by place)
+  from walpost.poll_worker w, we
+ where w.source = $1 and w.instance <> $2 and abs(extract(epoch from now() - w.seen_at)) < $4::integer`
+
+// Attend says that an instance is there. The first of the shares names those that work together.
+func Attend(ctx context.Context, conn *pgx.Conn, shares []string, instance string) (w Workers, err error) {
+	err = pg.InTransaction(ctx, conn, func() error {
+		return conn.QueryRow(ctx, attendSQL, shares[0], instance, shares, int(WorkerSilence.Seconds())).Scan(&w.Count, &w.Place, &w.Owners)
+	})
+	if err == nil && (w.Count < 1 || len(w.Owners) != len(shares)) {
+		err = pg.WrongAnswer()
+	}
+	return w, err
+}
+
+// Depart says that it is not there any more.
+func Depart(ctx context.Context, conn *pgx.Conn, shares []string, instance string) error {
+	return pg.InTransaction(ctx, conn, func() error {
+		_, err := conn.Exec(ctx, "delete from walpost.poll_worker where source = $1 and instance = $2", shares[0], instance)
+		return err
+	})
+}

@@ -1,0 +1,170 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/spf13/cobra"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+)
+
+// Each share is a cursor of its own. So a command does its work once for each share that it concerns.
+
+// sharesOf are the names under which walpost's tables have what is kept for a relay: one, unless it has shares.
+func sharesOf(cfg *config.Config) []string {
+	return checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)
+}
+
+// concerned are the shares for which has is true. Where there is none, the first one tells that there is nothing to do.
+func (a *app) concerned(ctx context.Context, cfg *config.Config, has func(conn *pgx.Conn, share string) (bool, error)) (shares []string, err error) {
+	conn, err := a.operatorConn(ctx, cfg, "shares")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	for _, share := range sharesOf(cfg) {
+		if yes, err := has(conn, share); yes || err != nil { // the command meets the error again, and explains it
+			shares = append(shares, share)
+		}
+	}
+	if shares == nil {
+		shares = sharesOf(cfg)[:1]
+	}
+	return shares, nil
+}
+
+// inShares calls do for each share, also after an error. Meanwhile load gives the configuration of that share.
+func (a *app) inShares(shares []string, do func() error) error {
+	defer func() { a.share = "" }()
+	var all problems
+	code := cli.OK
+	for _, a.share = range shares {
+		err := do()
+		if err == nil {
+			continue
+		}
+		if code = cmp.Or(code, cli.ExitCode(err)); code == cli.Findings { // a failure is worse
+			code = cli.ExitCode(err)
+		}
+		list, several := errors.AsType[problems](err)
+		if !several {
+			list = problems{err}
+		}
+		for _, p := range list {
+			all = append(all, &problem{text: inShare(a.share) + p.Error(), way: cli.Hint(p)})
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	return &cli.Exit{Code: code, Err: all}
+}
+
+func inShare(name string) string {
+	_, share, of := checkpoint.ShareOf(name)
+	return fmt.Sprintf("share %d of %d: ", share, of)
+}
+
+// sharesReport is the JSON of status. Each of Shares is a cursorReport.
+type sharesReport struct {
+	Healthy  bool              `json:"healthy"`
+	Problems []reportProblem   `json:"problems"`
+	Shares   []json.RawMessage `json:"shares"`
+}
+
+// sharesStatus shows one share after the other.
+func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
+	stdout, all := a.stdout, sharesReport{Healthy: true, Problems: []reportProblem{}}
+	var out bytes.Buffer
+	if a.json() {
+		a.stdout = &out
+	}
+	err := a.inShares(sharesOf(cfg), func() error {
+		if a.share != sharesOf(cfg)[0] {
+			_, _ = fmt.Fprintln(a.stdout)
+		}
+		err := a.status(cmd)
+		var one sharesReport
+		if json.Unmarshal(out.Bytes(), &one) == nil {
+			all.Shares = append(all.Shares, bytes.Clone(out.Bytes()))
+		}
+		all.Healthy = all.Healthy && one.Healthy
+		for _, p := range one.Problems {
+			p.Text = inShare(a.share) + p.Text
+			all.Problems = append(all.Problems, p)
+		}
+		out.Reset()
+		return err
+	})
+	if a.stdout = stdout; all.Shares == nil {
+		return err
+	}
+	return cmp.Or(cli.WriteJSON(stdout, all), err)
+}
+
+// inShares does what a command on the quarantine asks for in the shares that have the selected events. list and export read all shares themselves.
+func (r *quarantineRun) inShares(ctx context.Context, do func() error) error {
+	shares, err := r.app.concerned(ctx, r.cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		for _, number := range r.sel.Numbers { // also one that is held behind another, or discarded
+			if q, err := checkpoint.ReadQuarantined(ctx, conn, share, number); q != nil || err != nil {
+				return true, err
+			}
+		}
+		events, _, err := checkpoint.CountQuarantined(ctx, conn, share, r.sel)
+		return events > 0, err
+	})
+	if err != nil {
+		return err
+	}
+	if len(shares) > 1 && (r.cmd.Flags().Changed("key") || r.flags.payload != "") {
+		return cli.UsageError("--key and --payload are for one event", "name its number alone")
+	}
+	return r.app.inShares(shares, do)
+}
+
+// recoverShares gives gaps up in the shares that have them.
+func (a *app) recoverShares(cmd *cobra.Command, cfg *config.Config, f recoverFlags) error {
+	owners := make(map[int64]string)
+	shares, err := a.concerned(cmd.Context(), cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
+		gaps, err := checkpoint.OpenGaps(cmd.Context(), conn, share)
+		for _, g := range gaps {
+			owners[g.ID], named = share, named || len(f.gaps) == 0 || slices.Contains(f.gaps, g.ID)
+		}
+		return named, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range f.gaps {
+		if owners[id] == "" {
+			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
+		}
+	}
+	return a.inShares(shares, func() error {
+		own := f
+		own.gaps = slices.DeleteFunc(slices.Clone(f.gaps), func(id int64) bool { return owners[id] != a.share })
+		return a.recover(cmd, own)
+	})
+}
+
+// warnOfOtherShares tells an operator whose shell has another number of shares than the relay.
+func (a *app) warnOfOtherShares(ctx context.Context, conn *pgx.Conn, name string) (warned bool) {
+	cursor, _, of := checkpoint.ShareOf(name)
+	all, _ := checkpoint.Cursors(ctx, conn) // the command itself tells of a server that does not answer
+	for _, other := range all {
+		if same, _, was := checkpoint.ShareOf(other); same == cursor && was != of && !slices.Contains(all, name) {
+			a.warn(fmt.Sprintf("cursor %q was made with --shares %d, and not %d", cursor, was, of), fmt.Sprintf("give --shares %d", was))
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,274 @@
+package wire
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
+)
+
+// With several shares, an instance runs one whole relay for each share that is its turn. Such a relay is like any other one: it waits
+// for the lease of its cursor, fences its predecessor off, and goes on from its checkpoint. So a worker only decides which relays run
+// here. When two workers decide differently, the lease still lets one of them publish.
+
+const (
+	// attendInterval is how often a worker says that it is there, and looks at the others.
+	attendInterval = time.Second
+	// A share that has had no lease for orphanAfter is taken by any worker: the one whose turn it is may have wrong settings. After
+	// keptFor, that one gets another chance.
+	orphanAfter = 5 * time.Second
+	keptFor     = time.Minute
+)
+
+// OfShare is the configuration of the relay of one share, whose name is one of checkpoint.Shares.
+func OfShare(cfg *config.Config, name string) *config.Config {
+	one := *cfg
+	one.Postgres.Slot, one.Postgres.Shares = name, 1
+	return &one
+}
+
+// worker runs the relays of an instance with several shares.
+type worker struct {
+	opt      Options
+	at       *pgx.ConnConfig
+	instance string
+	started  time.Time
+	names    []string
+	shares   []*share
+	begun    atomic.Bool // the first relays were started, if any are wanted
+
+	conn     *pgx.Conn // nil: there is none
+	attended time.Time // when the server has answered last
+	warned   bool
+}
+
+// share is one of them, whether its relay runs here or not.
+type share struct {
+	name    string
+	metrics *metrics.Metrics
+	relay   atomic.Pointer[relay.Relay] // nil: none runs
+	leaving atomic.Bool                 // the relay ends, so that another instance gets the share
+
+	// Of the worker's goroutine:
+	stop   context.CancelCauseFunc
+	wanted bool
+	free   time.Time // since when nobody has the lease; zero: somebody has
+	kept   time.Time // until then it is wanted, though it is another worker's turn
+}
+
+func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
+	cfg := opt.Config
+	w := &worker{opt: opt, at: at, instance: newInstanceID(), started: time.Now(), names: checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)}
+	snapshots := make(map[string]func() relay.Snapshot)
+	var first *metrics.Metrics
+	for _, name := range w.names {
+		s := &share{name: name, metrics: newMetrics(opt, name, first)}
+		first, w.shares = cmp.Or(first, s.metrics), append(w.shares, s)
+		snapshots[name] = func() relay.Snapshot { return w.snapshotOf(s) }
+		admin.Observe(s.metrics, snapshots[name])
+	}
+	if _, err := w.relayOf(w.shares[0]); err != nil { // faults of the configuration show now
+		return nil, err
+	}
+	i := &Instance{run: w.run, snapshot: w.snapshot}
+	if cfg.Admin.Listen == "" {
+		return i, nil
+	}
+	var err error
+	i.admin, err = admin.New(admin.Options{Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, Way: opt.Way})
+	return i, err
+}
+
+// relayOf makes a new relay: each one runs once.
+func (w *worker) relayOf(s *share) (*wiring, error) {
+	opt := w.opt
+	opt.Config, opt.Log = OfShare(opt.Config, s.name), opt.Log.With(zap.String("share", s.name))
+	return newWiring(opt, w.at, w.instance, s.metrics)
+}
+
+// run starts and stops relays until intake ends, or until one of them ends by itself. Then it waits for all, and gives the first error.
+func (w *worker) run(intake, hard context.Context) (err error) {
+	intake, stopAll := context.WithCancelCause(intake)
+	defer stopAll(nil)
+	type end struct {
+		share *share
+		err   error
+	}
+	ends, running := make(chan end, len(w.shares)), 0
+	ended := func(e end) {
+		running--
+		e.share.relay.Store(nil)
+		// What a relay that leaves has not delivered is the work of the next one.
+		if left := e.share.leaving.Swap(false); left && (e.err == nil || errors.Is(e.err, relay.ErrDrainIncomplete) || relay.IsFenced(e.err)) {
+			return
+		}
+		err = cmp.Or(err, e.err)
+		stopAll(ErrStopped)
+	}
+	tick := time.NewTicker(attendInterval)
+	defer tick.Stop()
+	for intake.Err() == nil {
+		w.attend(intake)
+		for _, s := range w.shares {
+			switch runs := s.relay.Load() != nil; {
+			case intake.Err() != nil:
+			case s.wanted && !runs:
+				made, failed := w.relayOf(s)
+				if failed != nil {
+					err = failed
+					stopAll(ErrStopped)
+					break
+				}
+				made.opt.Log.Info("taking a share")
+				own, stop := context.WithCancelCause(intake)
+				s.stop, running = stop, running+1
+				s.relay.Store(made.relay)
+				go func() {
+					defer stop(nil)
+					ends <- end{s, made.run(own, hard)}
+				}()
+			case !s.wanted && runs && !s.leaving.Swap(true):
+				w.opt.Log.Info("leaving a share to another instance", zap.String("share", s.name))
+				s.stop(ErrStopped)
+			}
+		}
+		w.begun.Store(true)
+		select {
+		case e := <-ends:
+			ended(e)
+		case <-tick.C:
+		case <-intake.Done():
+		}
+	}
+	w.depart(hard)
+	for running > 0 {
+		ended(<-ends)
+	}
+	return err
+}
+
+// attend finds out which shares are wanted. A worker that knows nothing of the others wants all: their relays wait for
+// the leases, and say what is wrong with the server.
+func (w *worker) attend(ctx context.Context) {
+	workers, err := w.ask(ctx)
+	now := time.Now()
+	switch {
+	case err == nil:
+		w.attended, w.warned = now, false
+		for i, s := range w.shares {
+			s.decide(now, i%workers.Count == workers.Place, workers.Owners[i], w.instance)
+		}
+	case ctx.Err() == nil && now.Sub(w.attended) > checkpoint.WorkerSilence:
+		for _, s := range w.shares {
+			s.wanted, s.free = true, time.Time{}
+		}
+		if !w.warned {
+			way := "nothing is to be done here: the relay of each share says what it needs"
+			switch pg.SQLState(err) {
+			case "42501":
+				way = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
+			case "42P01", "3F000":
+				way = `run "walpost init", which makes walpost.poll_worker`
+			}
+			w.opt.Log.Warn("the other instances are not known: this one takes each share that is free", zap.Error(pg.Describe(err)), zap.String("hint", way))
+		}
+		w.warned = true
+	}
+}
+
+// decide says whether the share is wanted. turn says that it is this worker's turn, and owner is who has the lease.
+func (s *share) decide(now time.Time, turn bool, owner, instance string) {
+	switch {
+	case owner == instance:
+		s.free = time.Time{}
+	case owner != "":
+		s.free, s.kept = time.Time{}, time.Time{}
+	case s.free.IsZero():
+		s.free = now
+	case !turn && now.Sub(s.free) >= orphanAfter:
+		s.kept = now.Add(keptFor)
+	}
+	s.wanted = turn || now.Before(s.kept)
+}
+
+func (w *worker) ask(ctx context.Context) (workers checkpoint.Workers, err error) {
+	if w.conn == nil {
+		name := "walpost/" + w.opt.Config.Postgres.Slot + "/worker"
+		if w.conn, err = pg.Connect(ctx, pg.Newest(ctx, w.at, "", name), name); err != nil {
+			return workers, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkpoint.WorkerSilence)
+	defer cancel()
+	if workers, err = checkpoint.Attend(ctx, w.conn, w.names, w.instance); err != nil {
+		_ = w.conn.Close(ctx)
+		w.conn = nil
+	}
+	return workers, err
+}
+
+// depart lets the others take over at once. Where that fails, they notice a few seconds later.
+func (w *worker) depart(ctx context.Context) {
+	if w.conn == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = checkpoint.Depart(ctx, w.conn, w.names, w.instance)
+	_ = w.conn.Close(ctx)
+}
+
+// snapshotOf tells of a share. Where it is the turn of another instance, this one is a standby.
+func (w *worker) snapshotOf(s *share) relay.Snapshot {
+	if r := s.relay.Load(); r != nil {
+		return r.Snapshot()
+	}
+	idle := relay.Snapshot{At: time.Now(), StartedAt: w.started, Since: w.started, Instance: w.instance, SlotName: s.name, State: relay.Starting}
+	if w.begun.Load() {
+		idle.State, idle.Reason, idle.StandbyReady = relay.WaitingForSlot, string(relay.WaitingForSlot), true
+		idle.Detail, idle.Hint = "it is the turn of another instance", "nothing is to be done: this instance takes over when that one ends"
+	}
+	return idle
+}
+
+// snapshot is that of the share that is worst off, among those that this instance has to publish.
+func (w *worker) snapshot() relay.Snapshot {
+	worst, rank := w.snapshotOf(&share{name: w.opt.Config.Postgres.Slot}), 0
+	for _, s := range w.shares {
+		r := s.relay.Load()
+		if r == nil || s.leaving.Load() {
+			continue
+		}
+		now, bad := r.Snapshot(), 1
+		switch {
+		case !now.StandbyReady:
+			bad = 3
+		case !now.Ready:
+			bad = 2
+		}
+		if bad > rank {
+			worst, rank = now, bad
+		}
+	}
+	return worst
+}
+
+func (w *worker) live() (err error) {
+	for _, s := range w.shares {
+		if r := s.relay.Load(); r != nil {
+			err = cmp.Or(err, r.Live())
+		}
+	}
+	return err
+}
