@@ -61,7 +61,7 @@ type Monitor struct {
 	opt         MonitorOptions
 	log         *zap.Logger
 	now         func() time.Time
-	requests    chan rootRequest
+	requests    chan request
 	serverMoved chan struct{} // a token: the connection is not to the relay's server
 	follower    follower      // its loop's
 
@@ -78,19 +78,15 @@ type Monitor struct {
 	wake           context.CancelFunc // ends the wait of the session; nil while it works
 }
 
-type rootRequest struct {
-	ctx    context.Context
-	oid    uint32            // 0: only look
-	answer chan<- rootAnswer // has room for one
+// request is work for the monitor's connection.
+type request struct {
+	ctx  context.Context // of the caller
+	do   func(context.Context, *pgx.Conn) error
+	done chan<- error // has room for one
 }
 
-type rootAnswer struct {
-	root      Table
-	published bool
-	ok        bool
-	err       error
-	broke     bool // the connection did; ask again
-}
+// errAskAgain answers a request during which the connection broke.
+var errAskAgain = errors.New("the monitor's connection broke")
 
 // NewMonitor makes a Monitor; Run makes it work.
 func NewMonitor(opt MonitorOptions) *Monitor {
@@ -109,7 +105,7 @@ func NewMonitor(opt MonitorOptions) *Monitor {
 	if opt.Now == nil {
 		opt.Now = time.Now
 	}
-	m := &Monitor{opt: opt, log: opt.Log, now: opt.Now, requests: make(chan rootRequest, 16), serverMoved: make(chan struct{}, 1)}
+	m := &Monitor{opt: opt, log: opt.Log, now: opt.Now, requests: make(chan request, 16), serverMoved: make(chan struct{}, 1)}
 	m.opt.Config = m.bounded(opt.Config)
 	return m
 }
@@ -258,12 +254,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 	if err := m.follow(ctx, conn, info); err != nil {
 		return failed(err)
 	}
-	published, pubErr := checkPublication(ctx, conn, m.opt.Publication, m.opt.Tables, m.opt.Connector, nil)
-	if pubErr == nil && !m.opt.Connector {
-		if pubErr = CheckComplete(ctx, conn, published, m.opt.Tables); pubErr != nil {
-			published = nil
-		}
-	}
+	published, pubErr := checkPublished(ctx, conn, m.opt.Publication, m.opt.Tables, m.opt.Connector, nil)
 	if _, definite := errors.AsType[*Error](pubErr); pubErr != nil && !definite {
 		return failed(pubErr)
 	}
@@ -518,34 +509,35 @@ func (m *Monitor) serve(ctx context.Context, conn *pgx.Conn) error {
 			if r.ctx.Err() != nil {
 				continue
 			}
-			var a rootAnswer
-			if r.oid == 0 {
-				a.err = m.look(ctx, conn)
-			} else {
-				a.root, a.published, a.ok, a.err = m.root(ctx, conn, r.oid)
+			err := r.do(ctx, conn)
+			if err != nil && conn.IsClosed() {
+				r.done <- errAskAgain
+				return err
 			}
-			a.broke = a.err != nil && conn.IsClosed()
-			r.answer <- a
-			if a.broke {
-				return a.err
-			}
+			r.done <- err
 		default:
 			return nil
 		}
 	}
 }
 
-func (m *Monitor) root(ctx context.Context, conn *pgx.Conn, oid uint32) (root Table, published, ok bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, m.opt.StatementTimeout+time.Second)
-	defer cancel()
-	return Root(ctx, conn, m.opt.Publication, oid)
-}
-
 // Root names the topmost partitioned table of a relation, like the function of
 // that name, on the monitor's connection. It waits while there is none.
 func (m *Monitor) Root(ctx context.Context, relOID uint32) (root Table, published, ok bool, err error) {
-	a := m.ask(ctx, relOID)
-	return a.root, a.published, a.ok, a.err
+	var found struct { // read only after an answer: without one, Run may still write it
+		root          Table
+		published, ok bool
+	}
+	err = m.ask(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, m.opt.StatementTimeout+time.Second)
+		defer cancel()
+		found.root, found.published, found.ok, err = Root(ctx, conn, m.opt.Publication, relOID)
+		return err
+	})
+	if err != nil {
+		return Table{}, false, false, err
+	}
+	return found.root, found.published, found.ok, nil
 }
 
 // LookBehind returns when every change of the publication is told that was committed before
@@ -557,16 +549,17 @@ func (m *Monitor) LookBehind(ctx context.Context, at pglogrepl.LSN) error {
 	if known {
 		return nil
 	}
-	return m.ask(ctx, 0).err
+	return m.ask(ctx, m.look)
 }
 
-func (m *Monitor) ask(ctx context.Context, oid uint32) rootAnswer {
-	answer := make(chan rootAnswer, 1)
+// ask has Run call do on its connection, and on the next one if that breaks.
+func (m *Monitor) ask(ctx context.Context, do func(context.Context, *pgx.Conn) error) error {
+	done := make(chan error, 1)
 	for {
 		select {
-		case m.requests <- rootRequest{ctx: ctx, oid: oid, answer: answer}:
+		case m.requests <- request{ctx, do, done}:
 		case <-ctx.Done():
-			return rootAnswer{err: context.Cause(ctx)}
+			return context.Cause(ctx)
 		}
 		m.mu.Lock()
 		if m.wake != nil {
@@ -574,12 +567,12 @@ func (m *Monitor) ask(ctx context.Context, oid uint32) rootAnswer {
 		}
 		m.mu.Unlock()
 		select {
-		case a := <-answer:
-			if !a.broke {
-				return a
+		case err := <-done:
+			if !errors.Is(err, errAskAgain) {
+				return err
 			}
 		case <-ctx.Done():
-			return rootAnswer{err: context.Cause(ctx)}
+			return context.Cause(ctx)
 		}
 	}
 }

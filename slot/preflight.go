@@ -129,10 +129,7 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Publi
 	if opt.Expected != nil {
 		fits = nil // the tables fitted then
 	}
-	published, err := checkPublication(ctx, conn, opt.Publication, opt.Tables, opt.Connector, fits)
-	if err == nil && !opt.Connector {
-		err = CheckComplete(ctx, conn, published, opt.Tables)
-	}
+	published, err := checkPublished(ctx, conn, opt.Publication, opt.Tables, opt.Connector, fits)
 	if err != nil {
 		return nil, err
 	}
@@ -140,4 +137,16 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Publi
 		return published, nil
 	}
 	return published, opt.Expected.Changed(published)
+}
+
+// checkPublished is what a start and the monitor both ask of publication and tables.
+func checkPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []Table, connector bool, fits func(*Definition) error) (*Published, error) {
+	published, err := checkPublication(ctx, conn, publication, tables, connector, fits)
+	if err == nil && !connector {
+		err = CheckComplete(ctx, conn, published, tables)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return published, nil
 }
