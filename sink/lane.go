@@ -3,12 +3,13 @@ package sink
 import (
 	"context"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // lane is one partition: a queue, and at most one batch whose fate is not known.
@@ -438,6 +439,5 @@ func (t *timing) backoff(c Class, attempts int) time.Duration {
 	case Poison:
 		return t.poison
 	}
-	d := min(from<<min(max(attempts-1, 0), 10), to)
-	return d/2 + rand.N(d/2)
+	return retry.Jittered(retry.Doubled(from, to, attempts-1))
 }

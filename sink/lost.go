@@ -8,6 +8,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // A partition lacks records that it had acknowledged when its end, or the offset of a new record,
@@ -96,7 +98,7 @@ func (k *Kafka) Lost() map[Partition]int64 {
 // write there, too, and its end has grown beyond ours again.
 func (k *Kafka) watchEnds(ctx context.Context) error {
 	for {
-		regular := time.NewTimer(jitter(k.timing.ends))
+		regular := time.NewTimer(retry.Jittered(k.timing.ends))
 		select {
 		case <-ctx.Done():
 			regular.Stop()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -132,7 +131,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 		k.log.Info("producer ready", zap.Int64("producer_id", session.id))
 	}
 	every, most := k.timing.renewFirst, k.timing.renewMost
-	renew := time.NewTimer(jitter(every))
+	renew := time.NewTimer(retry.Jittered(every))
 	defer renew.Stop()
 	pause := k.timing.regainFirst
 	regain := time.NewTimer(pause)
@@ -148,7 +147,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 				most = max(every/2, time.Second) // this cluster forgets sooner than others
 			}
 			every = min(2*every, most)
-			renew.Reset(jitter(every))
+			renew.Reset(retry.Jittered(every))
 		case <-regain.C:
 			k.lookReadableAgain(ctx)
 			var missing bool
@@ -272,9 +271,6 @@ func (k *Kafka) use(session producer) {
 	k.wakeSenders()
 	k.mu.Unlock()
 }
-
-// jitter is between half and all of a time.
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
 
 // renew keeps the cluster from forgetting the transactional id, which it does when
 // nothing was asked in its name for some time (transactional.id.expiration.ms).

@@ -16,7 +16,7 @@ const looksBetween = 20
 // watchRights looks now and then whether the protections still have their rights. One that is taken
 // away while we run changes nothing before the next start, and would be noticed only there.
 func (k *Kafka) watchRights(ctx context.Context) error {
-	for turn := 1; retry.Wait(ctx, jitter(k.timing.rights/looksBetween)) == nil; turn++ {
+	for turn := 1; retry.Wait(ctx, retry.Jittered(k.timing.rights/looksBetween)) == nil; turn++ {
 		all := turn%looksBetween == 0
 		if all {
 			k.lookFence(ctx)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // MonitorOptions say what to look at.
@@ -208,8 +208,7 @@ func isShutdown(err error) bool {
 // pause backs off, with jitter, and at most for the interval. It is false when
 // ctx ended.
 func (m *Monitor) pause(ctx context.Context, failures int) bool {
-	d := min(250*time.Millisecond<<min(failures, 5), 5*time.Second, m.opt.Interval)
-	timer := time.NewTimer(d/2 + rand.N(d/2+1))
+	timer := time.NewTimer(retry.Jittered(retry.Doubled(250*time.Millisecond, min(5*time.Second, m.opt.Interval), failures)))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():

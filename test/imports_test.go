@@ -19,7 +19,7 @@ const modulePath = "github.com/walpost/walpost/"
 var mayImport = map[string][]string{
 	"decoder":                {},
 	"checkpoint":             {"internal/pg", "internal/failpoint", "internal/shell"},
-	"slot":                   {"internal/pg", "internal/failpoint", "internal/overwrite", "internal/shell"},
+	"slot":                   {"internal/pg", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/shell"},
 	"sink":                   {"internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
 	"sink/sinktest":          {"sink"},
 	"internal/event":         {"decoder"},

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -25,7 +26,8 @@ const afterRefusal = time.Minute
 // "walpost guard" does, and starts another instance. So an instance never confirms what Kafka lacks (I1).
 func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, cfg *config.Config, log *zap.Logger) error {
 	var notBefore time.Time
-	for pause := afterRefusal; ; {
+	pauses := retry.Backoff{Min: afterRefusal, Max: 16 * afterRefusal, Jitter: -1}
+	for {
 		running, end := context.WithCancelCause(hard)
 		err := a.runInstance(intake, running, wire.Options{Config: cfg, Log: log, OutOfRoom: func() {
 			if intake.Err() == nil && time.Now().After(notBefore) {
@@ -37,10 +39,11 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 			return err
 		}
 		if err := a.releaseForRelay(intake, cmd, log); err != nil {
+			pause := pauses.Next()
 			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", "mend what holds the relay; or raise max_slot_wal_keep_size, if the disk has room"), zap.Duration("retry_in", pause))
-			notBefore, pause = time.Now().Add(pause), min(2*pause, 16*afterRefusal)
+			notBefore = time.Now().Add(pause)
 		} else {
-			pause = afterRefusal
+			pauses.Reset()
 		}
 	}
 }

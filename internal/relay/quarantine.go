@@ -17,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -639,7 +640,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 func retryIn(reason string, attempts int) time.Duration {
 	switch reason {
 	case "INVALID_TIMESTAMP", "MESSAGE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "REQUEST_TOO_LARGE", "TOPIC_AUTHORIZATION_FAILED", "UNSUPPORTED_COMPRESSION_TYPE", "no_such_partition":
-		return min(5*time.Minute<<min(attempts-1, 4), time.Hour)
+		return retry.Doubled(5*time.Minute, time.Hour, attempts-1)
 	}
 	return 0
 }

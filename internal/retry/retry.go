@@ -75,6 +75,18 @@ func (b *Backoff) limits() (least, most time.Duration, factor float64) {
 	return min(least, most), most, max(factor, 1)
 }
 
+// Doubled is first, doubled so many times, and no more than most. It is for a caller that counts
+// the attempts itself.
+func Doubled(first, most time.Duration, times int) time.Duration {
+	for ; times > 0 && first < most; times-- {
+		first *= 2
+	}
+	return min(first, most)
+}
+
+// Jittered is a time between half of d and d.
+func Jittered(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
+
 // Wait returns nil after d, or the cause of ctx's end if that comes first.
 func Wait(ctx context.Context, d time.Duration) error {
 	if ctx.Err() != nil {

@@ -107,3 +107,12 @@ func TestWaitEndsWithContext(t *testing.T) {
 		}
 	})
 }
+
+func TestDoubled(t *testing.T) {
+	t.Parallel()
+	for times, want := range map[int]time.Duration{-1: 3, 0: 3, 1: 6, 2: 12, 3: 20, 1000: 20} {
+		if got := Doubled(3, 20, times); got != want {
+			t.Errorf("doubled %d times: %d, want %d", times, got, want)
+		}
+	}
+}
