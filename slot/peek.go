@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -36,6 +35,5 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 	if len(data) < 17 || data[0] != 'B' {
 		return time.Time{}, nil
 	}
-	micros := int64(binary.BigEndian.Uint64(data[9:17]))
-	return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(micros) * time.Microsecond), nil
+	return serverTime(data[9:]).UTC(), nil
 }

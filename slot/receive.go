@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/walpost/walpost/internal/overwrite"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // Receive returns the next message, valid until the next call. It blocks until
@@ -144,9 +145,7 @@ func (s *Stream) noteReceived(lsn pglogrepl.LSN, reply bool) (skip bool) {
 	return skip
 }
 
-// microseconds between the Unix epoch and PostgreSQL's, 2000-01-01.
-const pgEpoch = 946684800 * 1_000_000
-
+// serverTime reads a time of the replication protocol.
 func serverTime(b []byte) time.Time {
-	return time.UnixMicro(int64(binary.BigEndian.Uint64(b)) + pgEpoch)
+	return time.UnixMicro(int64(binary.BigEndian.Uint64(b)) + pg.Epoch.UnixMicro())
 }

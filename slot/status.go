@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // statusLoop sends status updates: on a timer, soon after the confirmable
@@ -95,7 +96,7 @@ func statusUpdate(write, flush pglogrepl.LSN, reply bool) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(write))
 	b = binary.BigEndian.AppendUint64(b, uint64(flush))
 	b = binary.BigEndian.AppendUint64(b, uint64(flush)) // apply
-	b = binary.BigEndian.AppendUint64(b, uint64(time.Now().UnixMicro()-pgEpoch))
+	b = binary.BigEndian.AppendUint64(b, uint64(time.Since(pg.Epoch).Microseconds()))
 	if reply {
 		return append(b, 1)
 	}

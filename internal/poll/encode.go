@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -14,19 +15,16 @@ import (
 
 var bigEndian = binary.BigEndian
 
-// epoch is where PostgreSQL's times begin.
-var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-
 func appendBegin(b []byte, position int64, committed time.Time, xid uint32) []byte {
 	b = bigEndian.AppendUint64(append(b, 'B'), uint64(position))
-	b = bigEndian.AppendUint64(b, uint64(committed.Sub(epoch).Microseconds()))
+	b = bigEndian.AppendUint64(b, uint64(committed.Sub(pg.Epoch).Microseconds()))
 	return bigEndian.AppendUint32(b, xid)
 }
 
 func appendCommit(b []byte, position int64, committed time.Time) []byte {
 	b = bigEndian.AppendUint64(append(b, 'C', 0), uint64(position))
 	b = bigEndian.AppendUint64(b, uint64(position+1))
-	return bigEndian.AppendUint64(b, uint64(committed.Sub(epoch).Microseconds()))
+	return bigEndian.AppendUint64(b, uint64(committed.Sub(pg.Epoch).Microseconds()))
 }
 
 func appendText0(b []byte, text string) []byte { return append(append(b, text...), 0) }
