@@ -9,7 +9,7 @@
 //	go run ./test/compat -regenerate DIR         # record corpora again
 //	go run ./test/compat -import DIR             # recorded elsewhere into our form
 //
-// With -debezium VERSION another one runs than that of the corpora.
+// With -debezium VERSION another one runs than that of the corpora. With -golden, walpost behaves as that one.
 //
 // # A corpus
 //

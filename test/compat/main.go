@@ -177,5 +177,5 @@ func (o *options) runGolden(ctx context.Context) (failed int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	return compareAll(ctx, &product{binary: o.binary, servers: s}, all, o.verbose, os.Stdout)
+	return compareAll(ctx, &product{binary: o.binary, servers: s, debezium: o.debezium}, all, o.verbose, os.Stdout)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -26,9 +27,10 @@ const (
 
 // product runs corpora through walpost.
 type product struct {
-	binary  string
-	servers *servers
-	plans   bool // asks takeover --plan about each configuration that has run
+	binary   string
+	servers  *servers
+	debezium string // the version that walpost is to behave as; empty: that of each corpus
+	plans    bool   // asks takeover --plan about each configuration that has run
 }
 
 // run runs a corpus in a lane.
@@ -54,8 +56,8 @@ func (p *product) run(ctx context.Context, l *lane, c *corpus) (r *run, err erro
 	connector := connectorFile{c.connector.Name, located(d.rewritten(c.connector.Config), schemas)}
 	began := time.Now()
 	var args []string
-	if c.outcome.Debezium != "" {
-		args = append(args, "--debezium-version", c.outcome.Debezium)
+	if version := cmp.Or(p.debezium, c.outcome.Debezium); version != "" {
+		args = append(args, "--debezium-version", version)
 	}
 	var w *walpost
 	for {
