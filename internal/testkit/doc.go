@@ -23,6 +23,7 @@
 // appended, because go test shows no output of packages that pass.
 //
 // The parts below can be used without a *testing.T: pgserver, kafkaserver, topic,
-// proxy, tap, runner (the relay's process) and judge (what has arrived). Package must is for tests that need no server, too. Nothing here
-// may be imported by the product.
+// proxy, tap (reads along in replication sessions), runner (the relay's process), judge (what
+// has arrived) and tool (the main function of a program). Package must is for tests that need
+// no server, too. Nothing here may be imported by the product.
 package testkit

@@ -31,6 +31,12 @@ func BuildFor(ctx context.Context, path, pkg string, flags ...string) error {
 	return nil
 }
 
+// BuildIn is BuildFor into a folder. It gives the path of the program, which has the name of the package.
+func BuildIn(ctx context.Context, dir, pkg string) (string, error) {
+	path := filepath.Join(dir, filepath.Base(pkg))
+	return path, BuildFor(ctx, path, pkg)
+}
+
 // programs are built by the first test that wants them.
 var programs struct {
 	mu    sync.Mutex

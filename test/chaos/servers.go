@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -77,7 +76,7 @@ func startServers(ctx context.Context, o options, dir string, log func(string, .
 	})
 	group.Go(func() (err error) {
 		if s.binary = o.walpost; s.binary == "" {
-			s.binary, err = build(starting, dir)
+			s.binary, err = testkit.BuildIn(starting, dir, "cmd/walpost")
 		}
 		return err
 	})
@@ -98,12 +97,6 @@ func startServers(ctx context.Context, o options, dir string, log func(string, .
 
 // primary is the server that the application writes to.
 func (s *servers) primary() *pgserver.Server { return s.pg.Load() }
-
-// build makes the binary that is tested.
-func build(ctx context.Context, dir string) (string, error) {
-	path := filepath.Join(dir, "walpost")
-	return path, testkit.BuildFor(ctx, path, "cmd/walpost")
-}
 
 func (s *servers) close() error {
 	var errs []error

@@ -27,7 +27,7 @@ func TestCorpora(t *testing.T) {
 	all, err := loadAll("testdata", nil)
 	must.OK(t, err)
 	ctx := testkit.Context(t)
-	binary, err := buildWalpost(ctx, t.TempDir())
+	binary, err := testkit.BuildIn(ctx, t.TempDir(), "cmd/walpost")
 	must.OK(t, err)
 	s, err := startServers(ctx, 0, 2, t.Logf)
 	must.OK(t, err)
@@ -57,7 +57,7 @@ func TestRandomConfigurations(t *testing.T) {
 	ctx, dir := testkit.Context(t), t.TempDir()
 	o := options{seed: 1, configs: 3, rows: 60, log: t.Logf}
 	var err error
-	if o.binary, err = buildWalpost(ctx, dir); err != nil {
+	if o.binary, err = testkit.BuildIn(ctx, dir, "cmd/walpost"); err != nil {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer

@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tool"
 )
 
 // options are the flags.
@@ -85,47 +86,13 @@ func (o *options) selected() []string {
 	return strings.Split(o.names, ",")
 }
 
-// Exit codes.
-const (
-	exitDiffers = 1
-	exitUsage   = 2
-	exitBroken  = 3
-)
-
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := start(ctx, os.Args[1:])
-	stop()
-	os.Exit(code)
-}
-
-func start(ctx context.Context, args []string) int {
 	var o options
-	if err := o.parse(args, os.Stderr); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			return 0
-		}
-		fmt.Fprintln(os.Stderr, "compat:", err)
-		return exitUsage
-	}
-	o.log = func(format string, args ...any) {
-		if o.verbose {
-			fmt.Fprintf(os.Stderr, format+"\n", args...)
-		}
-	}
-	failed, err := o.do(ctx)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "compat:", err)
-		var hinted interface{ Hint() string }
-		if errors.As(err, &hinted) {
-			fmt.Fprintln(os.Stderr, hinted.Hint())
-		}
-		return exitBroken
-	}
-	if failed > 0 {
-		return exitDiffers
-	}
-	return 0
+	tool.Main("compat", o.parse, func(ctx context.Context) (bool, error) {
+		o.log = tool.Log(o.verbose)
+		failed, err := o.do(ctx)
+		return failed > 0, err
+	})
 }
 
 func (o *options) do(ctx context.Context) (failed int, err error) {
@@ -149,7 +116,7 @@ func (o *options) do(ctx context.Context) (failed int, err error) {
 	}
 	defer os.RemoveAll(dir)
 	if o.binary == "" && o.regenerate == "" {
-		if o.binary, err = buildWalpost(ctx, dir); err != nil {
+		if o.binary, err = testkit.BuildIn(ctx, dir, "cmd/walpost"); err != nil {
 			return 0, err
 		}
 	}

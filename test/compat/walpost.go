@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/runner"
 )
@@ -36,12 +35,6 @@ const (
 	reproduce     = "--debezium-reproduce-debug-text"
 	reproduceHint = "debezium.reproduce_debug_text"
 )
-
-// buildWalpost makes the binary in a folder.
-func buildWalpost(ctx context.Context, dir string) (string, error) {
-	path := filepath.Join(dir, "walpost")
-	return path, testkit.BuildFor(ctx, path, "cmd/walpost")
-}
 
 // startWalpost starts it in a folder of its own, which holds its configuration and
 // its log.

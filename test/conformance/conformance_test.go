@@ -47,7 +47,7 @@ func TestConformance(t *testing.T) {
 	}
 	testkit.DependOn(t, "../..")
 	ctx, dir := testkit.Context(t), t.TempDir()
-	wrong, err := build(ctx, dir, "test/conformance/wrong")
+	wrong, err := testkit.BuildIn(ctx, dir, "test/conformance/wrong")
 	must.OK(t, err)
 	var o options
 	must.OK(t, o.parse([]string{"-beat", "1s", "-bound", "8s", "-patience", "40s"}, io.Discard))

@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tool"
 )
 
 // kit is what scenarios have in common.
@@ -127,7 +125,7 @@ func (o *options) use(ctx context.Context, dir string) error {
 	case isExec && strings.TrimSpace(text) != "":
 		o.relay = func() relay { return &execRelay{text: text} }
 	case o.relayName == "walpost":
-		binary, err := build(ctx, dir, "cmd/walpost")
+		binary, err := testkit.BuildIn(ctx, dir, "cmd/walpost")
 		if err != nil {
 			return err
 		}
@@ -146,65 +144,23 @@ func (o *options) use(ctx context.Context, dir string) error {
 	return nil
 }
 
-// build makes a program of the module.
-func build(ctx context.Context, dir, what string) (string, error) {
-	path := filepath.Join(dir, filepath.Base(what))
-	return path, testkit.BuildFor(ctx, path, what)
-}
-
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, os.Args[1:])
-	stop()
-	os.Exit(code)
-}
-
-// Exit codes.
-const (
-	exitFailed = 1
-	exitUsage  = 2
-	exitBroken = 3
-)
-
-func run(ctx context.Context, args []string) int {
 	var o options
-	if err := o.parse(args, os.Stderr); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			return 0
+	var some []scenario
+	parse := func(args []string, out io.Writer) (err error) {
+		if err = o.parse(args, out); err == nil {
+			some, err = chosen(o.scenarios)
 		}
-		fmt.Fprintln(os.Stderr, "conformance:", err)
-		return exitUsage
+		return err
 	}
-	some, err := chosen(o.scenarios)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "conformance:", err)
-		return exitUsage
-	}
-	o.log = func(format string, args ...any) {
-		if o.verbose {
-			fmt.Fprintf(os.Stderr, format+"\n", args...)
+	tool.Main("conformance", parse, func(ctx context.Context) (failed bool, err error) {
+		o.log = tool.Log(o.verbose)
+		results, err := o.all(ctx, some)
+		if o.report != "" && len(results) > 0 {
+			err = errors.Join(err, os.WriteFile(o.report, []byte(report(os.Args[1:], results)), 0o644))
 		}
-	}
-	results, err := o.all(ctx, some)
-	failed := false
-	for _, r := range results {
-		failed = failed || r.found.failed(o.atLeastOnce)
-	}
-	if o.report != "" && len(results) > 0 {
-		err = errors.Join(err, os.WriteFile(o.report, []byte(report(args, results)), 0o644))
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "conformance:", err)
-		var hinted interface{ Hint() string }
-		if errors.As(err, &hinted) {
-			fmt.Fprintln(os.Stderr, hinted.Hint())
-		}
-		return exitBroken
-	}
-	if failed {
-		return exitFailed
-	}
-	return 0
+		return slices.ContainsFunc(results, func(r result) bool { return r.found.failed(o.atLeastOnce) }), err
+	})
 }
 
 // all runs scenarios and prints each as it ends; results are in their order.

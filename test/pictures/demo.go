@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"html"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -21,8 +20,8 @@ func demo(ctx context.Context) (*picture, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	binary := filepath.Join(dir, "demo")
-	if err := testkit.BuildFor(ctx, binary, "cmd/demo"); err != nil {
+	binary, err := testkit.BuildIn(ctx, dir, "cmd/demo")
+	if err != nil {
 		return nil, err
 	}
 	type line struct {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -73,8 +72,8 @@ func kill(ctx context.Context) (_ *picture, err error) {
 
 // killUnderLoad gives the number of records in the topic before each tick.
 func killUnderLoad(ctx context.Context, dir, dsn string, brokers []string) (arrived []int64, err error) {
-	binary := filepath.Join(dir, "walpost")
-	if err := testkit.BuildFor(ctx, binary, "cmd/walpost"); err != nil {
+	binary, err := testkit.BuildIn(ctx, dir, "cmd/walpost")
+	if err != nil {
 		return nil, err
 	}
 	env := append(proc.Env(), "WALPOST_DSN="+dsn, "WALPOST_BROKERS="+strings.Join(brokers, ","))

@@ -72,8 +72,7 @@ func newArena(ctx context.Context, o options) (a *arena, err error) {
 	if a.dir, err = os.MkdirTemp("", "walpost-refused-"); err != nil {
 		return a, err
 	}
-	a.binary = filepath.Join(a.dir, "walpost")
-	if err := testkit.BuildFor(ctx, a.binary, "cmd/walpost"); err != nil {
+	if a.binary, err = testkit.BuildIn(ctx, a.dir, "cmd/walpost"); err != nil {
 		return a, err
 	}
 	if a.pg, err = pgserver.Start(ctx, pgserver.Options{Major: o.pg, FsyncOff: true, Settings: map[string]string{"track_commit_timestamp": "on"}}); err != nil {
