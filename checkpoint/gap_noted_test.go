@@ -37,7 +37,7 @@ func TestI9GapOfOneTableHidesNoOther(t *testing.T) {
 			t.Errorf("the end of a gap of rows of any age was moved: %+v", g)
 		}
 	}
-	// Nothing was published yet, and nobody wants the rows from before the slot.
+	// Nothing was published yet, and the rows from before the slot are not wanted.
 	b.PublishedBefore = "700"
 	note(b, 4)
 	note(b, 4)

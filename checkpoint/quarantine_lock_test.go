@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestLockOfAStranger: whoever may connect can take a lock of any name. It keeps no event in quarantine, and an
+// TestLockOfAStranger: each role that may connect can take a lock of any name. It keeps no event in quarantine, and an
 // operator is told who has it.
 func TestLockOfAStranger(t *testing.T) {
 	t.Parallel()

@@ -520,7 +520,7 @@ func TestSweep(t *testing.T) {
 	b.expect("1 2", `select concat_ws(' ', (select count(*) from processed_events), (select count(*) from consumer_positions))`)
 }
 
-// Where positions were deleted, nobody knows whether an old event was applied. An operator who does can
+// Where positions were deleted, the consumer does not know whether an old event was applied. An operator who does can
 // have it applied, also after later ones.
 func TestDeletedPositions(t *testing.T) {
 	languages(t, func(b *bench, v variant) {

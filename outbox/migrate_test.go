@@ -175,7 +175,7 @@ func TestMigrateWithoutRights(t *testing.T) {
 	}
 }
 
-// Whoever may connect can take the lock of those who migrate. It keeps no service from its start that
+// Each role that may connect can take the lock of a migration. It keeps no service from its start that
 // finds everything as it should be, and the others say who has it.
 func TestMigrateBesideAStranger(t *testing.T) {
 	t.Parallel()

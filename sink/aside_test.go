@@ -523,8 +523,8 @@ func TestSequenceOfAForgottenPartition(t *testing.T) {
 	}
 }
 
-// TestStoredWithTooFewReplicas: a partition has stored a batch, and lacks replicas since. Kafka shows it to nobody
-// before they are back. Until then nobody can tell whether it is there, and it must not be sent again.
+// TestStoredWithTooFewReplicas: a partition has stored a batch, and lacks replicas since. Kafka shows it to no reader
+// before they are back. Until then the sink cannot tell whether it is there, and it must not be sent again.
 func TestStoredWithTooFewReplicas(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))

@@ -19,6 +19,7 @@
 //     it, or, where the writers are not known, if it has the same content.
 //
 // How it is built: records wait in a queue per partition (queue.go, lane.go).
+// obstacle.go decides whether a partition may send, and tells the status why not.
 // Every broker has senders (sender.go) that encode the heads of many queues
 // (batch.go) into one request and settle it partition by partition, by the
 // table in classify.go. topic.go follows topics, partitions and leaders. Before

@@ -58,7 +58,7 @@ func TestLostUnderTheSink(t *testing.T) {
 	}
 }
 
-// TestLossIsKept: a loss that nobody has asked for outlives the next Recover, for which the partition is
+// TestLossIsKept: a loss that the relay has not asked for outlives the next Recover, for which the partition is
 // long enough. Until it is told, no progress hides it.
 func TestLossIsKept(t *testing.T) {
 	t.Parallel()

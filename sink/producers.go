@@ -26,7 +26,7 @@ type Producer struct {
 // others stands in a list for all whose ids are not known, and who wrote before those that are.
 var others = Producer{ID: -2}
 
-// Complete says that the list has everybody who ever published for this slot. Then a record of another
+// Complete says that the list has every producer that ever published for this slot. Then a record of another
 // producer is no event of ours, whatever it says.
 func Complete(list []Producer) bool {
 	return len(list) > 0 && !slices.ContainsFunc(list, func(p Producer) bool { return p.ID == others.ID })

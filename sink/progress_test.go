@@ -175,7 +175,7 @@ func TestI11NothingIsSentByAnUnknownProducer(t *testing.T) {
 }
 
 // TestProducersOfPredecessors: they stay known, because missing events may be looked for at any age. Where
-// nobody knows them, the list says so for ever.
+// they are not known, the list says so for ever.
 func TestProducersOfPredecessors(t *testing.T) {
 	t.Parallel()
 	for _, unknown := range []bool{false, true} {

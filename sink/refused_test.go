@@ -37,7 +37,7 @@ func TestManyRefusedAtOnce(t *testing.T) {
 	r.until(t, "the others, too", func() bool { return kept.Load() == refused })
 }
 
-// TestUnaskedRefused: records that nobody has asked for are refused, from many transactions. That holds neither
+// TestUnaskedRefused: records that the configuration does not ask for are refused, from many transactions. That holds neither
 // their partitions nor later records of their keys.
 func TestUnaskedRefused(t *testing.T) {
 	t.Parallel()

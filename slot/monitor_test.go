@@ -118,7 +118,7 @@ func TestMonitor(t *testing.T) {
 		if again := <-changed; !again.Again {
 			t.Errorf("told %+v", again)
 		}
-		// Another table in its place loses nothing, and is told: a cleanup asks whether somebody has looked at it.
+		// Another table in its place loses nothing, and is told: a cleanup asks whether a relay has looked at it.
 		was := m.Latest().Published.Tables[0].OID
 		exec(t, conn, "alter table events rename to archive; create table events (id int); alter publication p add table events")
 		if change := <-changed; change.Err != nil || change.Now == nil || change.Now.Tables[0].OID == was {

@@ -123,7 +123,7 @@ func TestOpenWhileInUse(t *testing.T) {
 	})
 }
 
-// TestOpenWhileRowsArePublished: an instance that fills a gap does not stream meanwhile. Nobody else takes the slot.
+// TestOpenWhileRowsArePublished: an instance that fills a gap does not stream meanwhile. No other instance takes the slot.
 func TestOpenWhileRowsArePublished(t *testing.T) {
 	t.Parallel()
 	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {

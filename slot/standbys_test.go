@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 )
 
-// TestJudgeStandby: what is to be mended, and what is as somebody wants it.
+// TestJudgeStandby: what is to be mended, and what is as an operator wants it.
 func TestJudgeStandby(t *testing.T) {
 	t.Parallel()
 	at := func(i Info, lsn pglogrepl.LSN) *Info {

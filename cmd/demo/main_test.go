@@ -111,7 +111,7 @@ func TestInterrupt(t *testing.T) {
 	gone(t, stderr.String())
 }
 
-// On servers of somebody else nothing of theirs is touched, and nothing of ours
+// On servers that the user has given, nothing of theirs is touched, and nothing of ours
 // stays, also when it breaks off.
 func TestExternal(t *testing.T) {
 	t.Parallel()

@@ -67,7 +67,7 @@ func TestRecoverNamesTheOrder(t *testing.T) {
 	}
 }
 
-// TestReplayBesideAGap: the plan sends nobody to "walpost recover" where that publishes nothing.
+// TestReplayBesideAGap: the plan does not name "walpost recover" where that publishes nothing.
 func TestReplayBesideAGap(t *testing.T) {
 	t.Parallel()
 	for _, polled := range []bool{false, true} {

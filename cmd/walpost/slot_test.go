@@ -9,7 +9,7 @@ import (
 )
 
 // TestSlotDroppedInSQL: a slot was renamed, and the old one dropped with PostgreSQL's own function. It leaves an event in quarantine that
-// nobody publishes. That is said, with the commands that give it to the new slot.
+// no relay publishes. That is said, with the commands that give it to the new slot.
 func TestSlotDroppedInSQL(t *testing.T) {
 	t.Parallel()
 	r := newPlanRig(t)

@@ -278,7 +278,7 @@ func TestTakeoverPlan(t *testing.T) {
 	}
 }
 
-// TestNoteTakeover: the checkpoint follows the slot only where Debezium has had it since. Else somebody may have moved
+// TestNoteTakeover: the checkpoint follows the slot only where Debezium has had it since. Else an operator may have moved
 // the slot, or made it anew, and the relay has to see that.
 func TestNoteTakeover(t *testing.T) {
 	t.Parallel()

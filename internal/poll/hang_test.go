@@ -121,7 +121,7 @@ func TestSlowLook(t *testing.T) {
 var errStop = errors.New("the test ends it")
 
 // TestBackendHangs: one process of the server does not answer, and the others do. The session ends, so that the next one
-// has other connections, and whoever wants to end it does not wait.
+// has other connections, and a caller that ends it does not wait.
 func TestBackendHangs(t *testing.T) {
 	dsn := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true}).DSN("postgres")
 	initialise(t, dsn, setup.Options{CreateTables: true})
@@ -161,7 +161,7 @@ func TestBackendHangs(t *testing.T) {
 	}
 }
 
-// TestNobodyReadsOn: while Kafka is away, nobody takes the rest of a large answer. The server does not keep its transaction open
+// TestNobodyReadsOn: while Kafka is away, the relay does not take the rest of a large answer. The server does not keep its transaction open
 // for that, and a migration gets its lock. Afterwards each row comes once.
 func TestNobodyReadsOn(t *testing.T) {
 	for _, marks := range []string{"", "published_at"} {

@@ -177,7 +177,7 @@ func TestMarksKeepUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	opt := options(t, dsn, "one")
-	opt.Marks, opt.ConfirmInterval = "published_at", time.Hour // nobody else marks them meanwhile
+	opt.Marks, opt.ConfirmInterval = "published_at", time.Hour // no other session marks them meanwhile
 	r := read(open(t, opt))
 	for n := range rows {
 		e, ok, err := r.next()

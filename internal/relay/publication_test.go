@@ -288,7 +288,7 @@ func TestLengthenedBeforeItIsWritten(t *testing.T) {
 	}
 }
 
-// TestI9DroppedCopy: somebody has copied the outbox into another table, and dropped that before the relay reads its
+// TestI9DroppedCopy: an operator has copied the outbox into another table, and dropped that before the relay reads its
 // rows. They are not published once more. There is a gap, because nothing tells that it was a copy.
 func TestI9DroppedCopy(t *testing.T) {
 	t.Parallel()

@@ -111,7 +111,7 @@ func (s silent) Compile(ctx context.Context, _ *decoder.Relation, _ int) (route.
 	return nil, context.Cause(ctx)
 }
 
-// TestI3StopWhileATableIsLookedUp: nobody knows yet whether the table was one of the outbox. Its rows are not
+// TestI3StopWhileATableIsLookedUp: the relay does not know yet whether the table was one of the outbox. Its rows are not
 // passed over, and come again.
 func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 	t.Parallel()
@@ -214,7 +214,7 @@ func TestRecordsKnowTheirCommit(t *testing.T) {
 	}
 }
 
-// TestI7AlteredTables: whoever may alter a published table makes the server describe it again and again.
+// TestI7AlteredTables: a role that may alter a published table can make the server describe it again and again.
 func TestI7AlteredTables(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -219,7 +219,7 @@ func TestNothingIsReleasedWhileKafkaIsRead(t *testing.T) {
 	}
 }
 
-// TestLeftInQuarantine: whoever stops the relay for another tool has to know what that one does not publish.
+// TestLeftInQuarantine: an operator who stops the relay for another tool has to know what that one does not publish.
 func TestLeftInQuarantine(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
@@ -236,7 +236,7 @@ func TestLeftInQuarantine(t *testing.T) {
 	}
 }
 
-// unsure is the plan of a row that has a place which nobody knows.
+// unsure is the plan of a row whose place is not known.
 type unsure struct{ why error }
 
 func (unsure) Place(*decoder.Change) (topic string, key []byte, ok bool) { return "", nil, false }

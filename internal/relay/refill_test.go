@@ -77,7 +77,7 @@ func (o oneRow) Rows(_ context.Context, _ *slot.Definition, each func([][]byte, 
 	return each([][]byte{[]byte("2"), []byte("order"), []byte("a"), []byte("Created"), []byte("missing")}, nil)
 }
 
-// TestStopDuringARefill: Kafka does not answer, and nobody waits for it any more.
+// TestStopDuringARefill: Kafka does not answer, and the relay waits for it no more.
 func TestStopDuringARefill(t *testing.T) {
 	t.Parallel()
 	l := &left{loaded: leftAt(100), claimed: leftAt(100)}

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// unaskedMessages is a Translator that can publish only some messages, and that nobody has told to.
+// unaskedMessages is a Translator that can publish only some messages, and that the configuration has not told to.
 type unaskedMessages struct{ messages }
 
 func (unaskedMessages) Unasked() bool { return true }
@@ -27,7 +27,7 @@ func (u unaskedMessages) Message(c *decoder.Change, rec *sink.Record) (bool, err
 	return u.messages.Message(c, rec)
 }
 
-// TestUnaskedMessages: whoever may connect to the database writes logical messages. One that cannot be published holds
+// TestUnaskedMessages: each role that may connect to the database can write logical messages. One that cannot be published holds
 // nothing, and what Kafka refuses does not fill the quarantine.
 func TestUnaskedMessages(t *testing.T) {
 	t.Parallel()

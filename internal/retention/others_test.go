@@ -66,7 +66,7 @@ func TestReadersOfAnotherServer(t *testing.T) {
 	}
 }
 
-// TestLostReader: nobody reads from a slot that is lost.
+// TestLostReader: no program reads from a slot that is lost.
 func TestLostReader(t *testing.T) {
 	t.Parallel()
 	p := placeIn(t, testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: map[string]string{"max_slot_wal_keep_size": "1MB"}}).DSN("postgres"))
@@ -121,7 +121,7 @@ func TestRelaysThatHaveLeft(t *testing.T) {
 	}
 }
 
-// TestGapsOfRelaysThatHaveLeft: a gap keeps rows, whoever is to fill it. The operator gets to know how to end that.
+// TestGapsOfRelaysThatHaveLeft: a gap keeps rows, whichever relay is to fill it. The operator gets to know how to end that.
 func TestGapsOfRelaysThatHaveLeft(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t, 0)

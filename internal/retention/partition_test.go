@@ -36,7 +36,7 @@ func TestPartitionsFirst(t *testing.T) {
 	first, err := slot.FindTable(t.Context(), p.conn, slot.Table{Schema: "public", Name: "foreign_events"})
 	must.OK(t, err)
 	must.OK(t, Pause(t.Context(), testkit.Connect(t, p.dsn)))
-	// Whoever may connect can hold a lock of any name.
+	// Each role that may connect can hold a lock of any name.
 	if _, err := testkit.Connect(t, p.dsn).Exec(t.Context(), "select pg_advisory_lock(hashtextextended('walpost partitions', 0))"); err != nil {
 		t.Fatal(err)
 	}

@@ -414,7 +414,7 @@ func TestO9(t *testing.T) {
 }
 
 // TestI9DeletedWithoutARelay: what a relay whose slot is gone had not published counts for it as deleted by
-// somebody else, row by row and with a partition.
+// another program, row by row and with a partition.
 func TestI9DeletedWithoutARelay(t *testing.T) {
 	t.Parallel()
 	for _, partitioned := range []bool{false, true} {
@@ -439,7 +439,7 @@ func TestI9DeletedWithoutARelay(t *testing.T) {
 	}
 }
 
-// TestI9GapMeanwhile: a gap that begins during a sweep keeps the rows that are left, and so does whoever asks
+// TestI9GapMeanwhile: a gap that begins during a sweep keeps the rows that are left, and so does a command that asks
 // for a pause.
 func TestI9GapMeanwhile(t *testing.T) {
 	t.Parallel()

@@ -5,10 +5,11 @@
 // does not fit, and leaves what fits alone: running it twice changes nothing.
 // Everything but the slot is made in one transaction; the slot comes last,
 // because pgoutput looks the publication up as of the WAL that it decodes (I6).
-// An existing outbox table is never altered. walpost's own tables are upgraded. A slot from which no relay has
+// Run never alters an existing outbox table. walpost's own tables are upgraded. A slot from which no relay has
 // read, as Patroni makes it before there is a publication, is replaced.
 //
-// Poll does the same for a relay that polls, and needs no publication and no slot.
+// Poll does the same for a relay that polls, and needs no publication and no slot. It can add the column
+// and the indexes that polling needs.
 //
 // SQL gives the same statements as text, for an administrator with more rights.
 package setup

@@ -70,8 +70,8 @@ func compare(t *testing.T, opt verify.Options) *verify.Report {
 	return report
 }
 
-// TestI9RowsGoMeanwhile: no cleanup takes the rows of missing events away before they are named. What somebody
-// else deletes meanwhile cannot be proven to be in Kafka.
+// TestI9RowsGoMeanwhile: no cleanup takes the rows of missing events away before they are named. What another program
+// deletes meanwhile cannot be proven to be in Kafka.
 func TestI9RowsGoMeanwhile(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
@@ -324,7 +324,7 @@ func TestDiscardedAndDeleted(t *testing.T) {
 		select $1, 'discarded', '0/0', n, gen_random_uuid(), '', '', n::text, 'public.outbox_events', 'order', 0, false, '[]', now(), 'ada' from generate_series(1, 2) n`, opt.Slot)
 	for i, want := range []map[verify.Kind]int64{nil, {verify.Unbalanced: 1}} {
 		line := checkpoint.Cleaned{Oldest: time.Now(), Newest: time.Now()}
-		for _, id := range []string{"1", "2", "3"}[:2+i] { // nobody has discarded the last one
+		for _, id := range []string{"1", "2", "3"}[:2+i] { // no operator has discarded the last one
 			hash := int64(retention.Hash([]byte(id)))
 			line.Events, line.Sum, line.Xor = line.Events+1, line.Sum+hash, line.Xor^hash
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/route"
 )
 
-// TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Whoever may
+// TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may
 // connect can keep it for good.
 func TestCleanupKeptOffForLong(t *testing.T) {
 	t.Parallel()

@@ -342,7 +342,7 @@ func runEnds(t *testing.T, h *harness) {
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(h.ctx)
 	cancel()
-	_, _ = h.fill(ctx) // nobody delivers any more
+	_, _ = h.fill(ctx) // the sink delivers no more
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.late != 0 || h.total != before {

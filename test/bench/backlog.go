@@ -57,13 +57,13 @@ type phase struct {
 	consumers []string
 }
 
-// order rotates, so that nobody always comes first.
+// order rotates, so that no reader always comes first.
 func (p *phase) order(round int) []string {
 	k := round % len(p.consumers)
 	return append(append([]string{}, p.consumers[k:]...), p.consumers[:k]...)
 }
 
-// backlog makes the slots, then the rows, and lets everybody drain them.
+// backlog makes the slots, then the rows, and lets each reader drain them.
 func (r *rig) backlog(ctx context.Context, p phase) ([]Drain, error) {
 	slotOf := func(round int, consumer string) string {
 		for i, c := range p.consumers {

@@ -81,7 +81,7 @@ func TestSummarizeComparesWithinARound(t *testing.T) {
 	rows := summarize([]Drain{
 		drainOf(phaseBacklog, byReceiver, 0, 1), drainOf(phaseBacklog, byDiscard, 0, 2), // 1.1 s against 2.1
 		drainOf(phaseBacklog, byDiscard, 1, 5), drainOf(phaseBacklog, byReceiver, 1, 4), // 4.1 against 5.1
-		drainOf(phaseBig, byKafka, 0, 1), // nobody to compare with
+		drainOf(phaseBig, byKafka, 0, 1), // nothing to compare with
 	})
 	if len(rows) != 3 {
 		t.Fatalf("got %d rows, want 3", len(rows))

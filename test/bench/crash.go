@@ -20,7 +20,7 @@ import (
 // Crash is what it costs to send nothing twice after a crash, and how long a
 // start after one takes.
 //
-// Nobody can switch the protection off but by taking its rights away: "off" is a
+// Only taking its rights away switches the protection off: "off" is a
 // role without a right on the checkpoint tables, and a slot whose transactional
 // id Kafka denies. Both log in the same way at the same listener.
 type Crash struct {
@@ -236,7 +236,7 @@ func (c *crashRig) pair(ctx context.Context, round int, phase string, before fun
 		return p, err
 	}
 	order := sides
-	if round%2 == 1 { // nobody always comes first
+	if round%2 == 1 { // no variant always comes first
 		order[0], order[1] = order[1], order[0]
 	}
 	for _, side := range order {

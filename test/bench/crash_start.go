@@ -122,7 +122,7 @@ func (c *crashRig) compare(ctx context.Context, topicName string, started time.T
 }
 
 // holdCheckpoint keeps a relay from moving its checkpoint on, once it has one,
-// and tells how many records lie below that. Whoever calls release lets the
+// and tells how many records lie below that. A call of release lets the
 // successor have it.
 func (c *crashRig) holdCheckpoint(ctx context.Context, w *walpost, name string, below *int64) (release func(), err error) {
 	conn, err := pgx.Connect(ctx, c.pg.DSN(database))
@@ -156,8 +156,8 @@ func (c *crashRig) holdCheckpoint(ctx context.Context, w *walpost, name string, 
 	return release, err
 }
 
-// free waits until nobody holds a slot: an orchestrator takes longer for a new
-// container than the walsender takes to find that nobody listens. A save that
+// free waits until no session holds a slot: an orchestrator takes longer for a new
+// container than the walsender takes to find that its client is gone. A save that
 // hangs in the server must not succeed after its relay's death.
 func (c *crashRig) free(ctx context.Context, slotName string) error {
 	const end = `select pg_terminate_backend(pid) from pg_stat_activity where usename = $1`

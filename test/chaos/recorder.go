@@ -170,7 +170,7 @@ func (s *session) give(lsn uint64) {
 }
 
 // status is I5, and rule 6 of positions: none that the server has not given. A relay that ends
-// says a position three bytes before one, as a sign that nobody has moved the slot since.
+// says a position three bytes before one, as a sign that the slot was not moved since.
 func (s *session) status(write, flush, apply uint64) {
 	r := s.recorder
 	r.mu.Lock()
@@ -210,7 +210,7 @@ func (s *session) status(write, flush, apply uint64) {
 }
 
 // identified takes the end of the WAL from the answer to IDENTIFY_SYSTEM (system
-// identifier, timeline, position, database): whoever knows positions from before
+// identifier, timeline, position, database): a relay that knows positions from before
 // has to compare them with it, and may then name those below it.
 func (s *session) identified(row []byte) {
 	var columns []string

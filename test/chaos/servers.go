@@ -123,7 +123,7 @@ func (s *servers) prepare(ctx context.Context) error {
 	}
 	defer db.Close(ctx)
 	for _, sql := range []string{
-		// The row of an aggregate is locked by whoever writes its next events, so
+		// The row of an aggregate is locked by the transaction that writes its next events, so
 		// versions are handed out in commit order.
 		`create table aggregates (type text, id text, version int not null default 0, primary key (type, id))`,
 		`create table foreign_traffic (id bigserial primary key, pad text)`,

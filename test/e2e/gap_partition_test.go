@@ -130,7 +130,7 @@ func TestCleanupDropsPartition(t *testing.T) {
 }
 
 // TestI9UnloggedPartition: the rows of one partition never reach the WAL, though those of the others do. The relay
-// holds, and publishes them when it is logged again, also when nobody saw it.
+// holds, and publishes them when it is logged again, also when no relay saw it.
 func TestI9UnloggedPartition(t *testing.T) {
 	t.Parallel()
 	const insert = `insert into out (aggregatetype, aggregateid, type, payload, day) values ('order', 'a', 'Made', json_build_object('n', $1::int), $2)`

@@ -68,7 +68,7 @@ func TestGiveUpWithoutASlot(t *testing.T) {
 	}
 }
 
-// TestCopyGivesNothingUpByMistake: somebody says "init --copy" of the database that has the events, and not of its
+// TestCopyGivesNothingUpByMistake: an operator says "init --copy" of the database that has the events, and not of its
 // copy.
 func TestCopyGivesNothingUpByMistake(t *testing.T) {
 	t.Parallel()

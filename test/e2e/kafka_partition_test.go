@@ -81,7 +81,7 @@ func TestPartitionWithoutLeader(t *testing.T) {
 }
 
 // TestStoredWithTooFewReplicas: a partition has stored events, and then lacks a replica for long. Kafka neither
-// answers for them nor shows them to anybody. They are set aside, and tried meanwhile. When the replica is back,
+// answers for them nor shows them to a reader. They are set aside, and tried meanwhile. When the replica is back,
 // the relay finds them, and none comes twice.
 func TestStoredWithTooFewReplicas(t *testing.T) {
 	t.Parallel()

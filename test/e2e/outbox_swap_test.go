@@ -74,7 +74,7 @@ func TestSwapByTheBook(t *testing.T) {
 }
 
 // TestSwapGivesIDsAgain: an identity column gives the ids, and begins at 1 again in the table that took the
-// place of the outbox. Whoever asks is told, and new events arrive after the statement that the hint names.
+// place of the outbox. An operator who asks is told, and new events arrive after the statement that the hint names.
 func TestSwapGivesIDsAgain(t *testing.T) {
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {

@@ -61,7 +61,7 @@ func TestDroppedUnknownPartition(t *testing.T) {
 	r.stop()
 }
 
-// TestDroppedCopy: with a publication of all tables, somebody makes a copy of the outbox while no relay runs, and drops
+// TestDroppedCopy: with a publication of all tables, an operator makes a copy of the outbox while no relay runs, and drops
 // it again. Its rows are not published as new events. There is a gap, which an operator closes: it may have been an outbox.
 func TestDroppedCopy(t *testing.T) {
 	t.Parallel()

@@ -129,7 +129,7 @@ func onStandby(t *testing.T, major int) (o, there *outbox, primary, standby *pgs
 	return o, o.viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "standby"), primary, standby
 }
 
-// TestI9AdvancedOnAStandby: after a kill the relay finds out whether somebody has advanced the slot, also
+// TestI9AdvancedOnAStandby: after a kill the relay finds out whether the slot was advanced, also
 // on a standby. What it writes for that, and for the cleanup, is written on the primary.
 func TestI9AdvancedOnAStandby(t *testing.T) {
 	t.Parallel()

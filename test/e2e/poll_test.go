@@ -300,7 +300,7 @@ func TestPollCleanup(t *testing.T) {
 	testkit.Await(t, "the published rows to go", func() bool { return o.rows() == 2 })
 	o.awaitPolled()
 	r.stop()
-	o.insertOld("order", 203, 10, 7) // nobody publishes them
+	o.insertOld("order", 203, 10, 7) // no relay publishes them
 	o.insertOld("order", 213, 10, 7)
 	if plan := o.must("replay", "--plan", "--from", "100h"); !strings.Contains(plan, "yet to publish") {
 		t.Errorf("it is not said that replay leaves the waiting events out: %s", plan)
@@ -485,7 +485,7 @@ func TestPollUpgraded(t *testing.T) {
 	o.noRepeats("order", 15)
 }
 
-// TestPollMarks: a table that has a loop of somebody, and may not be altered. The relay takes the loop's place.
+// TestPollMarks: a loop of the application polls a table that may not be altered. The relay takes the loop's place.
 func TestPollMarks(t *testing.T) {
 	t.Parallel()
 	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())

@@ -135,7 +135,7 @@ func TestI9SlotAdvancedCompacted(t *testing.T) {
 	r.stop()
 }
 
-// TestI9SlotReadBeforeTheFirstRelay: somebody has read events from the slot after init, and they are nowhere. The first
+// TestI9SlotReadBeforeTheFirstRelay: another program has read events from the slot after init, and they are nowhere. The first
 // relay finds out.
 func TestI9SlotReadBeforeTheFirstRelay(t *testing.T) {
 	t.Parallel()

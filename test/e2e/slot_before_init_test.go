@@ -7,8 +7,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 )
 
-// TestSlotBeforeInit: Patroni makes the slots of its configuration before anybody runs "walpost init",
-// and again whenever one is dropped. One that nobody has read from is replaced. One that somebody has
+// TestSlotBeforeInit: Patroni makes the slots of its configuration before an operator runs "walpost init",
+// and again whenever one is dropped. One that no program has read from is replaced. One that a program has
 // read from is refused, and the hints lead to the end.
 func TestSlotBeforeInit(t *testing.T) {
 	t.Parallel()

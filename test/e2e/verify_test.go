@@ -607,7 +607,7 @@ func TestVerifyRowsPutBack(t *testing.T) {
 	r.stop()
 }
 
-// TestI9VerifyLostOrRemoved: an event that nobody has published is no old one that its topic has removed, and none
+// TestI9VerifyLostOrRemoved: an event that no relay has published is no old one that its topic has removed, and none
 // that a newer one has replaced.
 func TestI9VerifyLostOrRemoved(t *testing.T) {
 	t.Parallel()

@@ -148,7 +148,7 @@ transforms.outbox.type: EventRouter
 	}
 }
 
-// TestSettingsElsewhere: nobody knows what a connector does whose settings are in part in another file.
+// TestSettingsElsewhere: walpost does not know what a connector does whose settings are in part in another file.
 func TestSettingsElsewhere(t *testing.T) {
 	t.Parallel()
 	for config, want := range map[string]string{

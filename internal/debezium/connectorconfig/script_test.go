@@ -37,7 +37,7 @@ func TestCommandsOfCompose(t *testing.T) {
 	}
 }
 
-// Nobody is told to set a variable in place of a transform's own name: all events would go to one topic.
+// No hint says to set a variable in place of a transform's own name: all events would go to one topic.
 func TestNamesOfTransformsAreNoVariables(t *testing.T) {
 	t.Parallel()
 	object := strings.NewReplacer("HOST", "db", "GROUP", "${routedByValue}", "\n", "").Replace(scripted)

@@ -19,7 +19,7 @@ func (broken) Convert(dst []byte, _ *kafkaconnect.Schema, v kafkaconnect.Value) 
 	return dst, true, nil
 }
 
-// TestBug: a panic is the error of its row. Where the key cannot be made either, nobody knows what has to wait for it.
+// TestBug: a panic is the error of its row. Where the key cannot be made either, the relay does not know what has to wait for it.
 func TestBug(t *testing.T) {
 	t.Parallel()
 	o := config(t)

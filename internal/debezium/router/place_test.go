@@ -25,7 +25,7 @@ func behind(class string, pairs ...string) transform.Config {
 }
 
 // TestPlaceOfABrokenRow: the value cannot be made. Transforms of topic and key need none; where one makes the key
-// of the value, nobody knows what has to wait for the row.
+// of the value, the relay does not know what has to wait for the row.
 func TestPlaceOfABrokenRow(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

@@ -143,7 +143,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 	return errors.Join(r.Run(ctx, context.WithoutCancel(ctx)), count.err())
 }
 
-// write is atomic: whoever waits for the file finds it whole.
+// write is atomic: a process that waits for the file finds it whole.
 func write(path string, r Result) error {
 	data, err := json.Marshal(r)
 	if err != nil {

@@ -48,7 +48,7 @@ func read(ctx context.Context, opt options, count *counter) error {
 				count.event()
 			}
 		case len(data.Data) > 0 && data.Data[0] == 'k':
-			// The walsender must not think that nobody is there. The position
+			// The walsender must not think that its client is gone. The position
 			// never moves: the slot is used once.
 			if time.Since(reported) > 5*time.Second {
 				reported = time.Now()
