@@ -71,7 +71,7 @@ type Definition struct {
 	// Was is the name under which the rows were published; empty: the one of now, or OIDs tell.
 	Was Table
 
-	uncopied []string // conditions, see PassCopies
+	uncopied []string // conditions, see PassCopies and PassEmptied
 }
 
 // published is the name under which the rows of the table were published.

@@ -97,6 +97,9 @@ func (p *Plan) Uses(column int) bool {
 // IDColumn is the column with the event's id.
 func (p *Plan) IDColumn() string { return p.rel.Columns[p.id].Name }
 
+// PayloadColumn is the column with the event's payload.
+func (p *Plan) PayloadColumn() string { return p.rel.Columns[p.payload].Name }
+
 // MayGive says whether an event of the relation can have a header of that name.
 func (p *Plan) MayGive(header string) bool {
 	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })

@@ -133,6 +133,18 @@ func (e *unsendableError) Hint() string {
 	return first + fmt.Sprintf(`stop walpost, pass this one transaction with "walpost slot advance --to %s --leave-gap", and start it again; "walpost recover" publishes its other events from the table`, e.commit+1)
 }
 
+// misfitError says that rows in the WAL make no events in the form that their table had then.
+type misfitError struct{ error }
+
+// Unwrap gives the cause.
+func (e *misfitError) Unwrap() error { return e.error }
+
+// Hint leads past these rows, too: no change of the table changes them.
+func (e *misfitError) Hint() string {
+	return pg.Hint(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
+		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table`
+}
+
 // isPassing says that an event waits for something outside, such as a schema registry.
 func isPassing(err error) bool {
 	reject, ok := errors.AsType[*event.Reject](err)

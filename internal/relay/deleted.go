@@ -117,6 +117,9 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 			Way:  `nothing tells whether rows were deleted before they were published: compare with what the application knows, then "walpost recover --give-up REASON"`,
 		}, nil
 	}
+	if doubt := from.Emptied(); doubt != nil {
+		return "", doubt, nil
+	}
 	var replaced, inserts []string
 	for _, gap := range gaps {
 		replaced = append(replaced, gap.Replaced...)

@@ -50,6 +50,8 @@ type Missing interface {
 	// name tells which one it is, and oid is zero. It is not known where the role may not read the table, where that is locked, or
 	// where it takes long: some seconds, or minutes when an operator has asked.
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
+	// Emptied tells of rows that Rows has left out, because they have lost their payloads; nil: there were none.
+	Emptied() *slot.Error
 	// Unread are published tables with the columns of an outbox table, which is not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
 }

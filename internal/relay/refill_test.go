@@ -41,6 +41,7 @@ func (n noRows) History() slot.History                         { return n.histor
 func (n noRows) MakeSlot(context.Context) error                { return nil }
 func (n noRows) Close(context.Context)                         {}
 func (n noRows) Holes(context.Context, []string, bool) error   { return nil }
+func (n noRows) Emptied() *slot.Error                          { return nil }
 func (n noRows) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (n noRows) Above(context.Context, string) (string, error) { return "", nil }
 func (n noRows) Written(context.Context, string, string, bool) (written, known bool, err error) {

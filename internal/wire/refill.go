@@ -2,7 +2,9 @@ package wire
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -54,7 +56,7 @@ func (w *wiring) refill(ctx context.Context, since string) (_ relay.Missing, err
 	if err != nil {
 		return nil, err
 	}
-	return &missing{s, tables, w.opt.Config.Retention.TimeColumn, w.opt.Config.Postgres.Publication, make(map[uint32]bool)}, nil
+	return &missing{Snapshot: s, tables: tables, cfg: w.opt.Config, all: make(map[uint32]bool)}, nil
 }
 
 // former gives the tables that had the name of an outbox table before a dump.
@@ -92,13 +94,39 @@ func (w *wiring) growing(ctx context.Context, table string) (column string, err 
 // missing are the rows that may be missing in Kafka.
 type missing struct {
 	*slot.Snapshot
-	tables      []*slot.Definition
-	timeColumn  string
-	publication string
-	all         map[uint32]bool // tables that still have all, by OID
+	tables  []*slot.Definition
+	cfg     *config.Config
+	emptied []string        // what Rows has left out, for each table
+	all     map[uint32]bool // tables that still have all, by OID
 }
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
+
+// Rows leaves out those that have lost their payloads: as tombstones, they would delete their keys from a compacted topic.
+func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
+	if plan := planOf(m.cfg, def); plan != nil {
+		n, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			m.emptied = append(m.emptied, fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it", n, def, plan.PayloadColumn()))
+		}
+	}
+	return m.Snapshot.Rows(ctx, def, each)
+}
+
+// Emptied implements relay.Missing.
+func (m *missing) Emptied() *slot.Error {
+	if len(m.emptied) == 0 {
+		return nil
+	}
+	return &slot.Error{
+		Text: strings.Join(m.emptied, "; ") + ": they are left out, because they would be tombstones, or have the column's default",
+		Way: `update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time), then "walpost recover"; ` +
+			`or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`,
+	}
+}
 
 // Kept implements relay.Missing.
 func (m *missing) Kept(ctx context.Context, recent []string, same bool, newTables func(*slot.Definition) bool) (slot.Kept, error) {
@@ -122,7 +150,7 @@ func (m *missing) Kept(ctx context.Context, recent []string, same bool, newTable
 
 // Narrow implements relay.Missing.
 func (m *missing) Narrow(ctx context.Context, by slot.Narrowing) (known slot.Narrowed, unknown []string, err error) {
-	by.TimeColumn = m.timeColumn
+	by.TimeColumn = m.cfg.Retention.TimeColumn
 	proven := true // for each table, that it has rows from before
 	for _, def := range m.tables {
 		if by.From.IsZero() && slices.ContainsFunc(m.tables, func(former *slot.Definition) bool { return former.Was == def.Table }) {
@@ -155,7 +183,7 @@ func (m *missing) Holes(ctx context.Context, recent []string, all bool) error {
 
 // Unread implements relay.Missing.
 func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
-	return m.Snapshot.Alike(ctx, m.publication, m.tables)
+	return m.Snapshot.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
 
 // renamedSQL finds the tables that once had the name of an outbox table, and have

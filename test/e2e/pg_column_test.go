@@ -1,0 +1,64 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/admin"
+)
+
+// TestPayloadColumnDropped follows the hints to the end, after a row was written while the table had no payload
+// column. The column comes back empty in all older rows, and none of them becomes a tombstone.
+func TestPayloadColumnDropped(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.singleTopic("order")
+	const insert = `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, occurred_at`
+	write := func(n int) {
+		o.exec(insert+`, payload) values (gen_random_uuid(), 'order', 'a', 'Made', now(), jsonb_build_object('n', $1::int))`, n)
+	}
+	const bare = insert + `) values (gen_random_uuid(), 'order', $1, 'Made', now())`
+	r := o.start()
+	write(1)
+	r.awaitPublished(1)
+	o.exec(`alter table outbox_events drop payload`)
+	o.exec(bare, "a")
+	hint := value(r.awaitReason("mapping").Hint)
+	for _, step := range []string{"add it again", "walpost slot advance --leave-gap", "walpost recover"} {
+		if !strings.Contains(hint, step) {
+			t.Fatalf("the hint lacks %q: %s", step, hint)
+		}
+	}
+	o.exec(`alter table outbox_events add payload jsonb`)
+	write(3)
+	o.exec(bare, "deleted") // this tombstone is meant
+	r.stop()
+	o.must("slot", "advance", "--leave-gap")
+	o.awaitOlderTransactions()
+	r = o.start()
+	if _, stderr, code := o.run("recover", "--wait", "1m"); code == 0 || !strings.Contains(stderr, "older than its column payload") || !strings.Contains(stderr, "walpost_append_only") {
+		t.Errorf("recover: exit %d\n%s", code, stderr)
+	}
+	r.await("the gap", func(s admin.Status) bool { return value(s.Reason) == "gap" })
+	values := func() string {
+		var all []string
+		for _, rec := range o.read("order") {
+			all = append(all, string(rec.Key)+" "+string(rec.Value))
+		}
+		return strings.Join(all, ", ")
+	}
+	if got, want := values(), `a {"n": 1}, a {"n": 3}, deleted `; got != want {
+		t.Fatalf("records: %s\nwant:    %s", got, want)
+	}
+
+	o.exec(`alter table outbox_events disable trigger walpost_append_only;
+		update outbox_events set payload = jsonb_build_object('n', seq) where payload is null and aggregate_id = 'a';
+		alter table outbox_events enable always trigger walpost_append_only`)
+	o.must("recover", "--wait", "1m")
+	r.awaitReady()
+	o.must("status")
+	if got := values(); !strings.HasSuffix(got, `a {"n": 2}, a {"n": 3}`) {
+		t.Errorf("records: %s", got)
+	}
+	r.stop()
+}
