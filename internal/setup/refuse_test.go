@@ -86,9 +86,8 @@ func TestRunRefuses(t *testing.T) {
 				from:    15,
 				prepare: []string{outboxTable, "create publication column_list for table outbox_events (event_id, event_type) with (publish = 'insert')"},
 				kind:    slot.ErrPublication,
-				want: "error: publication \"column_list\" publishes only some columns of public.outbox_events, and they do not make an event: " +
-					"table public.outbox_events: no column payload\n" +
-					`hint: publish all columns: alter publication "column_list" set table "public"."outbox_events"`,
+				want: "error: publication \"column_list\" leaves out columns of public.outbox_events: aggregate_type, aggregate_id, payload\n" +
+					`hint: publish all of it: begin; alter publication "column_list" drop table "public"."outbox_events"; alter publication "column_list" add table "public"."outbox_events"; commit; rows written meanwhile are shown as a gap`,
 			},
 			"other_plugin": {
 				prepare: []string{outboxTable, "select pg_create_logical_replication_slot('other_plugin', 'test_decoding')"}, kind: slot.ErrUnfit,

@@ -55,6 +55,8 @@ type Options struct {
 	CheckTable func(*slot.Definition) error
 	// CheckIDs says why the ids of a table that exists are not those of events; may be nil.
 	CheckIDs func(context.Context, *pgx.Conn, *slot.Definition) error
+
+	used bool // a relay has worked with the publication
 }
 
 // State of a step's object.
@@ -178,7 +180,7 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 		}
 	}
 	if left != nil && left.LSN > 0 {
-		opt.Wider = true // a relay has worked with it; a failover is no time for tidying up
+		opt.used = true
 	}
 	steps, err := plan(ctx, owner, opt, info.Exists, left.Known())
 	if err != nil {
@@ -406,11 +408,12 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	misfit := func(text, way string) error {
 		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, Way: way}
 	}
-	if opt.Messages {
-		return slot.CheckComplete(ctx, conn, published, nil)
-	}
-	if opt.Wider {
+	if opt.Wider && !opt.Messages {
 		return nil
+	}
+	// The relay refuses the same. It works with a publication that has more, and a failover is no time for tidying up.
+	if err := slot.CheckComplete(ctx, conn, published, opt.Tables); err != nil || opt.Messages || opt.used {
+		return err
 	}
 	quoted := pg.QuoteIdent(opt.Publication)
 	switch {
@@ -433,31 +436,6 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 		return misfit("publishes tables that are no outbox: "+strings.Join(names, ", "),
 			"alter publication "+quoted+" drop table "+pg.QuoteQualified(others[0].Schema, others[0].Name)+
 				", name them with --table, or choose another name with --publication")
-	}
-	return fitsColumns(ctx, conn, opt, published)
-}
-
-func fitsColumns(ctx context.Context, conn *pgx.Conn, opt Options, published *slot.Published) error {
-	for _, pt := range published.Tables {
-		if pt.Columns == nil || opt.CheckTable == nil {
-			continue
-		}
-		def, err := slot.FindTable(ctx, conn, pt.Table)
-		if err != nil {
-			return err
-		}
-		if def == nil {
-			continue // dropped this very moment
-		}
-		def.Columns = slices.DeleteFunc(def.Columns, func(c slot.Column) bool { return !slices.Contains(pt.Columns, c.Name) })
-		if err := opt.CheckTable(def); err != nil {
-			return &slot.Error{
-				Kind: slot.ErrPublication,
-				Text: fmt.Sprintf("publication %q publishes only some columns of %s, and they do not make an event", opt.Publication, pt.Table),
-				Way:  "publish all columns: alter publication " + pg.QuoteIdent(opt.Publication) + " set table " + pg.QuoteQualified(pt.Schema, pt.Name),
-				Err:  err,
-			}
-		}
 	}
 	return nil
 }

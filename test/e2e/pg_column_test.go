@@ -62,3 +62,15 @@ func TestPayloadColumnDropped(t *testing.T) {
 	}
 	r.stop()
 }
+
+// TestInitJudgesAsTheRelay: init refuses a column list, also in a publication that a relay has worked with.
+func TestInitJudgesAsTheRelay(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 18)
+	o.publishTen().stop()
+	o.exec(`alter publication ` + query[string](o, `select quote_ident(pubname) from pg_publication`) +
+		` set table outbox_events (seq, event_id, aggregate_type, aggregate_id, event_type, payload)`)
+	if _, stderr, code := o.run("init"); code != 4 || !strings.Contains(stderr, "leaves out columns") {
+		t.Errorf("init: exit %d\n%s", code, stderr)
+	}
+}
