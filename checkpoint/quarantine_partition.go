@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -73,13 +74,13 @@ func (q *QuarantineSummary) String() string {
 	if len(q.Reasons) == 0 {
 		return "the quarantine is empty"
 	}
-	text := fmt.Sprintf("everything else flows, and %d events wait in quarantine", q.Events)
+	text := fmt.Sprintf("%d events wait in quarantine", q.Events)
 	for _, r := range q.Reasons[:min(len(q.Reasons), 3)] {
 		why, _ := r.Words()
 		if now := NotTriedReason(r.Detail); now != "" {
 			why, _, _ = strings.Cut(now, "; ")
 		}
-		text += "; " + why
+		text += "; " + cmp.Or(why, r.Reason)
 	}
 	return text
 }

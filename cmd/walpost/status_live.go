@@ -194,10 +194,7 @@ func (l *liveStatus) problems() problems {
 		switch {
 		case *l.Reason == sink.Moved, *l.Reason == "two_primaries" && l.streaming:
 			what = ""
-		case !strings.HasPrefix(text(l.Detail), "topic "):
-		case l.PublishedSec > 0 && len(l.holds) == 0:
-			what = "events wait, and others flow: "
-		default:
+		case strings.HasPrefix(text(l.Detail), "topic "):
 			what = "events wait: "
 		}
 		list = append(list, &problem{what + orUnknown(text(l.Detail)), text(l.Hint), slices.Contains(explainedReasons, *l.Reason)})

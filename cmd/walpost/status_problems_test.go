@@ -172,3 +172,11 @@ func TestStatusNamesEachKindOfHold(t *testing.T) {
 		}
 	}
 }
+
+// TestNoClaimOfOtherEvents: the rate is that of the last minute, and does not say that anything flows now.
+func TestNoClaimOfOtherEvents(t *testing.T) {
+	l := &liveStatus{State: "holding", Reason: new("kafka_refuses"), Detail: new(`topic "t" partition 1: wrong password`), PublishedSec: 0.3}
+	if got, want := l.problems().Error(), "events wait: "+*l.Detail; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
