@@ -104,6 +104,16 @@ var codes = map[int16]verdict{
 // verdictOf is the row of codes for an error that walpost names itself.
 func verdictOf(code kafka.Error) verdict { return codes[int16(code)] }
 
+// Answered says whether the reason of a hold is an error code of Kafka, which only a broker that can be reached gives.
+func Answered(reason string) bool {
+	for _, v := range codes {
+		if v.reason == reason {
+			return true
+		}
+	}
+	return false
+}
+
 // What holds records without an error of the cluster.
 var (
 	noLeader        = verdictOf(kafka.LeaderNotAvailable)

@@ -272,7 +272,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		case hold != nil && (waited || s.Sink.LastContact.IsZero() || stands(hold, now, recovering)):
 			s.State, s.Since = Holding, hold.Since
 			s.explain(hold.Err)
-			if s.Reason = holdReason(hold); hold.Class == sink.Passing && hold.Topic != "" && (!waited || hold.Reason == sink.NoLeader) {
+			if s.Reason = holdReason(hold); hold.Class == sink.Passing && hold.Topic != "" && (!waited || sink.Answered(hold.Reason)) {
 				s.Reason = sink.Unavailable
 			}
 		case s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge:
