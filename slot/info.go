@@ -65,6 +65,20 @@ type Info struct {
 	// nothing tells.
 	UnarchivedBytes *int64
 	WALKeepBytes    int64 // wal_keep_size
+	// IdleTimeout is idle_replication_slot_timeout with its unit; empty: there is none.
+	IdleTimeout string
+}
+
+// IdleRisk says that the server gives the slot up when no relay reads it for some time; nil: it does not.
+func (i *Info) IdleRisk() *Error {
+	if i == nil || i.IdleTimeout == "" {
+		return nil
+	}
+	return &Error{
+		Kind: ErrServer,
+		Text: "PostgreSQL gives the slot up when no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
+		Way:  "set it to 0, or to more than a relay may ever be stopped or hold, and reload the server; max_slot_wal_keep_size protects the disk",
+	}
 }
 
 // Pinner is the session or prepared transaction that keeps restart_lsn back.

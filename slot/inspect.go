@@ -27,7 +27,8 @@ select current_setting('server_version_num')::int,
        (select case when current_setting('archive_mode') <> 'off'
                     then last_failed_time is not null and (last_archived_time is null or last_failed_time > last_archived_time) end
           from pg_stat_archiver),
-       (select setting::bigint * 1048576 from pg_settings where name = 'wal_keep_size')`
+       (select setting::bigint * 1048576 from pg_settings where name = 'wal_keep_size'),
+       coalesce(nullif(current_setting('idle_replication_slot_timeout', true), '0'), '')`
 
 // The archiver tries the oldest file again and again. Its name has the timeline, the upper half of
 // the position, and the number in there.
@@ -84,7 +85,7 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	info := &Info{Name: name}
 	var current string
 	err := conn.QueryRow(ctx, serverSQL).Scan(&info.ServerVersion, &info.InRecovery, &current,
-		&info.ServerTime, &info.OldestXID, &info.NextXID, &info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes)
+		&info.ServerTime, &info.OldestXID, &info.NextXID, &info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.IdleTimeout)
 	if err != nil {
 		return nil, describe("look at the server", err)
 	}

@@ -58,6 +58,9 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	ctx := cmd.Context()
 	tick := time.NewTicker(r.cfg.Postgres.PollInterval)
 	defer tick.Stop()
+	if risk := r.info.IdleRisk(); risk != nil {
+		a.warn(risk.Text, risk.Way)
+	}
 	said := guard.Stage(-1)
 	for {
 		v := guard.Judge(guardInput(ctx, r.checkpointConn, r.cfg, r.info))

@@ -226,8 +226,8 @@ func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []sl
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfGenerated(ctx, conn, cfg)
 	a.warnOfMapping(ctx, conn, cfg)
-	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source == config.SourceSlot {
-		a.warnOfMinor(info)
+	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
+		a.warnOfServer(cfg, info)
 	}
 	if reused, ok := errors.AsType[*slot.Error](wire.Reused(ctx, conn, cfg.Postgres.Slot, tables, idColumn)); ok {
 		a.warn(reused.Error(), reused.Hint())
@@ -239,10 +239,13 @@ func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []sl
 	}
 }
 
-// warnOfMinor says that the server needs a minor upgrade. Nothing is lost without.
-func (a *app) warnOfMinor(info *slot.Info) {
-	if info.PassesOver() {
+// warnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
+func (a *app) warnOfServer(cfg *config.Config, info *slot.Info) {
+	if info.PassesOver() && !cfg.Messages() {
 		a.warn(info.PassesOverText(), info.PassesOverWay())
+	}
+	if risk := info.IdleRisk(); risk != nil {
+		a.warn(risk.Text, risk.Way)
 	}
 }
 

@@ -88,9 +88,7 @@ func (a *app) status(cmd *cobra.Command) error {
 	if err := a.printStatus(s); err != nil {
 		return err
 	}
-	if !cfg.Messages() {
-		a.warnOfMinor(s.info)
-	}
+	a.warnOfServer(cfg, s.info)
 	problems := s.problems()
 	return a.verdict(problems, s.maintenance)
 }

@@ -87,6 +87,9 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 	if server := session.found.Info; server.PassesOver() && !p.opt.Messages {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverWay()))
 	}
+	if risk := session.found.Info.IdleRisk(); risk != nil && !p.opt.Polls {
+		p.log.Warn(risk.Text, zap.String("hint", risk.Way))
+	}
 	p.monitor.Expect(now, session.found.Info)
 	stored := session.stored
 	if stored == nil || stored.LSN == 0 && stored.Began == 0 || stored.SystemID != session.found.SystemID {

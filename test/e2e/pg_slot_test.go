@@ -217,3 +217,20 @@ func TestDamagedWAL(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 20)
 }
+
+// TestIdleSlotTimeout: init, status and the relay say that the server will give the slot up.
+func TestIdleSlotTimeout(t *testing.T) {
+	t.Parallel()
+	const setting = "idle_replication_slot_timeout"
+	o, _ := privateOutbox(t, pgserver.Options{Major: 18, Settings: map[string]string{setting: "10min"}})
+	r := o.start()
+	r.awaitReady()
+	for _, command := range [][]string{{"init"}, {"status"}, {"guard", "--once"}} {
+		if _, stderr, code := o.run(command...); code != 0 || !strings.Contains(stderr, setting) || !strings.Contains(stderr, "10min") {
+			t.Errorf("%s: exit %d\n%s", command, code, stderr)
+		}
+	}
+	if r.stop(); !strings.Contains(r.logText(), setting) {
+		t.Error("the log does not tell of the setting")
+	}
+}
