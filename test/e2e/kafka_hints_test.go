@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -66,4 +67,32 @@ func TestHintsRestoreService(t *testing.T) {
 	for _, f := range faults {
 		o.noRepeats(strings.ToLower(f.reason), 3)
 	}
+}
+
+// TestTopicNamesCollide: Kafka makes no topic whose name differs from another's only in "." and "_". The command
+// that status names publishes its events.
+func TestTopicNamesCollide(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.createTopic("e_f")
+	r := o.start("--topics-create", "--quarantine-topic-missing-after", "1s")
+	o.insertMany("e_f", 1, 1, 1)
+	r.awaitPublished(1)
+	o.insertMany("e.f", 1, 3, 2)
+	o.awaitQuarantined("topic", 3)
+	_, stderr, code := o.run("status")
+	command := regexp.MustCompile(`"walpost (quarantine replace [^"]+)"`).FindStringSubmatch(stderr)
+	if code != 3 || command == nil || !strings.Contains(stderr, "collides") {
+		t.Fatalf("status: exit %d\n%s", code, stderr)
+	}
+	o.must(strings.Fields(strings.Replace(command[1], "TOPIC", o.createTopic("ef"), 1))...)
+	o.noRepeats("ef", 3)
+	r.stop()
+	r = o.start("--topic", o.topic("ef")) // the other template
+	o.insertMany("e.f", 4, 3, 2)
+	r.awaitPublished(3)
+	r.awaitReady()
+	o.must("status")
+	r.stop()
+	o.noRepeats("ef", 6)
 }
