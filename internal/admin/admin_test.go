@@ -50,10 +50,11 @@ const here, elsewhere = "127.0.0.1:5000", "192.0.2.1:5000"
 func TestHintsAreComplete(t *testing.T) {
 	t.Parallel()
 	snapshot := full()
+	snapshot.HeadersErr = snapshot.Sink.Holds[0].Err
 	snapshot.CleanupErr, snapshot.ClockErr = snapshot.Sink.Holds[0].Err, snapshot.Sink.Holds[0].Err
 	s := setup(t, snapshot, nil)
 	s.opt.Way = func(hint string) string { return hint + " of orders" }
-	for path, want := range map[string]int{"/readyz": 1, "/status.json": 4} {
+	for path, want := range map[string]int{"/readyz": 1, "/status.json": 5} {
 		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, ` of orders"`) != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)
 		}

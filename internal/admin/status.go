@@ -47,8 +47,9 @@ type Status struct {
 	Maintenance   *Maintenance      `json:"maintenance"`
 	Cleanup       *Trouble          `json:"cleanup_failed"` // published rows have not been deleted for long, or get no marks
 	ClockSkew     *float64          `json:"clock_skew_seconds"`
-	Clock         *Trouble          `json:"clock_wrong"` // a broker has refused the time of events
-	WALGuard      *WALGuard         `json:"wal_guard"`   // null before the first look, and where the relay polls
+	Clock         *Trouble          `json:"clock_wrong"`    // a broker has refused the time of events
+	Headers       *Trouble          `json:"headers_absent"` // events lack headers, because their columns are gone
+	WALGuard      *WALGuard         `json:"wal_guard"`      // null before the first look, and where the relay polls
 	PollError     *string           `json:"poll_error"`
 	PolledAt      *time.Time        `json:"polled_at"`
 
@@ -256,6 +257,9 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 	}
 	if s.ClockErr != nil {
 		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(way(cli.Hint(s.ClockErr)))}
+	}
+	if s.HeadersErr != nil {
+		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(way(cli.Hint(s.HeadersErr)))}
 	}
 	for i := range s.Sink.Holds {
 		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], way))

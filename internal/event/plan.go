@@ -105,21 +105,15 @@ func (p *Plan) MayGive(header string) bool {
 	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
 }
 
-// Absent are the headers whose columns the relation lacks: those that are configured, and those of an earlier
-// plan of the table, which may be nil.
-func (p *Plan) Absent(earlier *Plan) (headers []string) {
+// Headers are those that columns of the relation give, and those that are configured, with or without a column.
+func (p *Plan) Headers() (given, configured []string) {
+	for _, h := range p.headers {
+		given = append(given, h.name)
+	}
 	for _, h := range p.table.Headers {
-		headers = append(headers, h.Name)
+		configured = append(configured, h.Name)
 	}
-	if earlier != nil {
-		for _, h := range earlier.headers {
-			headers = append(headers, h.name)
-		}
-	}
-	slices.Sort(headers)
-	return slices.DeleteFunc(slices.Compact(headers), func(name string) bool {
-		return slices.ContainsFunc(p.headers, func(given planHeader) bool { return given.name == name })
-	})
+	return given, configured
 }
 
 // addHeaders lists the header columns in the order that the package documents.

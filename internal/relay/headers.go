@@ -1,21 +1,57 @@
 package relay
 
 import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
 )
 
-// warnOfHeaders tells when a column is gone that gives a header. The events flow on: a header is optional
-// unless the configuration requires it.
-func (p *pump) warnOfHeaders(rel *decoder.Relation, table int, plan route.Plan) {
-	if absent := route.AbsentHeaders(plan, p.lastPlans[table]); len(absent) > 0 {
-		p.log.Warn("events come without headers whose columns the table lacks", zap.String("table", rel.Namespace+"."+rel.Name), zap.Strings("headers", absent),
-			zap.String("hint", "if a column was renamed, give both names in the headers of the table: {column: [new, old], name: HEADER}; with required: true, no event is published without it"))
+const headersWay = "if a column was renamed, give both names in the headers of the table: {column: [new, old], name: HEADER}; with required: true, no event is published without it. " +
+	"If a header is not wanted any more, take it out of the configuration. Then restart the relay"
+
+// headers knows of each table which headers its events lack: those that are configured, and those that it gave earlier.
+// The events flow on: a header is optional unless the configuration requires it.
+type headers struct {
+	mu     sync.Mutex
+	wanted map[string][]string // by table
+	absent map[string][]string
+}
+
+// note takes the newest plan of a table, and warns when other headers are absent than before.
+func (h *headers) note(log *zap.Logger, table string, plan route.Plan) {
+	given, configured := route.Headers(plan)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.wanted == nil {
+		h.wanted, h.absent = map[string][]string{}, map[string][]string{}
 	}
-	if p.lastPlans == nil {
-		p.lastPlans = make(map[int]route.Plan)
+	h.wanted[table] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.wanted[table], given, configured))))
+	absent := slices.DeleteFunc(slices.Clone(h.wanted[table]), func(name string) bool { return slices.Contains(given, name) })
+	if len(absent) > 0 && !slices.Equal(absent, h.absent[table]) {
+		log.Warn("events come without headers whose columns the table lacks", zap.String("table", table), zap.Strings("headers", absent), zap.String("hint", headersWay))
 	}
-	p.lastPlans[table] = plan
+	h.absent[table] = absent
+}
+
+// err names the absent headers; nil: there are none.
+func (h *headers) err() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var texts []string
+	for _, table := range slices.Sorted(maps.Keys(h.absent)) {
+		if absent := h.absent[table]; len(absent) > 0 {
+			texts = append(texts, fmt.Sprintf("events of table %s come without the headers %s: their rows have no such columns", table, strings.Join(absent, ", ")))
+		}
+	}
+	if len(texts) == 0 {
+		return nil
+	}
+	return &pg.Error{Text: strings.Join(texts, "; "), Way: headersWay}
 }

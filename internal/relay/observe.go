@@ -84,6 +84,7 @@ func (r *Relay) Snapshot() Snapshot {
 	if ahead := sinkStatus.ClockAhead; ahead != nil && s.SkewKnown {
 		s.ClockErr = wrongClock(s.ClockSkew+*ahead, *ahead)
 	}
+	s.HeadersErr = t.headers.err()
 	s.Ignored = maps.Clone(t.ignored)
 	s.explain(t.err)
 	events = s.withPoison(t, events)

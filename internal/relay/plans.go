@@ -107,7 +107,7 @@ func (p *pump) compile(ctx context.Context, rel *decoder.Relation, table int) (r
 	defer p.blocked.Store(p.blocked.Swap(true)) // it is already where rows of a table are published
 	plan, err := p.opt.Translator.Compile(ctx, rel, table)
 	if err == nil {
-		p.warnOfHeaders(rel, table, plan)
+		p.status.headers.note(p.log, p.opt.Translator.Tables()[table], plan)
 	}
 	return plan, err
 }

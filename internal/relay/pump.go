@@ -54,14 +54,13 @@ type pump struct {
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	receiving      atomic.Bool // in Receive
 	turns          atomic.Uint64
-	whole          []byte             // the message under way, if it was read as a whole
-	rowKept        bool               // all of the long row under way is beside the quarantine
-	tableDescribed bool               // the server has described a table since the last row
-	saidUnasked    bool               // it was said that logical messages are left out
-	ownNames       bool               // partitions of an outbox table are published under their own names
-	onlyTopics     map[string]bool    // topics to which rows are published that come before the stream; nil: all
-	lastPlans      map[int]route.Plan // by table, for warnOfHeaders
-	onlyTables     map[string]bool    // tables of which they are, by their names; nil: all
+	whole          []byte          // the message under way, if it was read as a whole
+	rowKept        bool            // all of the long row under way is beside the quarantine
+	tableDescribed bool            // the server has described a table since the last row
+	saidUnasked    bool            // it was said that logical messages are left out
+	ownNames       bool            // partitions of an outbox table are published under their own names
+	onlyTopics     map[string]bool // topics to which rows are published that come before the stream; nil: all
+	onlyTables     map[string]bool // tables of which they are, by their names; nil: all
 }
 
 // position of the newest event submitted.

@@ -91,6 +91,8 @@ type Snapshot struct {
 	CleanupErr error
 	// ClockErr names the wrong clock for which a broker has refused the time of events.
 	ClockErr error
+	// HeadersErr names headers that events lack, because their columns are gone.
+	HeadersErr error
 	// CheckpointOff says why the checkpoint is not written; empty when it is.
 	// Together with Sink.Protection it tells when a restart can repeat events.
 	CheckpointOff string

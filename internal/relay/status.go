@@ -41,6 +41,7 @@ type status struct {
 	skewAt  time.Time
 
 	ignored map[string]uint64
+	headers headers
 
 	rated [2]sample // of the published count, up to a minute apart
 }

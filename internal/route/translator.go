@@ -158,17 +158,12 @@ type rowPlan struct {
 	plan *event.Plan
 }
 
-// AbsentHeaders are the headers that no record of a plan has, though they are configured, or an earlier plan
-// of the table gave them. That one may be nil.
-func AbsentHeaders(plan, earlier Plan) []string {
-	p, ok := plan.(*rowPlan)
-	if !ok {
-		return nil
+// Headers are those that columns give to the records of a plan, and those that are configured. A connector's plan has none.
+func Headers(plan Plan) (given, configured []string) {
+	if p, ok := plan.(*rowPlan); ok {
+		return p.plan.Headers()
 	}
-	if before, ok := earlier.(*rowPlan); ok {
-		return p.plan.Absent(before.plan)
-	}
-	return p.plan.Absent(nil)
+	return nil, nil
 }
 
 // Record implements Plan.
