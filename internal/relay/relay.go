@@ -182,6 +182,7 @@ type Relay struct {
 	maybeAdvanced chan struct{} // a token when there is something to compare, see advanced
 
 	// Only the goroutine of Run uses the rest.
+	gapEnd       pglogrepl.LSN // where the slot was when a gap that had no end was to be filled; the checkpoint is older
 	skipTo       pglogrepl.LSN // end of a gap that the next session leaves out; zero: none
 	streamed     bool          // the last session came to stream
 	initialFound bool          // rows that come before the stream were found

@@ -31,6 +31,7 @@ type priorState struct {
 	epoch        int64         // number of its claim of the checkpoint
 	onlyClaim    bool          // no other has, between the start of the session and that claim
 	restored     bool          // the server went back in time, and no session has begun since
+	gapEnd       pglogrepl.LSN // see Relay.gapEnd
 
 	// Of all instances: what is in the database; nil: nothing.
 	stored *checkpoint.Checkpoint
@@ -92,7 +93,7 @@ func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 		return own, nil
 	case c.LSN == 0:
 		// Nothing was ever published from this slot, if it is the one that was made then.
-		if c.Began == 0 || c.SystemID != found.SystemID || found.Slot <= c.Began || openEnded(c) {
+		if c.Began == 0 || c.SystemID != found.SystemID || found.Slot <= c.Began || b.gapKnown(found) {
 			return own, nil
 		}
 		unused, err := found.Unused(c.SavedAt)
@@ -127,7 +128,7 @@ func (b *priorState) wasKilled(found slot.Found) bool {
 	return !b.alone() && // else it was this process
 		!endedAt(found.Slot) &&
 		!b.stored.SavedAt.IsZero() && // else an older release has left the checkpoint
-		!openEnded(b.stored) // else there is a gap already
+		!b.gapKnown(found) // else there is a gap already
 }
 
 // checkpointStart is the position of the checkpoint, if the slot's own is not newer; else zero. A crash
@@ -206,7 +207,7 @@ const formerAhead = 64 << 20
 // have meant to pass events over.
 func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error) {
 	c := b.stored
-	if c.SavedAt.IsZero() || openEnded(c) {
+	if c.SavedAt.IsZero() || b.gapKnown(found) {
 		return "", "", nil // an older release left it, which kept none of these rules; or the gap is known
 	}
 	promoted, younger, err := madeAfterPromotion(c.Timeline, found)
@@ -266,6 +267,11 @@ func openEnded(c *checkpoint.Checkpoint) bool {
 	return slices.ContainsFunc(c.Gaps, func(g checkpoint.Gap) bool { return g.To == 0 && !g.Unconfigured() })
 }
 
+// gapKnown says that a gap reaches up to the slot's position, or did until this process filled it.
+func (b *priorState) gapKnown(found slot.Found) bool {
+	return openEnded(b.stored) || b.gapEnd > 0 && b.gapEnd == found.Slot
+}
+
 // resume implements slot.Begin for one session.
 type resume struct {
 	relay   *Relay
@@ -300,6 +306,9 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	r.relay.refills.took(max(found.Slot, b.checkpointStart(found)))
 	r.relay.publication.awaitPassedAgain(r.stored, found)
 	if c := r.stored; c != nil && r.relay.opt.Refill != nil && r.relay.refills.comeFirst(c) && !replaced(c.Tables, found.Published) {
+		if openEnded(c) {
+			r.relay.gapEnd = found.Slot
+		}
 		r.relay.gaps.slotBegan(found.Slot)
 		return 0, false, errRefill
 	}
@@ -344,7 +353,7 @@ func (r *Relay) skipGap(answer *sessionStart) {
 
 // priorState collects what is known from before this session.
 func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
-	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), stored: stored}
+	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), gapEnd: r.gapEnd, stored: stored}
 	b.restored = r.recovery.restored && !r.recovery.slotKnown && !r.opt.Polls // a cursor is restored with the rows
 	if r.recovery.claimed.Load() {
 		b.instance, b.onlyClaim, b.epoch = r.opt.Instance, r.recovery.onlyClaim.Load(), r.recovery.epoch

@@ -263,3 +263,28 @@ func (o *outbox) another(sql string) *outbox {
 	second.table = "public.outbox_v2"
 	return &second
 }
+
+// TestSlotMadeBehindTheCommand: recover was killed while the server waited for an open transaction, and the server has
+// made the slot afterwards. The gap that is known ends there. When it is filled, there is no second one.
+func TestSlotMadeBehindTheCommand(t *testing.T) {
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	testkit.Await(t, "the slot to be free", func() bool {
+		_, err := o.db.Exec(t.Context(), `select pg_drop_replication_slot($1)`, o.slot)
+		return err == nil
+	})
+	o.insertMany("order", 11, 10, 3)
+	o.start().wait() // it notes the gap, and ends
+	o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
+	o.run("recover", "--wait", "1ms")
+	r := o.start()
+	o.insertMany("order", 21, 10, 3)
+	o.awaitCount("order", 30)
+	o.awaitConfirmed()
+	if gaps := query[[]string](o, `select array(select reason from walpost.gap)`); len(gaps) != 1 {
+		t.Fatalf("gaps: %v, want one", gaps)
+	}
+	r.awaitReady()
+	r.stop()
+}
