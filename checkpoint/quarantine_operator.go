@@ -36,6 +36,9 @@ type QuarantineReason struct {
 	Partition int32
 	Future    bool   // by its age, an event is too new for the broker, and not too old: see TooNew
 	Detail    string // of one of them; if there is, of one that was not tried
+	// When they are tried again:
+	RetryAt    time.Time // the first of them; zero: none has a time
+	WholeTopic bool      // they wait for their topic
 }
 
 // TooNew says whether the time of an event was not before its refusal. summarySQL says the same.
@@ -47,7 +50,8 @@ const summarySQL = `
 select case when state = 'behind' then '' else reason end, case when state = 'behind' then '' else topic end, count(*), min(noted_at),
        coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
        coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(length(value)), 0), min(record_time),
-       count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0)
+       count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
+       coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')
   from walpost.quarantine where slot = $1 and ` + openStates + ` group by 1, 2 order by 3 desc, 1, 2`
 
 const partsBytesSQL = `select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part p where slot = $1 and not exists (
@@ -73,7 +77,7 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 	}
 	var r QuarantineReason
 	var bytes, messages, messageBytes int64
-	if _, err = pgx.ForEachRow(rows, []any{&r.Reason, &r.Topic, &r.Events, &r.Oldest, &r.Largest, &r.Partition, &r.Future, &r.Detail, &bytes, &r.First, &messages, &messageBytes}, func() error {
+	if _, err = pgx.ForEachRow(rows, []any{&r.Reason, &r.Topic, &r.Events, &r.Oldest, &r.Largest, &r.Partition, &r.Future, &r.Detail, &bytes, &r.First, &messages, &messageBytes, &r.RetryAt, &r.WholeTopic}, func() error {
 		q.Events += r.Events
 		q.Messages += messages
 		q.MessageBytes += messageBytes

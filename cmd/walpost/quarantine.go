@@ -162,7 +162,8 @@ type quarantinedEvent struct {
 	Bytes    int        `json:"bytes"`
 	Since    time.Time  `json:"since"`
 	Attempts int        `json:"attempts"`
-	RetryAt  *time.Time `json:"retry_at"` // null: only when an operator asks for it
+	RetryAt  *time.Time `json:"retry_at"` // null: there is no time for it
+	NextTry  string     `json:"next_try"` // for people
 	Behind   int64      `json:"held_behind"`
 	Headers  []string   `json:"headers,omitempty"`
 	Payload  []byte     `json:"payload,omitempty"` // in base64
@@ -173,6 +174,12 @@ func (r *quarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (q
 	e := quarantinedEvent{
 		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: q.Detail,
 		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts, Behind: behind,
+	}
+	switch q.State {
+	case checkpoint.StateRefused, checkpoint.StateTopic:
+		e.NextTry = nextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
+	case checkpoint.StateBehind:
+		e.NextTry = "after the event before it"
 	}
 	if q.Key != nil {
 		key := printable(q.Key)
@@ -227,13 +234,13 @@ func (r *quarantineRun) list(ctx context.Context) error {
 		return r.app.say("the quarantine is empty")
 	}
 	table := cli.NewTable(r.app.stdout)
-	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "HELD BEHIND")
+	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "HELD BEHIND", "NEXT TRY")
 	for _, e := range events {
 		key := ""
 		if e.Key != nil {
 			key = *e.Key
 		}
-		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, key, printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10))
+		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, key, printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10), e.NextTry)
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -287,8 +294,8 @@ func (r *quarantineRun) show(ctx context.Context) error {
 	}
 	table.Row("payload", size)
 	table.Row("since", fmt.Sprintf("%s, tried %d times", e.Since.Format(time.RFC3339), e.Attempts))
-	if e.RetryAt != nil {
-		table.Row("tried again", e.RetryAt.Format(time.RFC3339))
+	if e.NextTry != "" {
+		table.Row("next try", e.NextTry)
 	}
 	table.Row("held behind", strconv.FormatInt(e.Behind, 10))
 	table.Row("reason", oneLine(e.Detail))

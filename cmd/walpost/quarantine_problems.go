@@ -36,11 +36,26 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 		}
 		list = append(list, &problem{
 			text:   fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
-			way:    way,
+			way:    way + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),
 			passes: r.Reason == sink.Unavailable,
 		})
 	}
 	return list
+}
+
+// nextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.
+func nextTry(reason string, at time.Time, wholeTopic bool) string {
+	switch {
+	case at.Year() > 1:
+		return at.UTC().Format(time.RFC3339)
+	case reason == sink.Unavailable:
+		return "within a minute"
+	case wholeTopic && reason == "UNKNOWN_TOPIC_OR_PARTITION":
+		return "when the topic is there"
+	case wholeTopic:
+		return "within 5 minutes"
+	}
+	return "only when you ask"
 }
 
 // meanings are the reasons in words.

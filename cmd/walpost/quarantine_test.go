@@ -26,6 +26,13 @@ func TestQuarantineExport(t *testing.T) {
 	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, value, is_row, headers, record_time)
 		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), case when n % 2 = 0 then 'MESSAGE_TOO_LARGE' else 'INVALID_RECORD' end, '', n::text, 'public.outbox_events', 'order', 0,
 		       convert_to(repeat('x', n), 'UTF8'), false, '[]', now() from generate_series(1, 300) n`)
+	r.exec(`update walpost.quarantine set retry_at = '2100-01-02 03:04:05+00' where event_id = '2'`)
+	if list := walpost("quarantine", "list"); !strings.Contains(list, "2100-01-02T03:04:05Z") || !strings.Contains(list, "only when you ask") {
+		t.Errorf("the list does not say when events are tried again:\n%s", list)
+	}
+	if got := execute(t, []string{"WALPOST_DSN=" + r.cfg.ConnString()}, "status", "--admin-listen", "off"); !strings.Contains(got.stderr, "Next try: 2100-01-02T03:04:05Z") || !strings.Contains(got.stderr, "Next try: only when you ask") {
+		t.Errorf("status does not say when events are tried again:\n%s", got.stderr)
+	}
 	lines := strings.Split(strings.TrimSpace(walpost("quarantine", "export", "--code", "MESSAGE_TOO_LARGE")), "\n")
 	if len(lines) != 150 {
 		t.Fatalf("%d lines, want 150", len(lines))
