@@ -119,13 +119,16 @@ const (
 	groupTopic       = "__consumer_offsets"
 )
 
+// ifItLasts comes before a hint for what a healthy cluster says, too, in its first seconds.
+const ifItLasts = "nothing if the cluster is new or has just started: walpost goes on asking. If it lasts: "
+
 // toCoordinator says what brings one back.
 func (k *Kafka) toCoordinator(ctx context.Context, topic, settings string) string {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
 	defer cancel()
 	cluster, err := k.metadata(ctx, []string{topic})
 	if err != nil || len(cluster.Topics) != 1 || cluster.Topics[0].ErrorCode != 0 {
-		way := "with fewer than three brokers, set " + settings + " to 1 on them, and restart them"
+		way := ifItLasts + "with fewer than three brokers, set " + settings + " to 1 on them, and restart them"
 		if err == nil && errors.Is(kafka.Error(cluster.Topics[0].ErrorCode), kafka.UnknownTopicOrPartition) {
 			return way
 		}
@@ -142,7 +145,7 @@ func (k *Kafka) toCoordinator(ctx context.Context, topic, settings string) strin
 	}
 	switch {
 	case len(away) == 0:
-		return "look at the log of the brokers: the partitions of " + topic + " are there"
+		return ifItLasts + "the partitions of " + topic + " are there, so look at the log of the brokers"
 	case leaderless:
 		return "partitions of " + topic + " have no leader: start " + brokersNamed(slices.Sorted(maps.Keys(away)))
 	}

@@ -42,6 +42,7 @@ type topic struct {
 	partitionsBack    bool               // a partition takes records again, or for the first time
 	overtaken         map[content]uint64 // records that Kafka may have before older ones of their key, see Stored
 	tries             int
+	firstTry          time.Time
 	next              time.Time // not before this is creation tried again
 }
 
@@ -680,10 +681,12 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			continue
 		}
 		moved = moved || errors.Is(err, kafka.NotController)
-		t.tries++
+		if t.tries++; t.tries == 1 {
+			t.firstTry = time.Now()
+		}
 		t.next = time.Now().Add(k.timing.backoff(classify(err).class, t.tries))
-		if t.tries == 1 && errors.Is(err, kafka.TopicAlreadyExists) {
-			continue // the broker that was asked for it may not know of it yet
+		if errors.Is(err, kafka.TopicAlreadyExists) && time.Since(t.firstTry) < 3*k.timing.metadata {
+			continue // the broker that was asked for it may not know of it yet: one that has just started takes seconds
 		}
 		t.uncreatable = true
 		k.holdTopic(t, fmt.Errorf("the topic does not exist, and "+CannotBeMade+" %w", err))

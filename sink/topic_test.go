@@ -567,6 +567,25 @@ func TestTopicBeingDeleted(t *testing.T) {
 	r.until(t, "the topic", func() bool { return r.TopicUsable("t") })
 }
 
+// TestNewTopicIsNotKnownYet: a broker that has just started says more than once that a new topic does not exist. That is
+// no hold, and no reason to look for brokers that are away.
+func TestNewTopicIsNotKnownYet(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.UnknownTopicOrPartition, Count: -1})
+	r := newRig(t, c, func(o *Options) { o.Topics.Create = true })
+	r.timing.metadata = time.Hour
+	r.start(t).send(t, "t", ByKey, "k")
+	r.until(t, "three tries", func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.topics["t"] != nil && r.topics["t"].tries >= 3
+	})
+	if holds := r.Status().Holds; len(holds) > 0 {
+		t.Errorf("held: %v", holds[0].Err)
+	}
+}
+
 // TestBrokersElsewhere: the cluster answers, and names an address at which no broker listens.
 func TestBrokersElsewhere(t *testing.T) {
 	t.Parallel()

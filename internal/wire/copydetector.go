@@ -25,12 +25,16 @@ type copyDetector struct {
 
 	mu     sync.Mutex
 	said   bool
-	off    string // why others do not see us, or we do not see them
-	inVain bool   // off is a fault that passes, and was waited for in vain
+	since  time.Time // of off
+	off    string    // why others do not see us, or we do not see them
+	inVain bool      // off is a fault that passes, and was waited for in vain
 }
 
 // lookTimeout bounds what this protection may cost a start while Kafka answers.
 const lookTimeout = 5 * time.Second
+
+// coordinatorStart is how long a new cluster may take until it has a coordinator. The log is silent for that time.
+const coordinatorStart = 30 * time.Second
 
 var unnameable = regexp.MustCompile(`[^A-Za-z0-9.-]`)
 
@@ -144,9 +148,12 @@ func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 		why = h.kafka.ExplainGroupError(ctx, id, err)
 	}
 	h.mu.Lock()
-	first := !h.said && err != nil
-	h.said = h.said || err != nil
+	if h.off == "" {
+		h.since = time.Now()
+	}
 	h.off, h.inVain = why, err != nil && sink.IsPassing(err)
+	first := !h.said && err != nil && (!h.inVain || time.Since(h.since) > coordinatorStart)
+	h.said = h.said || first
 	h.mu.Unlock()
 	if first {
 		reason, way, _ := strings.Cut(why, "; ")
