@@ -56,6 +56,7 @@ func definitions() []definition {
 		{name: "decode_errors_total", kind: counter, labels: []string{"reason"}, help: "Messages of the stream that could not be decoded."},
 		{name: "stream_connects_total", kind: counter, labels: []string{"result"}, help: "Attempts to start a replication session."},
 		{name: "stream_disconnects_total", kind: counter, labels: []string{"reason"}, help: "Replication sessions that ended."},
+		{name: "cursor_leases_expired_total", kind: counter, help: "With source poll: leases that this instance has taken when they had run out, because their owner was killed, frozen or cut off. It is there from the first one on."},
 		{name: "commit_to_ack_seconds", kind: histogram, buckets: latencyBuckets(), help: "Time from an event's commit to its acknowledgement by Kafka."},
 		{name: "produce_seconds", kind: histogram, buckets: latencyBuckets(), help: "Time from a produce request to its answer."},
 		{name: "batch_records", kind: histogram, buckets: []float64{1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000}, help: "Records of an acknowledged batch."},

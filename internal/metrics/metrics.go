@@ -203,6 +203,9 @@ func (m *Metrics) StreamConnect(result string) { m.count("stream_connects_total"
 // StreamDisconnect counts sessions that ended.
 func (m *Metrics) StreamDisconnect(reason string) { m.count("stream_disconnects_total", reason) }
 
+// LeaseExpired counts leases that were taken over when they had run out.
+func (m *Metrics) LeaseExpired() { m.counters["cursor_leases_expired_total"].WithLabelValues().Inc() }
+
 // DecodeError counts messages that could not be decoded.
 func (m *Metrics) DecodeError(reason string) { m.count("decode_errors_total", reason) }
 

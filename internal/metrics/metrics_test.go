@@ -55,6 +55,7 @@ func busy(opt metrics.Options) *metrics.Metrics {
 	m.StreamConnect("ok")
 	m.StreamDisconnect("postgres_unreachable")
 	m.DecodeError("pgoutput")
+	m.LeaseExpired()
 	m.ProduceDone(time.Millisecond)
 	m.BatchAcked("orders", 2, 100)
 	m.BatchFailed(sink.Passing, "NOT_ENOUGH_REPLICAS", 1)

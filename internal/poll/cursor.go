@@ -26,6 +26,7 @@ type cursor struct {
 	systemID string
 	server   string // see serverSQL
 	epoch    int64
+	expired  bool      // the last owner has not given the lease back
 	until    time.Time // the lease by our own clock
 
 	done     edge
@@ -69,7 +70,7 @@ var errAnotherServer = fmt.Errorf("the address leads to another server now, or t
 const systemIDSQL = `select system_identifier::text from pg_control_system()`
 
 const findSQL = `
-select outbox, mark_column, system_identifier, database_oid = (select oid from pg_database where datname = current_database()), owner, done_at, ` + strangeSQL + `
+select outbox, mark_column, system_identifier, database_oid = (select oid from pg_database where datname = current_database()), owner, isfinite(lease_until), done_at, ` + strangeSQL + `
   from walpost.poll_cursor c where source = $1`
 
 // strangeSQL says that a cursor's transaction ids are those of another server: a physical copy that logical replication has fed
@@ -125,9 +126,9 @@ func stranger(name string, at time.Time) error {
 // claim takes the lease. initial says that rows from before the cursor are events, too.
 func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved bool) error {
 	var outbox, marks, systemID, owner string
-	var same, strange bool
+	var same, leased, strange bool
 	var at time.Time
-	err := c.conn.QueryRow(ctx, findSQL, c.name).Scan(&outbox, &marks, &systemID, &same, &owner, &at, &strange)
+	err := c.conn.QueryRow(ctx, findSQL, c.name).Scan(&outbox, &marks, &systemID, &same, &owner, &leased, &at, &strange)
 	switch state := pg.SQLState(err); {
 	case errors.Is(err, pgx.ErrNoRows), state == "42P01", state == "3F000":
 		return missing(c.name, nil)
@@ -195,7 +196,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 	if err != nil {
 		return pg.Describe(err)
 	}
-	c.until = before.Add(c.lease)
+	c.until, c.expired = before.Add(c.lease), leased && owner != c.owner && !unmoved
 	return nil
 }
 

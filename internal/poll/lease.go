@@ -24,6 +24,9 @@ func (s *Stream) state() *checkpoint.Cursor {
 	return &c
 }
 
+// TookOver says that the lease of another instance had run out, as when that one was killed, frozen or cut off.
+func (s *Stream) TookOver() bool { return s.cursor.expired }
+
 // keep writes positions and prolongs the lease until the session ends, where look has not done it.
 func (s *Stream) keep() {
 	defer close(s.done)

@@ -328,6 +328,9 @@ func TestO5Lease(t *testing.T) {
 	}
 	opt.Instance = "three"
 	third := open(t, opt)
+	if first.TookOver() || second.TookOver() || !third.TookOver() {
+		t.Errorf("only the last lease had run out: %t, %t, %t", first.TookOver(), second.TookOver(), third.TookOver())
+	}
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	for {
 		if _, ok, err := read(second).next(); errors.Is(err, slot.ErrInUse) {

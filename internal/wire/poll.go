@@ -41,6 +41,9 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 				watcher.Changed(slot.PublicationChange{Err: err, After: s.History().LSN, Now: s.Published()})
 			}
 		}
+		if s.TookOver() {
+			w.metrics.LeaseExpired()
+		}
 		w.store.Stay(s.History().Server)
 		monitor.Follow(s)
 		w.streams(at, s)
