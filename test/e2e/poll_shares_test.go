@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"regexp"
 	"strings"
 	"syscall"
@@ -90,6 +91,7 @@ func TestShares(t *testing.T) {
 	killed.kill()
 	o.awaitOwners(1)
 	last.awaitReady()
+	last.await("three leases that had run out", func(admin.Status) bool { return last.metric("walpost_cursor_leases_expired_total") >= 3 })
 	load.awaitMore(100)
 	frozen.signal(syscall.SIGCONT)
 	testkit.Await(t, "the frozen instance to end, or to get shares again", func() bool {
@@ -165,4 +167,40 @@ func TestAnotherNumberOfShares(t *testing.T) {
 	o.awaitMarks()
 	r.stop()
 	o.inOrder("order", 200)
+}
+
+// TestSharesRole: an administrator runs the SQL of "init --print", and gives the relay's role what it says, but two of the grants
+// late. The relay publishes all shares meanwhile, and its log tells of both.
+func TestSharesRole(t *testing.T) {
+	t.Parallel()
+	o := newMarkedOutbox(t)
+	sql := o.must(inShares(2, "init", "--print")...)
+	o.exec(sql)
+	role := testkit.Unique("relay")
+	o.exec("create role " + role + " login; grant select on outbox_events to " + role)
+	t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+role+"; drop role "+role) })
+	late := ""
+	for _, found := range regexp.MustCompile(`--   (grant .* to )walpost_relay;`).FindAllStringSubmatch(sql, -1) {
+		switch grant := found[1] + role + ";"; {
+		case strings.Contains(grant, "poll_worker"), strings.Contains(grant, "published_at"):
+			late += grant
+		case !strings.Contains(grant, "on database"):
+			o.exec(grant)
+		}
+	}
+	u, err := url.Parse(o.dsn)
+	must.OK(t, err)
+	u.User = url.User(role)
+	limited := *o
+	limited.dsn = u.String()
+	o.insertMany("order", 1, 100, 17)
+	first := limited.start(inShares(2)...)
+	o.awaitCount("order", 100)
+	first.awaitSaid("on walpost.poll_worker to ")
+	first.awaitSaid("published rows get no marks")
+	o.exec(late)
+	o.awaitMarks()
+	limited.start(inShares(2)...)
+	o.awaitOwners(2)
+	o.inOrder("order", 100)
 }
