@@ -53,15 +53,22 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 }
 
 // CheckCapacity says whether one more slot can be made.
-func CheckCapacity(ctx context.Context, conn *pgx.Conn) error {
+func CheckCapacity(ctx context.Context, conn *pgx.Conn) error { return CheckFree(ctx, conn, 1) }
+
+// CheckFree says whether so many more slots can be made.
+func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	var used, limit int
 	if err := conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
 		return describe("count slots", err)
 	}
-	if used < limit {
+	if used+slots <= limit {
 		return nil
 	}
-	return noFreeSlot(used, limit, nil)
+	e := noFreeSlot(used, limit, nil)
+	if slots > 1 {
+		e.Text = fmt.Sprintf("%d free replication slots are needed: %d of %d are used (max_replication_slots)", slots, used, limit)
+	}
+	return e
 }
 
 func noFreeSlot(used, limit int, cause error) *Error {

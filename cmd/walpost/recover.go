@@ -156,6 +156,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 			return err
 		}
 	}
+	if f.giveUp == "" {
+		r.warnOfCapacity(ctx)
+	}
 	switch {
 	case f.plan:
 		return r.print(ctx)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -156,6 +157,20 @@ func (r *recovering) print(ctx context.Context) error {
 		fmt.Fprintf(r.app.stdout, "%d. %s\n", i+1, step)
 	}
 	return nil
+}
+
+// warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.
+func (r *recovering) warnOfCapacity(ctx context.Context) {
+	if r.cfg.Source != config.SourceSlot {
+		return
+	}
+	needed := 1
+	if !r.info.Exists {
+		needed++
+	}
+	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.conn, needed)); ok {
+		r.app.warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.Way+"; do that before the relay starts")
+	}
 }
 
 // countTime bounds how long a plan may read a large table.

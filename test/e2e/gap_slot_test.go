@@ -268,7 +268,7 @@ func (o *outbox) another(sql string) *outbox {
 // made the slot afterwards. The gap that is known ends there. When it is filled, there is no second one.
 func TestSlotMadeBehindTheCommand(t *testing.T) {
 	t.Parallel()
-	o, _ := privateOutbox(t, pgserver.Options{})
+	o, _ := privateOutbox(t, pgserver.Options{Settings: map[string]string{"max_replication_slots": "2"}})
 	o.publishTen().stop()
 	testkit.Await(t, "the slot to be free", func() bool {
 		_, err := o.db.Exec(t.Context(), `select pg_drop_replication_slot($1)`, o.slot)
@@ -276,6 +276,17 @@ func TestSlotMadeBehindTheCommand(t *testing.T) {
 	})
 	o.insertMany("order", 11, 10, 3)
 	o.start().wait() // it notes the gap, and ends
+	warns := func() bool {
+		_, stderr, _ := o.run("recover", "--plan")
+		return strings.Contains(stderr, "max_replication_slots")
+	}
+	o.exec(`select pg_create_physical_replication_slot('other')`)
+	if !warns() {
+		t.Error("the plan does not say that there is no slot for reading the table")
+	}
+	if o.exec(`select pg_drop_replication_slot('other')`); warns() {
+		t.Error("the plan warns, though there are slots enough")
+	}
 	o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
 	o.run("recover", "--wait", "1ms")
 	r := o.start()
