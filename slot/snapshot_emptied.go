@@ -19,30 +19,62 @@ select a.xmin::text, case when a.atthasmissing then (a.attmissingval::text::text
  where a.attrelid = $1::bigint::oid and a.attname = $2 and age(a.xmin) >= 0
    and not exists (select from pg_attribute l where l.attrelid = a.attrelid and l.attnum >= a.attnum and l.xmin = made.xmin)`
 
-// PassEmptied leaves rows out of Rows that are older than a column, and have only what "add column" gave them: NULL, or
-// its default. That is not what the application wrote, if the column was dropped and added again. It gives their number.
-func (s *Snapshot) PassEmptied(ctx context.Context, def *Definition, column string) (n int64, err error) {
+// emptied counts the rows of a where clause, which may be empty, that are older than a column and have only what "add column" gave
+// them: NULL, or its default. That is not what the application wrote, if the column was dropped and added again.
+func emptied(ctx context.Context, conn *pgx.Conn, def *Definition, column, where string) (n int64, condition string, err error) {
 	var added string
 	var given *string
-	err = s.conn.QueryRow(ctx, addedSQL, int64(def.OID), column).Scan(&added, &given)
+	err = conn.QueryRow(ctx, addedSQL, int64(def.OID), column).Scan(&added, &given)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return 0, nil
+		return 0, "", nil
 	}
 	if err != nil {
-		return 0, describe("look at the columns of "+def.String(), err)
+		return 0, "", describe("look at the columns of "+def.String(), err)
 	}
 	empty := pg.QuoteIdent(column) + " is null"
 	if given != nil {
 		empty = pg.QuoteIdent(column) + "::text is not distinct from " + pg.QuoteLiteral(*given)
 	}
-	emptied := fmt.Sprintf("case when age(xmin) >= age(%s::xid) then %s else false end", pg.QuoteLiteral(added), empty)
-	only := *def
-	only.uncopied = append([]string{emptied}, def.uncopied...)
-	if err := s.conn.QueryRow(ctx, "select count(*) from "+def.from()+s.where(&only)).Scan(&n); err != nil {
-		return 0, s.refused(def, describe("read "+def.String(), err))
+	condition = fmt.Sprintf("case when age(xmin) >= age(%s::xid) then %s else false end", pg.QuoteLiteral(added), empty)
+	if err := conn.QueryRow(ctx, "select count(*) filter (where "+condition+") from "+def.from()+where).Scan(&n); err != nil {
+		return 0, "", describe("read "+def.String(), err)
 	}
-	if n > 0 {
-		def.uncopied = append(def.uncopied, "not "+emptied)
+	return n, condition, nil
+}
+
+// emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
+func emptiedError(n int64, def *Definition, column string) *Error {
+	return &Error{
+		Kind: ErrTable,
+		Text: fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, column),
+		Way:  "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)",
 	}
-	return n, nil
+}
+
+// PassEmptied leaves rows out of Rows that have lost their payloads with a dropped column, and tells of them; nil: there are none.
+func (s *Snapshot) PassEmptied(ctx context.Context, def *Definition, column string) (*Error, error) {
+	n, condition, err := emptied(ctx, s.conn, def, column, s.where(def))
+	if err != nil {
+		return nil, s.refused(def, err)
+	}
+	if n == 0 {
+		return nil, nil
+	}
+	def.uncopied = append(def.uncopied, "not "+condition)
+	return emptiedError(n, def, column), nil
+}
+
+// RefuseEmptied is an error where such rows are selected.
+func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string) error {
+	where, err := c.where(ctx, &sel)
+	if err != nil {
+		return err
+	}
+	n, _, err := emptied(ctx, c.conn, c.def, column, where)
+	if err != nil || n == 0 {
+		return err
+	}
+	e := emptiedError(n, c.def, column)
+	e.Way += ", and run this again; or select other rows"
+	return e
 }

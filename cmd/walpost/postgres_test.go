@@ -191,7 +191,7 @@ func TestInitAndStatus(t *testing.T) {
 			name: "a table that is no outbox", args: []string{"init", "--table=public.misfit", "--publication=misfit", "--slot=misfit"},
 			sql: "create table misfit (event_id uuid, aggregate_type text, payload jsonb)",
 			want: result{2, "", "error: table public.misfit: not recognised as an outbox: no column aggregate_id, event_type\n" +
-				"hint: map the columns in the configuration: {name: public.misfit, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; where one was renamed, give both names: [new, old]; where one was dropped, add it again\n"},
+				"hint: map the columns in the configuration: {name: public.misfit, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction\n"},
 		},
 		{
 			name: "validate with the tables", args: []string{"config", "validate", "--connect", "--brokers=k"},

@@ -157,6 +157,6 @@ func unrecognised(at map[string]int, t *Table) *Reject {
 	return &Reject{
 		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "),
 		Way: fmt.Sprintf("map the columns in the configuration: {name: %s, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; "+
-			"where one was renamed, give both names: [new, old]; where one was dropped, add it again", t.Name),
+			"where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction", t.Name),
 	}
 }

@@ -132,6 +132,9 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 	if err != nil {
 		return err
 	}
+	if err := cursor.RefuseEmptied(ctx, sel, route.PayloadColumn(plan)); err != nil {
+		return err
+	}
 	if r.Begin != nil {
 		r.Begin(def, cursor.Total(), cursor.Order())
 	}

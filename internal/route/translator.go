@@ -158,6 +158,14 @@ type rowPlan struct {
 	plan *event.Plan
 }
 
+// PayloadColumn is the column whose NULL makes a tombstone. It is empty for a connector's plan.
+func PayloadColumn(plan Plan) string {
+	if p, ok := plan.(*rowPlan); ok {
+		return p.plan.PayloadColumn()
+	}
+	return ""
+}
+
 // Headers are those that columns give to the records of a plan, and those that are configured. A connector's plan has none.
 func Headers(plan Plan) (given, configured []string) {
 	if p, ok := plan.(*rowPlan); ok {

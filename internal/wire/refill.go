@@ -2,9 +2,7 @@ package wire
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -96,7 +94,7 @@ type missing struct {
 	*slot.Snapshot
 	tables  []*slot.Definition
 	cfg     *config.Config
-	emptied []string        // what Rows has left out, for each table
+	emptied []*slot.Error   // what Rows has left out, for each table
 	all     map[uint32]bool // tables that still have all, by OID
 }
 
@@ -105,12 +103,12 @@ func (m *missing) Tables() []*slot.Definition { return m.tables }
 // Rows leaves out those that have lost their payloads: as tombstones, they would delete their keys from a compacted topic.
 func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
 	if plan := planOf(m.cfg, def); plan != nil {
-		n, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
+		emptied, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
 		if err != nil {
 			return err
 		}
-		if n > 0 {
-			m.emptied = append(m.emptied, fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it", n, def, plan.PayloadColumn()))
+		if emptied != nil {
+			m.emptied = append(m.emptied, emptied)
 		}
 	}
 	return m.Snapshot.Rows(ctx, def, each)
@@ -121,11 +119,12 @@ func (m *missing) Emptied() *slot.Error {
 	if len(m.emptied) == 0 {
 		return nil
 	}
-	return &slot.Error{
-		Text: strings.Join(m.emptied, "; ") + ": they are left out, because they would be tombstones, or have the column's default",
-		Way: `update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time), then "walpost recover"; ` +
-			`or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`,
+	all := &slot.Error{Way: m.emptied[0].Way + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	for _, e := range m.emptied {
+		all.Text += e.Text + "; "
 	}
+	all.Text += "these rows are left out"
+	return all
 }
 
 // Kept implements relay.Missing.

@@ -40,6 +40,9 @@ func TestPayloadColumnDropped(t *testing.T) {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
 	r.await("the gap", func(s admin.Status) bool { return value(s.Reason) == "gap" })
+	if _, stderr, code := o.run("replay", "--from", "1h"); code == 0 || !strings.Contains(stderr, "2 rows of public.outbox_events are older") {
+		t.Errorf("replay: exit %d\n%s", code, stderr)
+	}
 	values := func() string {
 		var all []string
 		for _, rec := range o.read("order") {
