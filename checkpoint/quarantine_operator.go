@@ -11,17 +11,26 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
+// The lists of a summary are bounded: the writers of events choose the topics.
+const (
+	listedReasons = 100
+	// ListedTopics is the most topics of one list.
+	ListedTopics = 250
+)
+
 // QuarantineSummary tells how much there is, by reason.
 type QuarantineSummary struct {
 	Events int64 // all that are open
 	Behind int64 // open events that are held behind others
 	Bytes  int64
+	Oldest time.Time // since when an event is refused
 	// Messages are the open events that came from no table, and MessageBytes their payloads.
 	Messages, MessageBytes int64
 
-	Reasons []QuarantineReason // by topic, most events first
-	Topics  []string           // topics that take nothing
-	Partly  []string           // of which a partition takes nothing
+	Reasons  []QuarantineReason // by topic, most events first; see Unlisted
+	Topics   []string           // topics that take nothing; the first ListedTopics, see TopicsAfter
+	Unlisted bool               // there are more reasons
+	Partly   []string           // of which a partition takes nothing
 }
 
 // QuarantineReason is one reason of refusals in a topic.
@@ -46,18 +55,39 @@ func (q *Quarantined) TooNew() bool { return q.Time.After(q.Since.Add(-time.Minu
 
 const ofNoTable = `source_table = '' and not is_row`
 
+// summarySQL has a line for each reason and topic. All that are not among the first $2 are one line, and so is what is held behind others.
 const summarySQL = `
-select case when state = 'behind' then '' else reason end, case when state = 'behind' then '' else topic end, count(*), min(noted_at),
+with listed as materialized (select reason as listed_reason, topic as listed_topic from walpost.quarantine where slot = $1 and state in ('refused', 'topic') and reason <> ''
+                 group by 1, 2 order by count(*) desc, min(id) limit $2)
+select state = 'behind' or reason = '', coalesce(listed_reason, ''), coalesce(listed_topic, ''), count(*), min(noted_at),
        coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
        coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(length(value)), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')
-  from walpost.quarantine where slot = $1 and ` + openStates + ` group by 1, 2 order by 3 desc, 1, 2`
+  from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
+ where slot = $1 and ` + openStates + ` group by 1, 2, 3 order by 4 desc, 2, 3`
 
 const partsBytesSQL = `select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part p where slot = $1 and not exists (
   select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal and ` + mayComeBack + `)`
 
-const topicsSQL = `select distinct topic from walpost.quarantine where slot = $1 and state = 'topic'`
+const topicsSQL = `select distinct topic from walpost.quarantine where slot = $1 and state = 'topic' and topic > $2 order by 1 limit $3`
+
+// TopicsAfter gives the next ListedTopics topics that take nothing, in the order of their names.
+func (s *Store) TopicsAfter(ctx context.Context, topic string) (topics []string, err error) {
+	err = s.do(ctx, "look at the quarantine", func(conn *pgx.Conn) error {
+		topics, err = topicsAfter(ctx, conn, s.slot, topic)
+		return err
+	})
+	return topics, err
+}
+
+func topicsAfter(ctx context.Context, db Executor, slot, topic string) ([]string, error) {
+	rows, err := db.Query(ctx, topicsSQL, slot, topic, ListedTopics)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowTo[string])
+}
 
 // Quarantine reads the summary.
 func (s *Store) Quarantine(ctx context.Context) (q *QuarantineSummary, err error) {
@@ -71,21 +101,29 @@ func (s *Store) Quarantine(ctx context.Context) (q *QuarantineSummary, err error
 // ReadQuarantine is the method Quarantine, on a connection of the caller.
 func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineSummary, error) {
 	q := &QuarantineSummary{}
-	rows, err := db.Query(ctx, summarySQL, slot)
+	rows, err := db.Query(ctx, summarySQL, slot, listedReasons)
 	if err != nil {
 		return nil, noStore(err)
 	}
 	var r QuarantineReason
+	var behind bool
 	var bytes, messages, messageBytes int64
-	if _, err = pgx.ForEachRow(rows, []any{&r.Reason, &r.Topic, &r.Events, &r.Oldest, &r.Largest, &r.Partition, &r.Future, &r.Detail, &bytes, &r.First, &messages, &messageBytes, &r.RetryAt, &r.WholeTopic}, func() error {
+	if _, err = pgx.ForEachRow(rows, []any{&behind, &r.Reason, &r.Topic, &r.Events, &r.Oldest, &r.Largest, &r.Partition, &r.Future, &r.Detail, &bytes, &r.First, &messages, &messageBytes, &r.RetryAt, &r.WholeTopic}, func() error {
 		q.Events += r.Events
 		q.Messages += messages
 		q.MessageBytes += messageBytes
 		q.Bytes += bytes
-		if r.Reason == "" {
+		switch {
+		case behind:
 			q.Behind = r.Events
-		} else {
+			return nil
+		case r.Reason != "":
 			q.Reasons = append(q.Reasons, r)
+		default:
+			q.Unlisted = true
+		}
+		if q.Oldest.IsZero() || r.Oldest.Before(q.Oldest) {
+			q.Oldest = r.Oldest
 		}
 		return nil
 	}); err != nil || q.Events == 0 {
@@ -98,13 +136,10 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 	if err != nil && !errors.Is(noStore(err), ErrNoStore) { // the tables of an older release have none
 		return nil, err
 	}
-	if rows, err = db.Query(ctx, topicsSQL, slot); err != nil {
+	if q.Topics, err = topicsAfter(ctx, db, slot, ""); err != nil {
 		return nil, noStore(err)
 	}
-	if q.Topics, err = pgx.CollectRows(rows, pgx.RowTo[string]); err != nil {
-		return nil, noStore(err)
-	}
-	if !slices.ContainsFunc(q.Reasons, func(r QuarantineReason) bool { return r.Reason == unavailable }) {
+	if !q.Unlisted && !slices.ContainsFunc(q.Reasons, func(r QuarantineReason) bool { return r.Reason == unavailable }) {
 		return q, nil
 	}
 	if rows, err = db.Query(ctx, partlySQL, slot); err != nil {

@@ -54,9 +54,14 @@ func (k *Kafka) setTopicsAside() {
 	others := k.othersTake()
 	full := others && k.inTheWay()
 	for _, t := range k.topics {
-		if t.hold != nil && (k.late(t.hold, full) || others && k.refused(t.hold)) {
+		if t.hold == nil {
+			continue
+		}
+		waited := t.waits()
+		if k.late(t.hold, full) || others && k.refused(t.hold) {
 			k.setAside(t, t.hold)
 		}
+		k.forgetMissing(t, waited)
 	}
 	for l := range k.held {
 		switch {
@@ -126,8 +131,7 @@ func (k *Kafka) SettleTopic(ctx context.Context, name string) error {
 // takes nothing, that lasts, and nothing else would be delivered. While the topic's name may be wrong, it waits.
 func (k *Kafka) flush(ctx context.Context, r *Record) error {
 	defer func() { k.quarantine.awaited = "" }()
-	for r.Topic != "" {
-		k.queueFor(r)
+	for k.topics[r.Topic] != nil { // else nothing waits for it
 		switch t := k.topics[r.Topic]; {
 		case t.hold != nil && !t.waits():
 			return nil
@@ -168,7 +172,7 @@ func (k *Kafka) late(h *Hold, full bool) bool {
 	case k.waited(h) && (k.lastAck.After(k.since(h)) || k.quarantine.blocking && refused || (k.quarantine.blocking || k.quarantine.settling || h.Topic == k.quarantine.awaited) && k.flows() || h.Topic == k.releasing):
 		return true
 	}
-	return refused && full && time.Since(k.since(h)) > min(k.quarantine.TopicAfter, shortly)
+	return refused && full && (k.topicHolds > manyMissing || time.Since(k.since(h)) > min(k.quarantine.TopicAfter, shortly))
 }
 
 // refused says whether the cluster has refused a topic for too long, and not only failed to take
@@ -260,20 +264,6 @@ func (k *Kafka) since(h *Hold) time.Time {
 func (q *quarantine) heldTopic(topic string) bool {
 	_, held := q.groups[q.name(topic, nil, true)]
 	return held
-}
-
-// ForgetMissing frees the memory of topics that have no records in quarantine any more, if they have never had a partition and
-// nothing waits for them. What is held stays held. The next record looks its topic up again, as after a start.
-func (k *Kafka) ForgetMissing(names []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, name := range names {
-		if t := k.topics[name]; t != nil && t.hold != nil && len(t.lanes) == 0 && !t.waits() {
-			k.topicHolds--
-			delete(k.topics, name)
-			delete(k.quarantine.why, name)
-		}
-	}
 }
 
 // leads says whether any partition has a leader. The mutex is held.

@@ -115,7 +115,7 @@ func (k *Kafka) keepWaiting(topic string, key []byte, scope Scope) {
 }
 
 func newQuarantine() quarantine {
-	return quarantine{seed: maphash.MakeSeed(), groups: make(map[uint64]*release), work: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	return quarantine{seed: maphash.MakeSeed(), groups: make(map[uint64]*release), why: make(map[string]string), work: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 }
 
 // name is a group's place in the map. Two that fall together are as likely as two equal
@@ -667,5 +667,6 @@ func (k *Kafka) TopicUsable(name string) bool {
 		k.askMetadata()
 		return false
 	}
+	t.asked = time.Now()
 	return t.hold == nil && slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.leader >= 0 })
 }

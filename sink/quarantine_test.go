@@ -151,7 +151,7 @@ func TestI2TopicMissingBehindAKey(t *testing.T) {
 	}
 }
 
-// TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when its records have left the quarantine. One for which
+// TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when nobody asks for it any more. One for which
 // records wait is not forgotten, and nothing passes what is held.
 func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 	t.Parallel()
@@ -164,7 +164,12 @@ func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 	r.send(t, "waits", ByKey, "a")
 	r.until(t, "the record set aside", func() bool { return len(q.values()) == 1 })
 	r.holdOf(t, "waits", -1, "UNKNOWN_TOPIC_OR_PARTITION")
-	r.ForgetMissing([]string{"t", "waits", "unknown"})
+	r.mu.Lock()
+	for _, missing := range r.topics {
+		missing.hold.Since = time.Now().Add(-2 * time.Minute)
+		r.forgetMissing(missing, false)
+	}
+	r.mu.Unlock()
 	if r.KnowsTopic("t") || !r.KnowsTopic("waits") {
 		t.Errorf("known: the topic without records %t, that with one %t", r.KnowsTopic("t"), r.KnowsTopic("waits"))
 	}

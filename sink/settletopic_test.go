@@ -160,9 +160,7 @@ func TestBehindARowAtAMissingTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.send(t, "late", ByKey, "a")
-	if len(r.Status().Holds) == 0 {
-		t.Error("the event does not wait for its topic")
-	}
+	r.holdOf(t, "late", -1, "UNKNOWN_TOPIC_OR_PARTITION")
 	if err := c.CreateTopic("late", 1, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -41,6 +41,7 @@ type topic struct {
 	uncreatable       bool               // it does not exist, and we could not make it
 	partitionsBack    bool               // a partition takes records again, or for the first time
 	overtaken         map[content]uint64 // records that Kafka may have before older ones of their key, see Stored
+	asked             time.Time          // by TopicUsable
 	tries             int
 	firstTry          time.Time
 	next              time.Time // not before this is creation tried again
@@ -610,6 +611,9 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 		t.hold = &Hold{Topic: t.name, Partition: -1, Since: time.Now()}
 		k.topicHolds++
 	}
+	if k.quarantine.heldTopic(t.name) { // its records go there from now on
+		k.quarantine.why[t.name] = v.reason
+	}
 	t.hold.Class, t.hold.Reason = v.class, v.reason
 	t.hold.Attempts++
 	t.hold.Err = failure(t.name, -1, v, detail)
@@ -677,7 +681,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			k.log.Info("topic created", zap.String("topic", name))
 		}
 		t := k.topics[name]
-		if err == nil || t == nil { // see ForgetMissing
+		if err == nil || t == nil { // see forgetMissing
 			continue
 		}
 		moved = moved || errors.Is(err, kafka.NotController)

@@ -19,12 +19,15 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 	if q == nil {
 		return nil
 	}
+	more := q.Events - q.Behind
 	for i, r := range q.Reasons {
 		if i == mostReasons {
 			return append(list, &problem{
-				text: fmt.Sprintf("%d more reasons and topics have events in quarantine", len(q.Reasons)-i), way: `"walpost quarantine list" shows them`,
+				text: fmt.Sprintf("%d more events are in quarantine, for other reasons or topics", more),
+				way:  `"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`,
 			})
 		}
+		more -= r.Events
 		where := ""
 		if r.Topic != "" {
 			where = " for topic " + r.Topic

@@ -25,12 +25,7 @@ func values(s relay.Snapshot) metrics.Values {
 	}
 	if q := s.Quarantine; q != nil {
 		refused, behind := q.Events-q.Behind, q.Behind
-		v.Refused, v.Behind = &refused, &behind
-		for _, r := range q.Reasons {
-			if v.OldestRefused.IsZero() || r.Oldest.Before(v.OldestRefused) {
-				v.OldestRefused = r.Oldest
-			}
-		}
+		v.Refused, v.Behind, v.OldestRefused = &refused, &behind, q.Oldest
 	}
 	for _, state := range relay.States {
 		v.States = append(v.States, string(state))

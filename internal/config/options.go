@@ -222,7 +222,7 @@ func Options() []Option {
 		},
 		{
 			Name: "quarantine.max_events", Flag: "quarantine-max-events", Group: groupQuarantine, Default: "100000",
-			Help: "with so many events in quarantine, the relay holds; also with events of a twentieth as many topics, or 5000 if that is more",
+			Help: "with so many events in quarantine, the relay holds",
 			at:   func(c *Config) any { return &c.Quarantine.MaxEvents },
 		},
 		{

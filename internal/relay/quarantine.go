@@ -39,6 +39,7 @@ type QuarantineStore interface {
 	Unreleased(ctx context.Context, ids []int64, in time.Duration) error
 	NotTried(ctx context.Context, ids []int64, head int64, why string) error
 	TryAgain(ctx context.Context, topic string, most int) error
+	TopicsAfter(ctx context.Context, topic string) ([]string, error)
 	Orphans(context.Context) error
 	Forget(context.Context) error
 	Quarantine(context.Context) (*checkpoint.QuarantineSummary, error)
@@ -85,7 +86,6 @@ type quarantiningSink interface {
 	KnowsTopic(topic string) bool
 	TopicUsable(topic string) bool
 	PartitionsBack(topic string) bool
-	ForgetMissing(topics []string)
 }
 
 // quarantine sets events aside that would hold everything after them, and publishes
@@ -122,7 +122,6 @@ type quarantine struct {
 	nextRead     time.Time // when it is read again
 	events       int64     // events kept since readAt
 	bytes        int64
-	counted      countedTopics
 	unasked      unasked                     // that were kept since readAt
 	leftOut      map[string]checkpoint.Group // groups that are held, and of which messages were left out
 	thereAtStart map[[16]byte]int64          // the events that were there when the session began
@@ -143,6 +142,8 @@ type quarantine struct {
 	turns    uint64                 // of the pump, at the last look
 	askedAt  time.Time              // whether something is due, while it is empty
 	topics   map[string]*topicPause // topics that are not tried again yet
+	page     []string               // see watched
+	again    bool                   // the same page is asked for once more
 	probed   map[string]time.Time   // topics of which a partition was tried
 }
 
@@ -475,24 +476,15 @@ type FullError struct {
 	// Table says that rows of the table are published. They are older than what is in quarantine, so
 	// that nothing is released before they have come.
 	Table bool
-	// Topics is the number of its topics, if it has no room for another one. Else it is zero.
-	Topics int
 }
 
 func (e *FullError) Error() string {
-	if e.Topics > 0 {
-		return fmt.Sprintf("the quarantine is full: it has events of %d topics", e.Topics)
-	}
 	return fmt.Sprintf("the quarantine is full: %d events with %d bytes", e.Events, e.Bytes)
 }
 
 // Hint says what to do.
 func (e *FullError) Hint() string {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
-	if e.Topics > 0 {
-		return fmt.Sprintf(`"walpost quarantine list" shows the topics; if a writer invents them, set topics.allow, restart, and give their events up with "walpost quarantine discard"; `+
-			`or raise quarantine.max_events above %d, and restart: it allows one topic for %d events`, (e.Topics+1)*eventsPerTopic, eventsPerTopic)
-	}
 	if e.Table {
 		return raise + `; "walpost quarantine discard" makes room, too`
 	}
@@ -513,7 +505,6 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	slices.SortStableFunc(list, func(a, b sink.Quarantined) int { return positionOf(&a).Compare(positionOf(&b)) })
 	q.mu.Lock()
 	events, bytes, there, passed := q.summary.Events+q.events, q.summary.Bytes+q.bytes, q.thereAtStart, q.passed
-	topics := q.counted.exceeded(list, q.opt.Quarantine.maxTopics())
 	q.mu.Unlock()
 	releasing, tables := q.releaseTx.Load(), q.opt.Translator.Tables()
 	entries := make([]checkpoint.Quarantined, len(list))
@@ -589,9 +580,9 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		}
 	}
 	if fresh > 0 {
-		full := !q.beyond.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes || topics > 0) // a list is kept as a whole, and may exceed them alone
+		full := !q.beyond.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes) // a list is kept as a whole, and may exceed them alone
 		if q.full.Store(full); full {
-			return &FullError{events, bytes, q.table.Load() != 0, topics}
+			return &FullError{events, bytes, q.table.Load() != 0}
 		}
 	}
 	if err := failpoint.Fail("relay.before-keep"); err != nil {
@@ -626,9 +617,6 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	for _, r := range list {
 		if isUnasked(r) {
 			q.unasked.add(r)
-		}
-		if hasCountedTopic(&r) {
-			q.counted.add(r.Topic)
 		}
 	}
 	q.mu.Unlock()

@@ -607,8 +607,6 @@ type settling struct {
 	on atomic.Bool
 }
 
-func (*settling) ForgetMissing([]string) {}
-
 func (s *settling) Settling(on bool) { s.on.Store(on) }
 
 // TestFullQuarantineTakesWhatIsInFlight: a session ends, and the next one begins only when everything in flight is settled. Kafka

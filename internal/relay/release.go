@@ -141,7 +141,7 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 	}); err != nil {
 		return nil, err
 	}
-	for _, topic := range topics {
+	for _, topic := range q.watched(ctx, topics) {
 		if !slices.ContainsFunc(due, func(g checkpoint.Group) bool { return g.All && g.Topic == topic }) && q.topics[topic].over(q.now()) && q.sink.TopicUsable(topic) {
 			due = append(due, checkpoint.Group{Topic: topic, All: true})
 		}
@@ -167,8 +167,6 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 	q.mu.Lock()
 	kept, messages, empty := q.events, q.unasked, q.summary.Events+q.events == 0
 	wanted := broken || began.Sub(q.readAt) >= emptyInterval || !empty && !began.Before(q.nextRead)
-	q.counted.looks++
-	look := q.counted.looks
 	q.mu.Unlock()
 	if !wanted {
 		return nil
@@ -189,11 +187,7 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 	q.bytes = 0
 	q.unasked.events -= messages.events
 	q.unasked.bytes -= messages.bytes
-	gone := q.counted.update(summary, look)
 	q.mu.Unlock()
-	if len(gone) > 0 {
-		q.sink.ForgetMissing(gone)
-	}
 	return nil
 }
 

@@ -126,7 +126,7 @@ func TestUnaskedMessagesComeBack(t *testing.T) {
 	for most, part := range map[int64]int{30: 3, 5: 1} {
 		var c counted
 		q := withLeft(t, &left{}).relay.quarantine
-		q.sink, q.opt.Quarantine = &forgetful{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
+		q.sink, q.opt.Quarantine = &settling{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
 		for round := range 2 {
 			c.list, c.summary.Events = nil, 1 // which Kafka refuses
 			must.OK(t, q.look(t.Context(), false))

@@ -41,8 +41,8 @@ func TestHugeLengths(t *testing.T) {
 		r.event("order", "a", 10)
 		testkit.Await(t, "a word of the answer to "+key.Name(), func() bool {
 			select {
-			case <-r.ended:
-				t.Fatalf("the relay has ended: %v", r.relay.ProcessState)
+			case <-r.relay.Done():
+				t.Fatalf("the relay has ended: %v", r.relay.State())
 			default:
 			}
 			return strings.Contains(r.log.String(), "gives a wrong answer") && strings.Contains(r.log.String(), "answer to "+key.Name())

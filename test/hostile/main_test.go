@@ -16,6 +16,8 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -34,8 +36,7 @@ type rig struct {
 	db      *pgx.Conn
 	file    string // of a Debezium connector; empty: there is none
 	more    []string
-	relay   *exec.Cmd
-	ended   chan struct{}
+	relay   *runner.Relay
 	log     testkit.Output
 }
 
@@ -105,17 +106,13 @@ func (r *rig) event(aggregateType, aggregateID string, size int) {
 func (r *rig) start(flags ...string) {
 	r.t.Helper()
 	args := append(append([]string{"run"}, r.flags()...), "--admin-listen", "127.0.0.1:0", "--log-format", "json")
-	relay, ended := exec.Command(r.binary, append(args, flags...)...), make(chan struct{})
-	relay.Stderr = &r.log
-	must.OK(r.t, relay.Start())
-	go func() { // ends with the process
-		_ = relay.Wait()
-		close(ended)
-	}()
-	r.relay, r.ended = relay, ended
+	relay, err := runner.Start(proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
+		_, _ = fmt.Fprintln(&r.log, line)
+	}})
+	must.OK(r.t, err)
+	r.relay = relay
 	r.t.Cleanup(func() {
-		_ = relay.Process.Kill()
-		<-ended
+		relay.End(syscall.SIGKILL)
 		if r.t.Failed() {
 			r.t.Logf("log of the relay:\n%s", &r.log)
 		}
@@ -126,9 +123,8 @@ func (r *rig) start(flags ...string) {
 func (r *rig) stop() {
 	r.t.Helper()
 	r.measure()
-	_ = r.relay.Process.Signal(syscall.SIGTERM)
-	<-r.ended
-	if code := r.relay.ProcessState.ExitCode(); code != 0 {
+	r.relay.End(syscall.SIGTERM)
+	if code := r.relay.State().ExitCode(); code != 0 {
 		r.t.Errorf("the relay ended with code %d", code)
 	}
 }
@@ -137,7 +133,7 @@ func (r *rig) stop() {
 func (r *rig) measure() {
 	r.t.Helper()
 	// Not from the usage that the end gives: that begins with the memory of this process.
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.relay.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.relay.PID()))
 	must.OK(r.t, err)
 	var peak int64
 	_, line, _ := strings.Cut(string(status), "VmHWM:")
@@ -157,8 +153,8 @@ func (r *rig) arrived(aggregateType string, n int) []topic.Record {
 	name := r.name + "." + aggregateType
 	testkit.Await(r.t, fmt.Sprintf("%d records in %s", n, name), func() bool {
 		select {
-		case <-r.ended:
-			r.t.Fatalf("the relay has ended: %v", r.relay.ProcessState)
+		case <-r.relay.Done():
+			r.t.Fatalf("the relay has ended: %v", r.relay.State())
 		default:
 		}
 		have, err := topic.Count(r.t.Context(), r.brokers, name)

@@ -1,7 +1,10 @@
 package hostile
 
 import (
+	"flag"
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -9,6 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
+
+var topics = flag.Int("topics", 8000, "how many topics TestTopicsWithoutEnd invents")
 
 // TestManyEventsForNoTopic: an application can name a topic that does not exist, and write more
 // events for it than the relay has memory for. The events of others must not wait for them.
@@ -47,35 +52,36 @@ func TestManyTopicsThatAreNone(t *testing.T) {
 	r.stop()
 }
 
-// TestTopicsWithoutEnd: a writer invents more topics than the relay has memory for. The relay holds, and says why.
-// Its successor has to know all that is in quarantine.
+// TestTopicsWithoutEnd: one statement invents more topics than the relay has memory for, and rows of megabytes follow. The
+// events of others flow, also after a restart. A topic that is made later gets its event.
 func TestTopicsWithoutEnd(t *testing.T) {
 	t.Parallel()
-	const events = 30_000
 	r := newRig(t)
 	r.topic("order", nil)
-	flags := []string{"--quarantine-topic-missing-after", "1s"}
-	r.start(flags...)
+	r.start()
 	r.event("order", "a", 10)
 	r.arrived("order", 1)
-	r.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
-		select gen_random_uuid(), rpad('n' || n, 200, 'x'), n::text, 'Created', '{}', now() from generate_series(1, $1::int) n`, events)
+	r.exec(fmt.Sprintf(insertMany, `rpad('n' || n, 200, 'x'), n::text, 'Created', '{}', null`, *topics))
+	var late string
 	for starts := 1; starts <= 2; starts++ {
 		if starts > 1 {
-			r.start(flags...)
+			r.relay.End(syscall.SIGKILL)
+			// It is not among those that the relay looks for first.
+			must.OK(t, r.db.QueryRow(t.Context(), `select split_part(topic, '.', 2) from walpost.quarantine where state = 'topic' order by topic offset 600 limit 1`).Scan(&late))
+			r.topic(late, nil)
+			r.start()
 		}
-		var kept int
-		testkit.Await(t, "a full quarantine", func() bool {
-			err := r.db.QueryRow(t.Context(), `select count(*) from walpost.quarantine`).Scan(&kept)
-			return err == nil && (kept == events || strings.Count(r.log.String(), "the quarantine is full") >= starts)
-		})
+		r.exec(fmt.Sprintf(insertMany, `'order', gen_random_uuid(), 'Created', to_jsonb(repeat('x', 12500000)), null`, 3))
+		r.event("order", "a", 10)
+		r.arrived("order", 1+starts)
+		r.awaitKept(3*starts, `reason = 'MESSAGE_TOO_LARGE'`)
 		r.measure()
-		must.OK(t, r.relay.Process.Kill())
-		<-r.ended
-		if kept == events {
-			t.Fatalf("the quarantine has events of %d topics", kept)
-		}
 	}
+	r.arrived(late, 1)
+	if stdout, stderr, _ := r.run("status"); !strings.Contains(stdout+stderr, "more events are in quarantine") {
+		t.Errorf("status: %s%s", stdout, stderr)
+	}
+	r.stop()
 }
 
 // TestSmallRecordThatBecomesLarge: another client writes some kilobytes to the topic that unpack to
@@ -87,8 +93,7 @@ func TestSmallRecordThatBecomesLarge(t *testing.T) {
 	r.start()
 	r.event("order", "a", 10)
 	r.arrived("order", 1)
-	must.OK(t, r.relay.Process.Kill())
-	<-r.ended
+	r.relay.End(syscall.SIGKILL)
 	client, err := kgo.NewClient(kgo.SeedBrokers(r.brokers...), kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(1<<28), kgo.BrokerMaxWriteBytes(1<<29))
 	must.OK(t, err)
 	defer client.Close()

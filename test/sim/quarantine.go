@@ -411,6 +411,9 @@ func (s *store) Orphans(ctx context.Context) error {
 	})
 }
 
+// TopicsAfter implements relay.QuarantineStore. No schedule has that many.
+func (s *store) TopicsAfter(context.Context, string) ([]string, error) { return nil, nil }
+
 // Forget implements relay.QuarantineStore. No schedule takes that long.
 func (s *store) Forget(context.Context) error { return nil }
 
