@@ -213,6 +213,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 			give, aside := p.send, err != nil
 			placed, _ := plan.(route.PlacedPlan)
 			if aside {
+				p.rowKept = p.rowKept || table.Select == "" && hasEventID(err) // a large one is read there again
 				var why error
 				if give, why = p.setAside(&change, placed, err); why != nil {
 					return p.hold(waiting, &change, why)

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -88,7 +89,7 @@ func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
 	}
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	if room, err := p.quarantine.room(ctx, int64(len(p.whole))); err != nil || !room {
+	if err := p.quarantine.awaitRoom(ctx, int64(len(p.whole))); err != nil {
 		return err
 	}
 	parts := p.partsOf(ctx, c)
@@ -212,6 +213,20 @@ func (q *quarantine) room(ctx context.Context, size int64) (bool, error) {
 	defer q.mu.Unlock()
 	q.summary.Bytes, q.bytes = now.Bytes, 0
 	return now.Bytes+size <= q.opt.Quarantine.MaxBytes, nil
+}
+
+// awaitRoom waits while so many bytes do not fit, and the sink holds for a full quarantine. The row that fills it does not
+// wait here: it is its event for which the sink holds, and says why.
+func (q *quarantine) awaitRoom(ctx context.Context, size int64) error {
+	for q.full.Load() {
+		if room, err := q.room(ctx, size); err != nil || room {
+			return err
+		}
+		if err := retry.Wait(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (q *quarantine) keepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error {

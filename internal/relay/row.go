@@ -30,6 +30,12 @@ func reasonOf(cause error) string {
 	return notMappable
 }
 
+// hasEventID says whether the refusal of a row names its event. By that id a retry finds the row, and cleanup spares it.
+func hasEventID(cause error) bool {
+	reject, ok := errors.AsType[*event.Reject](cause)
+	return ok && reject.EventID != ""
+}
+
 // keptRow is a change that made no record, as the quarantine has it: enough to try again
 // with another configuration.
 type keptRow struct {

@@ -1,0 +1,60 @@
+package hostile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/topic"
+)
+
+// escaped are the values of a row of almost relay.max_event_bytes, which doubles each time that it is written as JSON.
+const escaped = `'doc', n::text, 'Created', to_jsonb(repeat('"', 6000000)), null`
+
+// TestLargestRowsOfAGap: such rows make no event, and the relay reads them from the table. They stay there until a retry.
+func TestLargestRowsOfAGap(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.topic("order", nil)
+	r.topic("doc", map[string]string{"max.message.bytes": "30000000"})
+	r.start()
+	r.event("order", "a", 10)
+	r.arrived("order", 1)
+	r.stop()
+	r.exec(`select pg_drop_replication_slot($1)`, r.name)
+	r.exec(fmt.Sprintf(insertMany, escaped, 3))
+	r.event("order", "b", 10)
+	r.must("init")
+	r.start("--topics-allow", r.name+".order")
+	r.arrived("order", 2)
+	r.awaitKept(3, `is_row`)
+	r.stop()
+
+	r.start()
+	r.must("quarantine", "retry", "--all")
+	want := `"` + strings.Repeat(`\"`, 6000000) + `"`
+	if slices.ContainsFunc(r.arrived("doc", 3), func(r topic.Record) bool { return string(r.Value) != want }) {
+		t.Error("an event is not as it was written")
+	}
+	r.stop()
+}
+
+// TestLargestRowsFillTheQuarantine: such rows make no event, and there is no room for them. They are kept when there is.
+func TestLargestRowsFillTheQuarantine(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.topic("order", nil)
+	r.start("--topics-allow", "*.order", "--quarantine-max-bytes", "1MiB")
+	r.exec(fmt.Sprintf(insertMany, `'doc', n::text, 'Created', to_jsonb(repeat('"', 5000000) || (select string_agg(md5(i::text), '') from generate_series(1, 50000) i)), null`, 4))
+	r.event("order", "a", 10)
+	testkit.Await(t, "a full quarantine", func() bool { return strings.Contains(r.log.String(), "the quarantine is full") })
+	r.measure()
+	r.relay.End(syscall.SIGKILL)
+	r.start("--topics-allow", "*.order")
+	r.arrived("order", 1)
+	r.awaitKept(4, `is_row`)
+	r.stop()
+}
