@@ -54,7 +54,7 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	}
 	cfg.Tracer = locks{}
 	var conn *pgx.Conn
-	err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
+	begun, err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
 		if conn, err = pgx.ConnectConfig(ctx, cfg); err != nil {
 			return nil, err
 		}
@@ -67,6 +67,7 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 		_ = conn.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
+	begun()
 	if AnyBytes(conn.PgConn()) {
 		if _, err := conn.Exec(ctx, "set client_encoding = "+noEncoding); err != nil {
 			_ = conn.Close(context.WithoutCancel(ctx))
@@ -105,13 +106,14 @@ func ReplicationConfig(cfg *pgx.ConnConfig, application string) *pgconn.Config {
 func ConnectReplication(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn, error) {
 	cfg = cfg.Copy()
 	var conn *pgconn.PgConn
-	err := open(ctx, cfg, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
+	begun, err := open(ctx, cfg, func(ctx context.Context) (_ *pgconn.PgConn, err error) {
 		conn, err = pgconn.ConnectConfig(ctx, cfg)
 		return conn, err
 	})
 	if err != nil {
 		return nil, describeConnect(err, cfg, false)
 	}
+	begun()
 	return conn, nil
 }
 

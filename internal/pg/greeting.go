@@ -21,7 +21,7 @@ import (
 // Another program may answer at the server's address, and send without an end.
 
 const (
-	// greetingBytes is what a server may say before it has let us in.
+	// greetingBytes is what a server may say until it has let us in, and has answered the first questions.
 	greetingBytes = 1 << 20
 	// messageBytes is the largest message of an ordinary connection: one with a row.
 	messageBytes = 128 << 20
@@ -37,7 +37,7 @@ type greeting struct {
 // Read implements io.Reader.
 func (g *greeting) Read(p []byte) (int, error) {
 	if g.left <= 0 {
-		return 0, errors.New("it sends more than any PostgreSQL does before it lets somebody in")
+		return 0, errors.New("it sends more than any PostgreSQL does at the beginning of a connection")
 	}
 	n, err := g.Reader.Read(p[:min(len(p), g.left)])
 	if g.left <= greetingBytes {
@@ -81,8 +81,8 @@ func (g *greeting) hear(p []byte) error {
 	return nil
 }
 
-// open connects.
-func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context) (*pgconn.PgConn, error)) error {
+// open connects. All that the server says counts as its greeting, until the caller calls begun.
+func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context) (*pgconn.PgConn, error)) (begun func(), err error) {
 	build, most := cfg.BuildFrontend, cfg.MaxProtocolMessageBodyLen
 	var said *greeting // of the address that was tried last
 	cfg.MaxProtocolMessageBodyLen = greetingBytes
@@ -95,14 +95,15 @@ func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context)
 	}
 	conn, err := connect(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	said.left = math.MaxInt
 	if most == 0 || most == greetingBytes {
 		most = messageBytes
 	}
-	conn.Frontend().SetMaxBodyLen(most)
-	return nil
+	return func() {
+		said.left = math.MaxInt
+		conn.Frontend().SetMaxBodyLen(most)
+	}, nil
 }
 
 // secretKept is for servers that have not proven who they are. They could use a password again

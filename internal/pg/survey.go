@@ -120,7 +120,11 @@ func look(ctx context.Context, t target, application, slot string) found {
 	prepare(&cfg.Config, application)
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
-	conn, err := pgconn.ConnectConfig(ctx, &cfg.Config)
+	var conn *pgconn.PgConn
+	_, err := open(ctx, &cfg.Config, func(ctx context.Context) (_ *pgconn.PgConn, err error) { // its answers are short
+		conn, err = pgconn.ConnectConfig(ctx, &cfg.Config)
+		return conn, err
+	})
 	if err != nil {
 		f.err = err
 		return f

@@ -132,6 +132,16 @@ func (r *rig) stop() {
 // measure demands that the relay has not taken more memory than it may until now.
 func (r *rig) measure() {
 	r.t.Helper()
+	peak := r.peak()
+	r.t.Logf("peak of the relay's memory: %d MB", peak>>20)
+	if peak > most {
+		r.t.Errorf("the relay took %d MB, more than %d", peak>>20, most>>20)
+	}
+}
+
+// peak is the most memory that the relay has had.
+func (r *rig) peak() int64 {
+	r.t.Helper()
 	// Not from the usage that the end gives: that begins with the memory of this process.
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.relay.PID()))
 	must.OK(r.t, err)
@@ -140,11 +150,7 @@ func (r *rig) measure() {
 	if _, err := fmt.Sscan(line, &peak); err != nil {
 		r.t.Fatal(err)
 	}
-	peak <<= 10
-	r.t.Logf("peak of the relay's memory: %d MB", peak>>20)
-	if peak > most {
-		r.t.Errorf("the relay took %d MB, more than %d", peak>>20, most>>20)
-	}
+	return peak << 10
 }
 
 // arrived waits until so many records of an aggregate type are there, and gives them.
