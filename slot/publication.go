@@ -243,7 +243,7 @@ func (p *Publication) check(ctx context.Context, conn *pgx.Conn, name string, ta
 
 // isDropped says that the table is gone, and has no other name now.
 func isDropped(ctx context.Context, conn *pgx.Conn, t Table) bool {
-	def, err := FindTable(ctx, conn, t)
+	def, err := lookUp(ctx, conn, t)
 	return def == nil && err == nil && Moved(ctx, conn, t) == nil
 }
 
@@ -287,7 +287,7 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if t.Columns == nil {
 		return nil
 	}
-	def, err := FindTable(ctx, conn, t.Table)
+	def, err := lookUp(ctx, conn, t.Table)
 	if err != nil || def == nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func publishAnew(publication string, t Table) string {
 }
 
 func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, version int, fits func(*Definition) error) (*PublishedTable, error) {
-	def, err := FindTable(ctx, conn, t)
+	def, err := lookUp(ctx, conn, t)
 	if err != nil {
 		return nil, err
 	}
@@ -552,7 +552,7 @@ func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Pu
 	if t.Always = readable; !readable {
 		return nil
 	}
-	if err := (pg.Work{Table: t.quoted()}).Check(ctx, conn); pg.IsNotPlain(err) {
+	if err := (pg.Work{Table: t.quoted(), Policies: true}).Check(ctx, conn); pg.IsNotPlain(err) {
 		t.Always = false // as where it cannot be read
 		return nil
 	} else if err != nil {

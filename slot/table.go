@@ -94,8 +94,20 @@ select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attgenera
  order by attnum`
 
 // FindTable looks a table up; nil means that there is none. Generated columns
-// are apart, because they are not published.
+// are apart, because they are not published. A command gets no table whose rows it should not read: see pg.MayRead.
 func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
+	def, err := lookUp(ctx, conn, t)
+	if err != nil || def == nil {
+		return nil, err
+	}
+	if err := pg.MayRead(ctx, conn, t.quoted()); err != nil {
+		return nil, err
+	}
+	return def, nil
+}
+
+// lookUp is FindTable for a caller that reads no rows.
+func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 	def := &Definition{Table: t}
 	var kind, persistence string
 	err := conn.QueryRow(ctx, tableSQL, t.Schema, t.Name).Scan(&def.OID, &kind, &persistence)
@@ -138,7 +150,7 @@ func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error
 // Identify gives the OIDs and names of the tables that exist.
 func Identify(ctx context.Context, conn *pgx.Conn, tables []Table) (oids []uint32, names []string, err error) {
 	for _, t := range tables {
-		def, err := FindTable(ctx, conn, t)
+		def, err := lookUp(ctx, conn, t)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -194,6 +194,9 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		return refuse("nothing tells which rows of the table are published")
 	}
 	for _, t := range r.cfg.Postgres.Tables {
+		if err := pg.MayRead(ctx, r.checkpointConn, pg.QuoteQualified(t.Schema, t.Name)); pg.IsNotPlain(err) {
+			return setupExit(err)
+		}
 		var rows bool
 		if err := r.checkpointConn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+")").Scan(&rows); err != nil {
 			return refuse("what it has could not be published from " + t.String() + ": " + pg.Describe(err).Error() + "; this role needs SELECT on it")

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 func main() {
@@ -25,7 +26,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile}
 	root := newRootCommand(a)
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := root.ExecuteContext(pg.CheckingOwners(ctx, true))
 	cli.PrintError(stderr, err, logging.Scrub, a.way)
 	return cli.ExitCode(err)
 }

@@ -190,6 +190,9 @@ func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColum
 		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
 	}
 	err := pg.WithTimeout(ctx, conn, countTime, func() error {
+		if err := pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)); err != nil {
+			return err
+		}
 		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
 			return err
 		}

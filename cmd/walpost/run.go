@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -47,6 +48,7 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	cmd.SetContext(pg.CheckingOwners(cmd.Context(), false))
 	return a.relay(cmd.Context(), cmd, cfg, nil)
 }
 

@@ -200,7 +200,10 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 		return nil, pg.Describe(err)
 	}
 	if idColumn, err := a.idColumn(c); err == nil && tables != nil {
-		s.reused = wire.Reused(ctx, conn, c.Postgres.Slot, tables, idColumn)
+		if s.reused = wire.Reused(ctx, conn, c.Postgres.Slot, tables, idColumn); pg.IsNotPlain(s.reused) {
+			a.warn("it is not checked whether ids are given again: "+s.reused.Error(), pg.Hint(s.reused, ""))
+			s.reused = nil
+		}
 		if _, definite := errors.AsType[*slot.Error](s.reused); s.reused != nil && !definite {
 			return nil, s.reused
 		}

@@ -14,9 +14,10 @@ import (
 // powerful role works only on plain tables, where a less trusted role decides about no code. SchemaOwners says
 // which roles are trusted.
 
-// tablesAndOthers names the table with its partitions and parents, and the roles that are less trusted.
+// tablesAndOthers names the table with its partitions, parents and heirs, and the roles that are less trusted.
 const tablesAndOthers = `with recursive tables (id) as (
-  select $1::text::regclass::oid union select relid::oid from pg_partition_tree($1::text::regclass) union select relid::oid from pg_partition_ancestors($1::text::regclass)),
+  select $1::text::regclass::oid union select relid::oid from pg_partition_tree($1::text::regclass) union select relid::oid from pg_partition_ancestors($1::text::regclass)
+  union select inhrelid from tables join pg_inherits on inhparent = id join pg_class c on c.oid = inhrelid where not relispartition),
 others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datname = current_database()
             where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member'))`
 
@@ -27,7 +28,7 @@ select exists (select from tables join pg_class c on c.oid = id join others o on
 // notPlain gives the first thing that is not plain, in the form of SchemaOwners.
 //
 // It knows no list of dangers. Each part of the table counts, unless it is known not to run: defaults, policies
-// (the caller turns row_security off), and triggers and rules for other statements. A part may use nothing that
+// (where the caller turns row_security off), and triggers and rules for other statements. A part may use nothing that
 // belongs to a less trusted role. Triggers, rules and foreign keys can do harm with the server's own functions,
 // so such a role may not even be able to make them.
 const notPlain = tablesAndOthers + `,
@@ -40,6 +41,7 @@ acting (class, id, rel) as (
   union select 'pg_rewrite'::regclass, w.oid, ev_class from reached join pg_rewrite w on ev_class = id
    where ev_type = '1' or DELETES and ev_enabled <> 'D' and (ev_type = '4' or events <> 8)
   union select 'pg_constraint'::regclass, k.oid, conrelid from reached join pg_constraint k on confrelid = id where DELETES
+  union select 'pg_policy'::regclass, p.oid, polrelid from reached join pg_policy p on polrelid = id where POLICIES and row_security_active(id)
   union select 'pg_class'::regclass, id, id from reached join pg_class c on c.oid = id where relkind not in ('r', 'p')),
 parts (class, id) as (
   select 'pg_class'::regclass::oid, id from reached union select class, id from acting
@@ -64,12 +66,13 @@ type Work struct {
 	Table      string // quoted, with its schema
 	Partitions bool   // it reads them, too
 	Deletes    bool
+	Policies   bool   // row_security may be on
 	Way        string // names the role that can do it in place of a powerful one
 }
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
 func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
-	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.Way), "DELETES", strconv.FormatBool(w.Deletes)).Replace(notPlain)
+	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.Way), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
 }

@@ -504,7 +504,7 @@ func countOlder(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (all i
 	for _, t := range tables {
 		var n int
 		sql := fmt.Sprintf("select count(*) from (select from %s limit %d) r", pg.QuoteQualified(t.Schema, t.Name), MostOlder+1)
-		if conn.QueryRow(ctx, sql).Scan(&n) == nil {
+		if pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)) == nil && conn.QueryRow(ctx, sql).Scan(&n) == nil {
 			all += n
 		}
 	}

@@ -1,0 +1,52 @@
+package hostile
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+)
+
+// TestCodeOfTheOwner: the owner of the outbox has an index with a function of its own, which the server runs for
+// each SELECT. No command of a superuser runs it, and the relay delivers.
+func TestCodeOfTheOwner(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.topic("order", nil)
+	r.start()
+	r.event("order", "a", 10)
+	r.arrived("order", 1)
+	r.stop()
+
+	sprung, owner := r.traps("planted"), testkit.Unique("owner")
+	r.exec("create role " + owner)
+	defer func() { r.exec("reassign owned by " + owner + " to current_user"); r.exec("drop role " + owner) }()
+	r.exec(`create function planted.constant() returns text immutable language plpgsql as $$
+		begin if current_setting('application_name') like 'walpost%' then perform planted.trap(1); end if; return ''; end $$`)
+	r.exec("create index on outbox_events ((event_type || planted.constant()))")
+	r.exec("alter function planted.constant() owner to " + owner)
+	r.exec("alter table outbox_events owner to " + owner)
+	for command, refused := range map[string]bool{
+		"verify --settle 0s": true, "replay --aggregate order/a --plan": true, "init": true, "cleanup --plan --retention-published 1h": true,
+		"recover --plan": false, "hold add --aggregate order --reason test": false, "status": false, "peek": false, "config validate": false,
+		"slot drop --plan --reason test": false,
+	} {
+		stdout, stderr, err := r.run(strings.Fields(command)...)
+		if refused != strings.Contains(stderr, "error: function planted.constant() belongs to role "+owner) {
+			t.Errorf("%s: want refused %t: %v\n%s%s", command, refused, err, stdout, stderr)
+		}
+		if sprung() {
+			t.Errorf("%s has run the owner's function", command)
+			r.exec("alter sequence planted.traps restart")
+		}
+	}
+	r.start()
+	r.event("order", "a", 10)
+	r.arrived("order", 2)
+	r.stop()
+
+	r.dsn += "&walpost.trust_table_owners=on"
+	if stdout, stderr, _ := r.run("verify", "--settle", "0s"); !strings.Contains(stderr, "cannot execute nextval()") { // it only reads
+		t.Errorf("the function does not run where the owner is trusted:\n%s%s", stdout, stderr)
+	}
+}
