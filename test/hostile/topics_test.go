@@ -71,7 +71,7 @@ func TestTopicsWithoutEnd(t *testing.T) {
 			r.topic(late, nil)
 			r.start()
 		}
-		r.exec(fmt.Sprintf(insertMany, `'order', gen_random_uuid(), 'Created', to_jsonb(repeat('x', 12500000)), null`, 3))
+		r.exec(fmt.Sprintf(insertMany, `'order', gen_random_uuid(), 'Created', to_jsonb(repeat('x', 6000000)), null`, 3))
 		r.event("order", "a", 10)
 		r.arrived("order", 1+starts)
 		r.awaitKept(3*starts, `reason = 'MESSAGE_TOO_LARGE'`)
