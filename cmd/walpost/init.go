@@ -163,10 +163,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		a.warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
 			`"walpost verify" names them: it finds no row for them (unknown)`)
 	}
-	a.warnOfColumns(cmd.Context(), cfg, opt.Tables)
-	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
-		a.tellPublicationIsBack(cmd.Context(), cfg)
-	}
+	a.warnAfterSetup(cmd.Context(), cfg, opt.Tables, result)
 	if a.connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
@@ -176,14 +173,22 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	return a.printSetup(result, followUp(cmd, cfg))
 }
 
-// tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
-// these events, so an operator must not pass over more of them than the server cannot read.
-func (a *app) tellPublicationIsBack(ctx context.Context, cfg *config.Config) {
+// warnAfterSetup makes the checks that follow the set-up, on one connection.
+func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, tables []slot.Table, result *setup.Result) {
 	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	a.warnOfColumns(ctx, conn, cfg, tables)
+	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
+		a.tellPublicationIsBack(ctx, conn)
+	}
+}
+
+// tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
+// these events, so an operator must not pass over more of them than the server cannot read.
+func (a *app) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
 	if end, _, err := slot.Ended(ctx, conn); err == nil {
 		a.warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
 			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
@@ -214,16 +219,11 @@ func (a *app) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error 
 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
-func (a *app) warnOfColumns(ctx context.Context, cfg *config.Config, tables []slot.Table) {
+func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
 	idColumn, err := a.idColumn(cfg)
 	if err != nil {
 		return
 	}
-	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfGenerated(ctx, conn, cfg)
 	a.warnOfMapping(ctx, conn, cfg)
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
