@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -183,61 +183,28 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
-	refuse := func(why string) error {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(walText(r.info, v) + "; it is not let go: " + why), Way: v.Hint(r.info)}
-	}
-	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
-	}
-	if left == nil || left.PublishedBefore == "" || left.SystemID != r.info.SystemID {
-		return refuse("nothing tells which rows of the table are published")
-	}
-	for _, t := range r.cfg.Postgres.Tables {
-		if err := pg.MayRead(ctx, r.checkpointConn, pg.QuoteQualified(t.Schema, t.Name)); pg.IsNotPlain(err) {
-			return setupExit(err)
+	exit := func(err error) error {
+		if why, refused := errors.AsType[guard.Refusal](err); refused {
+			return &cli.Exit{Code: cli.Findings, Err: errors.New(walText(r.info, v) + "; it is not let go: " + why.Error()), Way: v.Hint(r.info)}
 		}
-		var rows bool
-		if err := r.checkpointConn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+")").Scan(&rows); err != nil {
-			return refuse("what it has could not be published from " + t.String() + ": " + pg.Describe(err).Error() + "; this role needs SELECT on it")
-		}
-		if !rows {
-			return refuse(t.String() + " is empty, so that its events may be nowhere else")
-		}
-	}
-	end, before, err := slot.Ended(ctx, r.conn)
-	if err != nil {
 		return setupExit(err)
 	}
+	plan, err := guard.PlanRelease(ctx, r.conn, r.checkpointConn, r.info, wire.SlotTables(r.cfg.Postgres.Tables))
+	if err != nil {
+		return exit(err)
+	}
 	op := operation{reason: "guard.on_critical is release", plan: []string{
-		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", left.LSN, end),
-		"advance slot " + strconv.Quote(r.info.Name) + " to " + end.String() + ", which lets up to " + size(r.info.RetainedBytes) + " of WAL go",
+		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", plan.From, plan.To),
+		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + size(r.info.RetainedBytes) + " of WAL go",
 	}}
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
-		gone, err := checkpoint.NoteReleased(ctx, r.checkpointConn, r.info.Name, checkpoint.Gap{
-			From: left.LSN, To: end, Reason: checkpoint.Released, PublishedBefore: left.PublishedBefore,
-			Detail: "the slot was let go before it would have been lost: " + v.String(),
-		})
-		if err != nil {
-			return "", setupExit(pg.Describe(err))
-		}
-		if gone != "" {
-			return "", refuse(gone + ", so that their events may be nowhere else")
-		}
-		err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, left.LSN, checkpoint.SkippedWAL{To: end, Before: before}, func() error {
-			_, err := slot.Advance(ctx, r.conn, r.info.Name, end)
-			if err == nil { // the server lets the rest of the WAL go only when it is told again
-				_, err = slot.Advance(ctx, r.conn, r.info.Name, end)
-			}
-			return err
-		})
-		if err != nil {
-			return "", setupExit(err)
+		if err := plan.Release(ctx, v); err != nil {
+			return "", exit(err)
 		}
 		if err := r.stillHeld(ctx); err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("slot %q is at %s; the next relay publishes from the table what it had", r.info.Name, end), nil
+		return fmt.Sprintf("slot %q is at %s; the next relay publishes from the table what it had", r.info.Name, plan.To), nil
 	})
 }
 

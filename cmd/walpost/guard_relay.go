@@ -10,7 +10,6 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -48,16 +47,6 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 	}
 }
 
-// releaseFirstSQL is true unless another instance has the lock. Every role that can connect may take a lock of that name.
-// One that may not write the checkpoint does not count: else it could make the slot fill the disk.
-const (
-	releaseLock     = `hashtextextended('walpost release ' || $1::text, 0)`
-	releaseFirstSQL = `select pg_try_advisory_lock(` + releaseLock + `) or not exists (
-  select from pg_locks l join pg_stat_activity a on a.pid = l.pid
-   where ` + pg.AdvisoryLock + ` = ` + releaseLock + `
-     and (a.usename = session_user or has_table_privilege(a.usesysid, 'walpost.checkpoint', 'update')))`
-)
-
 // releaseForRelay releases the slot, unless another instance has just done that.
 func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.Logger) error {
 	r, done, err := a.onSlot(cmd, &slotFlags{})
@@ -67,9 +56,9 @@ func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.
 	defer done()
 	// A second instance ends at its next look, too. The lock lets one of the two go first.
 	for deadline := time.Now().Add(r.cfg.Postgres.PollInterval*3/2 + 5*time.Second); ; {
-		var first bool
-		if err := r.checkpointConn.QueryRow(ctx, releaseFirstSQL, r.info.Name).Scan(&first); err != nil {
-			return pg.Describe(err)
+		first, err := guard.GoesFirst(ctx, r.checkpointConn, r.info.Name)
+		if err != nil {
+			return err
 		}
 		inUse := r.idle(ctx)
 		if inUse == nil && !first {

@@ -10,4 +10,6 @@
 // Only where the slot itself lags can anything be done to it. Else the verdict names who
 // holds the WAL: a transaction, another slot, the archiver, or wal_keep_size. The budget counts
 // their WAL as well, because the disk does.
+//
+// Only PlanRelease and Plan.Release, for guard.on_critical: release, lead to a change of the slot.
 package guard
