@@ -192,5 +192,5 @@ func (s *Store) stays(ctx context.Context, conn *pgx.Conn) error {
 	if err := conn.QueryRow(ctx, "select "+pg.ServerSQL).Scan(&server); err != nil || server == s.server {
 		return err
 	}
-	return &pg.Error{Text: "the address leads to another server now, or the server was restarted", Way: "nothing is to be done: the next session goes on there", Err: net.ErrClosed}
+	return &pg.Error{Text: "the address leads to another server now, or the server was restarted", HintText: "nothing is to be done: the next session goes on there", Err: net.ErrClosed}
 }

@@ -13,27 +13,27 @@ import (
 func (g Gap) polledHint() string {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
 	anyAge := g.Reason == KafkaLost || g.Reason == AnotherKafka
-	var way string
+	var hint string
 	switch {
 	case g.Marks.Column != "":
-		way = g.Marks.way(g.Reason, anyAge)
+		hint = g.Marks.hint(g.Reason, anyAge)
 	case anyAge:
-		way = `"walpost replay --in-topic ` + g.lackingTopics() + `" publishes again all that the table has of these topics`
+		hint = `"walpost replay --in-topic ` + g.lackingTopics() + `" publishes again all that the table has of these topics`
 	default:
-		way = `"walpost replay --from TIME" publishes again what was written since TIME: take one before the first event that is missing`
+		hint = `"walpost replay --from TIME" publishes again what was written since TIME: take one before the first event that is missing`
 	}
 	if anyAge {
-		way = "events of any age may be missing: " + way
+		hint = "events of any age may be missing: " + hint
 	} else if !g.NotedAt.IsZero() {
-		way += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339) + ", and began before"
+		hint += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339) + ", and began before"
 	}
 	if g.Reason == AnotherKafka {
-		way = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + way
+		hint = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + hint
 	}
 	if g.Marks.Column == "" { // verify cannot read rows with marks
-		way += `. Check that "walpost verify --settle 0s" finds no event missing`
+		hint += `. Check that "walpost verify --settle 0s" finds no event missing`
 	}
-	return way + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+	return hint + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
 }
 
 // lackingTopics is the value of --in-topic for the topics that lack records.
@@ -53,8 +53,8 @@ func (g Gap) lackingTopics() string {
 	return cmp.Or(list, "'*'")
 }
 
-// way is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
-func (m Marks) way(reason string, anyAge bool) string {
+// hint is how the relay publishes what is missing. "walpost replay" cannot: a mark changes the row, and nothing tells when it was written.
+func (m Marks) hint(reason string, anyAge bool) string {
 	if reason == PublicationChanged {
 		return fmt.Sprintf("insert into %s the rows of the old table whose %s is null: the relay publishes them", m.Table, m.Column)
 	}

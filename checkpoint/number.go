@@ -56,8 +56,8 @@ func numbered(ctx context.Context, db Executor, statement func() error) error {
 	}
 	if failed != nil {
 		return &pg.Error{
-			Text: "walpost's tables have rows whose numbers its sequences do not know, as after logical replication: " + err.Error(),
-			Way:  `run "walpost init" as the owner of the schema walpost, which sets the sequences`,
+			Text:     "walpost's tables have rows whose numbers its sequences do not know, as after logical replication: " + err.Error(),
+			HintText: `run "walpost init" as the owner of the schema walpost, which sets the sequences`,
 		}
 	}
 	return statement()

@@ -305,11 +305,11 @@ func heldBy(ctx context.Context, db Beginner, slot string, err error) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
-	who, way := pg.Holder(ctx, tx, lockName+slot)
+	who, hint := pg.Holder(ctx, tx, lockName+slot)
 	if who == "" {
 		return err
 	}
-	return &pg.Error{Text: "another session changes events in quarantine: " + who, Way: way, SQLState: pg.SQLState(err), Err: err}
+	return &pg.Error{Text: "another session changes events in quarantine: " + who, HintText: hint, SQLState: pg.SQLState(err), Err: err}
 }
 
 // resolve changes events, and lets the relay go on with what was held behind them. The lock

@@ -63,10 +63,10 @@ func NotTriedReason(detail string) string {
 }
 
 // Words are why one of the events was refused, and what to do about it, as it was said then.
-func (r *QuarantineReason) Words() (why, way string) {
+func (r *QuarantineReason) Words() (why, hint string) {
 	detail, _, _ := strings.Cut(r.Detail, notTried)
-	why, way, _ = strings.Cut(detail, "; ")
-	return why, way
+	why, hint, _ = strings.Cut(detail, "; ")
+	return why, hint
 }
 
 // String is one line for all reasons.

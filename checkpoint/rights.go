@@ -13,13 +13,13 @@ import (
 // unusableError is ErrNoStore, with what makes the tables usable.
 type unusableError struct {
 	error
-	way string
+	hint string
 }
 
 func (e *unusableError) Unwrap() error { return e.error }
 
 // Hint says what to do.
-func (e *unusableError) Hint() string { return e.way }
+func (e *unusableError) Hint() string { return e.hint }
 
 // usableHint names the missing grants, or the command that makes the tables.
 func usableHint(err error, role string) string {

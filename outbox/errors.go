@@ -40,10 +40,10 @@ var (
 
 // Error says what is wrong, and in another line what to do about it.
 type Error struct {
-	Text string
-	Way  string // the hint; may be empty
-	Kind error  // one of the Err values, or nil
-	Err  error  // the cause, or nil
+	Text     string
+	HintText string // may be empty
+	Kind     error  // one of the Err values, or nil
+	Err      error  // the cause, or nil
 }
 
 // Error implements error.
@@ -55,7 +55,7 @@ func (e *Error) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -71,12 +71,12 @@ func (e *Error) Unwrap() []error {
 // EventError names the event, among those of one call, and the field that is at
 // fault. It is an ErrInvalid or an ErrTooLarge.
 type EventError struct {
-	Index int    // of the event in the call, from 0
-	Event string // aggregate and event type, as far as they are known
-	Field string // of Event
-	Text  string
-	Way   string
-	Kind  error
+	Index    int    // of the event in the call, from 0
+	Event    string // aggregate and event type, as far as they are known
+	Field    string // of Event
+	Text     string
+	HintText string
+	Kind     error
 }
 
 // Error implements error.
@@ -85,7 +85,7 @@ func (e *EventError) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *EventError) Hint() string { return e.Way }
+func (e *EventError) Hint() string { return e.HintText }
 
 // Unwrap gives ErrInvalid or ErrTooLarge.
 func (e *EventError) Unwrap() error { return e.Kind }
@@ -127,13 +127,13 @@ func missing(text string, err error) *Error {
 	e := &Error{Text: text, Err: err}
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703", "42883": // undefined_table, invalid_schema_name, undefined_column, undefined_function
-		e.Way = "make the tables with outbox.Migrate, or run what outbox.SQL gives"
+		e.HintText = "make the tables with outbox.Migrate, or run what outbox.SQL gives"
 	case "42501":
-		e.Way = "let the tables' owner grant what this role needs; see Grants in the package documentation"
+		e.HintText = "let the tables' owner grant what this role needs; see Grants in the package documentation"
 	case "25P02":
-		e.Way = "an earlier statement of this transaction failed: roll it back and begin again"
+		e.HintText = "an earlier statement of this transaction failed: roll it back and begin again"
 	case "26000", "42P05": // a prepared statement that is not there, or there already
-		e.Way = "behind a pooler in transaction mode set default_query_exec_mode=exec in the connection string"
+		e.HintText = "behind a pooler in transaction mode set default_query_exec_mode=exec in the connection string"
 	}
 	return e
 }

@@ -74,18 +74,18 @@ type row struct {
 }
 
 // fault begins an EventError of an event.
-func (e *Event) fault(index int) func(field, text, way string) error {
-	return func(field, text, way string) error {
+func (e *Event) fault(index int) func(field, text, hint string) error {
+	return func(field, text, hint string) error {
 		about := "nil"
 		if e != nil {
 			about = fmt.Sprintf("%.60q %.60q %.60q", e.AggregateType, e.AggregateID, e.Type)
 		}
-		return &EventError{Index: index, Event: about, Field: field, Text: text, Way: way, Kind: ErrInvalid}
+		return &EventError{Index: index, Event: about, Field: field, Text: text, HintText: hint, Kind: ErrInvalid}
 	}
 }
 
 // check looks at everything but the payload.
-func (e *Event) check(now time.Time, fault func(field, text, way string) error) error {
+func (e *Event) check(now time.Time, fault func(field, text, hint string) error) error {
 	if e.AggregateType == "" || len(e.AggregateType) > maxAggregateType || strings.IndexFunc(e.AggregateType, notInTopic) >= 0 {
 		return fault("AggregateType", fmt.Sprintf("%.220q cannot be part of a topic's name", e.AggregateType),
 			"use 1 to 200 of the characters A-Z a-z 0-9 . _ -")
@@ -137,22 +137,22 @@ func unfit(text string, most int) string {
 }
 
 // headerText is the headers column; nil for none.
-func (e *Event) headerText(fault func(field, text, way string) error) (*string, error) {
+func (e *Event) headerText(fault func(field, text, hint string) error) (*string, error) {
 	if len(e.Headers) == 0 {
 		return nil, nil
 	}
-	const way = "use names and values of UTF-8 without NUL; names that walpost gives, or that begin with walpost- or ce_, are not free"
+	const hint = "use names and values of UTF-8 without NUL; names that walpost gives, or that begin with walpost- or ce_, are not free"
 	size := 0
 	for k, v := range e.Headers {
 		field := fmt.Sprintf("Headers[%.60q]", k)
 		if k == "" || ownHeaders[k] || strings.HasPrefix(k, "walpost-") || strings.HasPrefix(k, "ce_") {
-			return nil, fault(field, "the name is not free", way)
+			return nil, fault(field, "the name is not free", hint)
 		}
 		if why := unfit(k, maxName); why != "" {
-			return nil, fault(field, why, way)
+			return nil, fault(field, why, hint)
 		}
 		if why := unfit(v, maxHeaders); why != "" {
-			return nil, fault(field, why, way)
+			return nil, fault(field, why, hint)
 		}
 		size += len(k) + len(v)
 	}
@@ -163,7 +163,7 @@ func (e *Event) headerText(fault func(field, text, way string) error) (*string, 
 	}
 	b, err := json.Marshal(e.Headers)
 	if err != nil {
-		return nil, fault("Headers", err.Error(), way)
+		return nil, fault("Headers", err.Error(), hint)
 	}
 	text := string(b)
 	return &text, nil

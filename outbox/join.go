@@ -26,7 +26,7 @@ const (
 // by itself.
 func (c *Consumer) Join(ctx context.Context, group string) error {
 	if why := unfit(group, maxName); why != "" || group == "" {
-		return &Error{Text: fmt.Sprintf("consumer %q: the group's name does not fit: %s", c.opt.Name, orEmpty(why)), Way: "give the name that Kafka knows"}
+		return &Error{Text: fmt.Sprintf("consumer %q: the group's name does not fit: %s", c.opt.Name, orEmpty(why)), HintText: "give the name that Kafka knows"}
 	}
 	first, err := c.takeName(ctx, group)
 	if lacks(err) {
@@ -46,7 +46,7 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 	}
 	return &Error{
 		Text: fmt.Sprintf("the name %q belongs to the consumer group %q, and this is %q: each would take the other's events for duplicates", c.opt.Name, first, group),
-		Way: fmt.Sprintf("give each group a consumer with a name of its own; if the group was renamed: delete from %s where consumer = '%s'",
+		HintText: fmt.Sprintf("give each group a consumer with a name of its own; if the group was renamed: delete from %s where consumer = '%s'",
 			c.sql.fill("{schema}consumer_groups"), c.opt.Name),
 		Kind: ErrNameTaken,
 	}

@@ -90,9 +90,9 @@ func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
 	id, err := uuid.Parse(get("id"))
 	if err != nil {
 		return m, &Error{
-			Text: fmt.Sprintf("%s: the header id is %.60q", where, get("id")),
-			Way:  "consume topics that walpost or Debezium's event router writes, with event ids that are UUIDs; others' records are for the caller to skip",
-			Kind: ErrNotAnEvent,
+			Text:     fmt.Sprintf("%s: the header id is %.60q", where, get("id")),
+			HintText: "consume topics that walpost or Debezium's event router writes, with event ids that are UUIDs; others' records are for the caller to skip",
+			Kind:     ErrNotAnEvent,
 		}
 	}
 	if id == uuid.Nil {
@@ -188,7 +188,7 @@ func (m *Message) known() *time.Time {
 
 func (m *Message) check() error {
 	fault := func(text string) error {
-		return &Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), Way: "make messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent}
+		return &Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), HintText: "make messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent}
 	}
 	switch {
 	case m.ID == uuid.Nil:

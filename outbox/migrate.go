@@ -189,7 +189,7 @@ func (m *migration) lock(ctx context.Context) error {
 		if sqlState(err) != "55P03" || part.Rollback(ctx) != nil || m.tx.QueryRow(ctx, migrateHolder).Scan(&who) != nil {
 			return err
 		}
-		return &Error{Text: "another session migrates: " + who, Way: "run it again when that session has ended; if it is no service of yours, end it with pg_terminate_backend", Err: err}
+		return &Error{Text: "another session migrates: " + who, HintText: "run it again when that session has ended; if it is no service of yours, end it with pg_terminate_backend", Err: err}
 	}
 	if err := part.Commit(ctx); err != nil {
 		return err
@@ -201,7 +201,7 @@ func (m *migration) lock(ctx context.Context) error {
 func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	if len(b.table) == 1 {
 		if m.schema == "" {
-			return MigrateStep{}, &Error{Text: "the search path names no schema that exists", Way: "name the tables with their schema, or create it"}
+			return MigrateStep{}, &Error{Text: "the search path names no schema that exists", HintText: "name the tables with their schema, or create it"}
 		}
 		b.table = pgx.Identifier{m.schema, b.table[0]}
 	}
@@ -294,8 +294,8 @@ func (m *migration) fits(ctx context.Context, b object) error {
 		return nil
 	}
 	return &Error{
-		Text: "the table is there, but has no column " + strings.Join(lacks, ", "),
-		Way:  "choose another name for the outbox, or add the columns as outbox.SQL has them",
+		Text:     "the table is there, but has no column " + strings.Join(lacks, ", "),
+		HintText: "choose another name for the outbox, or add the columns as outbox.SQL has them",
 	}
 }
 
@@ -305,12 +305,12 @@ func migrateError(doing string, err error) error {
 	e := &Error{Text: "migrate: " + doing, Err: err}
 	switch sqlState(err) {
 	case "42501":
-		e.Way = "let the tables' owner run Migrate, or where there are none, somebody who may create them what outbox.SQL gives"
+		e.HintText = "let the tables' owner run Migrate, or where there are none, somebody who may create them what outbox.SQL gives"
 	case "55P03":
-		e.Way = "another session holds a lock; nothing was changed, so run it again"
+		e.HintText = "another session holds a lock; nothing was changed, so run it again"
 	}
 	if h, ok := err.(*Error); ok {
-		e.Way = h.Way
+		e.HintText = h.HintText
 	}
 	return e
 }

@@ -84,7 +84,7 @@ func (o SchemaOptions) objects() ([]object, error) {
 		o.Payload = payloads[0]
 	}
 	if !slices.Contains(payloads, o.Payload) {
-		return nil, &Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), Way: "choose one of " + strings.Join(payloads, ", ")}
+		return nil, &Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")}
 	}
 	table, err := parseTable(o.Table)
 	if err != nil {

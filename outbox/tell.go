@@ -27,11 +27,11 @@ func (c *Consumer) tell(r *Result) {
 		if r.Err != nil {
 			log = log.With("err", r.Err)
 		}
-		way := ways[r.Reason]
+		hint := ways[r.Reason]
 		if errors.Is(r.Err, errReused) {
-			way = "the writer repeated a command, or gave two events one id: resume the event if it shall have its effect, or discard it"
+			hint = "the writer repeated a command, or gave two events one id: resume the event if it shall have its effect, or discard it"
 		}
-		log.Warn("event parked", "reason", string(r.Reason), "hint", way)
+		log.Warn("event parked", "reason", string(r.Reason), "hint", hint)
 	}
 }
 

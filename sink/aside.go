@@ -310,7 +310,7 @@ func (k *Kafka) setLaneAside(l *lane) bool {
 	}
 	if !l.aside {
 		k.log.Log(k.limitedLevel("aside", zapcore.WarnLevel), "partition set aside: its events wait in quarantine", zap.String("topic", l.topic.name),
-			zap.Int32("partition", l.partition), zap.String("reason", l.hold.Reason), zap.String("hint", e.Way))
+			zap.Int32("partition", l.partition), zap.String("reason", l.hold.Reason), zap.String("hint", e.HintText))
 	}
 	l.aside = true
 	l.limit, l.attempts, l.headRefused = 0, 0, false
@@ -325,7 +325,7 @@ func (k *Kafka) setLaneAside(l *lane) bool {
 // leaderless says what to do about a partition that has no leader.
 func (l *lane) leaderless() verdict {
 	v := noLeader
-	v.way = cmp.Or(l.toLeader, v.way)
+	v.hint = cmp.Or(l.toLeader, v.hint)
 	return v
 }
 

@@ -26,7 +26,7 @@ type verdict struct {
 	lost    bool   // the broker's idea of our sequence differs: bump the epoch
 	refresh bool   // metadata is stale
 	trouble bool   // the partition's replicas are the problem: keep it out of others' requests
-	way     string // hint for people
+	hint    string // hint for people
 }
 
 // codes classifies Kafka's error codes (Kafka documentation, "Error Codes").
@@ -39,66 +39,66 @@ type verdict struct {
 // its leadership or its disk while the batch, already in its log, waits for the
 // followers (DelayedProduce.tryComplete), and the new leader may have it.
 var codes = map[int16]verdict{
-	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", way: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
-	3:   {class: Passing, reason: "UNKNOWN_TOPIC_OR_PARTITION", unknown: true, refresh: true, way: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
-	5:   {class: Passing, reason: NoLeader, refresh: true, way: "start the broker that leads the partition; its replicas are on none that runs"},
-	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", unknown: true, refresh: true, way: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
-	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", unknown: true, trouble: true, way: "look at the brokers that follow the partition: they do not copy it in time"},
-	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, way: "start the broker, or wait until another one leads the partition"},
-	9:   {class: Passing, reason: "REPLICA_NOT_AVAILABLE", refresh: true, way: "start the brokers that follow the partition"},
-	10:  {class: Poison, reason: "MESSAGE_TOO_LARGE", cut: true, way: "raise max.message.bytes of the topic, or make the event smaller at its source"},
-	13:  {class: Passing, reason: "NETWORK_EXCEPTION", unknown: true, refresh: true, way: "look at the log of the broker: it cannot reach another one"},
-	14:  {class: Passing, reason: "COORDINATOR_LOAD_IN_PROGRESS", way: "nothing: the coordinator is starting"},
-	15:  {class: Passing, reason: "COORDINATOR_NOT_AVAILABLE", way: "look at the partitions of __transaction_state; one broker needs transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"},
-	16:  {class: Passing, reason: "NOT_COORDINATOR", way: "nothing, unless it lasts: then look at the partitions of __transaction_state"},
-	17:  {class: Permanent, reason: "INVALID_TOPIC_EXCEPTION", way: "change the topic template or the aggregate type"},
-	18:  {class: Poison, reason: "RECORD_LIST_TOO_LARGE", cut: true, way: "raise segment.bytes of the topic"},
-	19:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS", trouble: true, way: "start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"},
-	20:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", unknown: true, trouble: true, way: "start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"},
-	26:  {class: Permanent, reason: "INVALID_SESSION_TIMEOUT", way: "set group.min.session.timeout.ms of the brokers to 10000 or less, and group.max.session.timeout.ms to 10000 or more, and restart them"},
-	29:  {class: Permanent, reason: "TOPIC_AUTHORIZATION_FAILED", way: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
-	31:  {class: Permanent, reason: "CLUSTER_AUTHORIZATION_FAILED", way: "grant WRITE on a topic, or IDEMPOTENT_WRITE on the cluster, to walpost's principal"},
-	32:  {class: Poison, reason: "INVALID_TIMESTAMP", way: "the record is too old or too new for the topic: raise its message.timestamp.before.max.ms or message.timestamp.after.max.ms; brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead"},
-	33:  {class: Permanent, reason: "UNSUPPORTED_SASL_MECHANISM", way: "set kafka.sasl.mechanism to one that the broker enables"},
-	34:  {class: Permanent, reason: "ILLEGAL_SASL_STATE", way: "this listener does not use SASL: use the SASL listener's port, or remove kafka.sasl"},
-	35:  {class: Permanent, reason: "UNSUPPORTED_VERSION", way: "where the brokers are Kafka 2.8 or later, raise their inter.broker.protocol.version to 2.8 or later, and restart them; else upgrade them"},
-	36:  {class: Permanent, reason: "TOPIC_ALREADY_EXISTS", way: "start the brokers that are away: Kafka deletes the topic, and cannot end that without them; then walpost makes it"},
-	37:  {class: Permanent, reason: "INVALID_PARTITIONS", way: "correct topics.partitions"},
-	38:  {class: Permanent, reason: "INVALID_REPLICATION_FACTOR", way: "correct topics.replication_factor: it may not exceed the number of brokers"},
-	39:  {class: Permanent, reason: "INVALID_REPLICA_ASSIGNMENT", way: "correct topics.replication_factor and topics.partitions, or create the topic by hand"},
-	40:  {class: Permanent, reason: "INVALID_CONFIG", way: "correct topics.configs"},
-	41:  {class: Passing, reason: "NOT_CONTROLLER", refresh: true, way: "nothing, unless it lasts: then the cluster has no controller, so look at the log of the brokers"},
-	42:  {class: Permanent, reason: "INVALID_REQUEST", way: "create the topic by hand; if it is there, please report this, with the broker's log"},
-	43:  {class: Permanent, reason: "UNSUPPORTED_FOR_MESSAGE_FORMAT", way: "raise message.format.version of the topic to 0.11 or later; where the topic does not set it, log.message.format.version of the brokers"},
-	44:  {class: Permanent, reason: "POLICY_VIOLATION", way: "the cluster's create.topic.policy refuses the topic: create it by hand"},
-	45:  {class: Permanent, reason: "OUT_OF_ORDER_SEQUENCE_NUMBER", lost: true, way: "nothing: a new epoch of the producer begins; please report it if it comes again"},
-	46:  {class: Permanent, reason: "DUPLICATE_SEQUENCE_NUMBER", lost: true, way: "nothing: a new epoch of the producer begins; please report it if it comes again"},
-	47:  {class: Fenced, reason: "INVALID_PRODUCER_EPOCH", way: "another relay of the same slot has taken over"},
-	48:  {class: Permanent, reason: "INVALID_TXN_STATE", lost: true, way: "nothing: a new epoch of the producer begins; please report it if it comes again"},
-	49:  {class: Permanent, reason: "INVALID_PRODUCER_ID_MAPPING", lost: true, way: "nothing: walpost goes on with a new producer id, or a new epoch; please report it if it comes again"},
-	51:  {class: Passing, reason: "CONCURRENT_TRANSACTIONS", way: "nothing, unless it lasts: then start the brokers that have the partitions of the last transaction, or lower min.insync.replicas of their topics to the number of replicas that are left"},
-	53:  {class: Permanent, reason: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", way: "grant WRITE on walpost's TransactionalId to its principal"},
-	54:  {class: Permanent, reason: "SECURITY_DISABLED", way: "the broker has no authorizer: create the topic by hand"},
-	55:  {class: Permanent, reason: "OPERATION_NOT_ATTEMPTED", way: "another request has to succeed first: see the broker's log"},
-	56:  {class: Passing, reason: "KAFKA_STORAGE_ERROR", unknown: true, refresh: true, way: "look at the disk of the broker that leads the partition"},
-	58:  {class: Permanent, reason: "SASL_AUTHENTICATION_FAILED", way: "check kafka.sasl.username and the password"},
-	59:  {class: Permanent, reason: "UNKNOWN_PRODUCER_ID", lost: true, way: "nothing: a new epoch of the producer begins; please report it if it comes again"},
-	70:  {class: Passing, reason: "FETCH_SESSION_ID_NOT_FOUND", way: "nothing: it is asked again"},
-	71:  {class: Passing, reason: "INVALID_FETCH_SESSION_EPOCH", way: "nothing: it is asked again"},
-	72:  {class: Passing, reason: "LISTENER_NOT_FOUND", refresh: true, way: "give the broker that leads the partition a listener of the name that this one has"},
-	74:  {class: Passing, reason: "FENCED_LEADER_EPOCH", refresh: true, way: "nothing: the leader has changed"},
-	75:  {class: Passing, reason: "UNKNOWN_LEADER_EPOCH", refresh: true, way: "nothing: the leader has changed"},
-	76:  {class: Permanent, reason: "UNSUPPORTED_COMPRESSION_TYPE", way: "set kafka.compression to one that the topic accepts"},
-	77:  {class: Passing, reason: "STALE_BROKER_EPOCH", refresh: true, way: "nothing: a broker is starting"},
-	78:  {class: Passing, reason: "OFFSET_NOT_AVAILABLE", way: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
-	80:  {class: Passing, reason: "PREFERRED_LEADER_NOT_AVAILABLE", refresh: true, way: "start the broker that leads the partition"},
-	83:  {class: Passing, reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", refresh: true, way: "start the brokers that have the partition"},
-	87:  {class: Poison, reason: "INVALID_RECORD", way: "a compacted topic refuses records without a key: give each event an aggregate id"},
-	89:  {class: Passing, reason: "THROTTLING_QUOTA_EXCEEDED", way: "raise the quota controller_mutation_rate, or wait"},
-	90:  {class: Fenced, reason: "PRODUCER_FENCED", way: "another relay of the same slot has taken over"},
-	100: {class: Passing, reason: "UNKNOWN_TOPIC_ID", refresh: true, way: "nothing: the topic was made anew"},
-	103: {class: Passing, reason: "INCONSISTENT_TOPIC_ID", refresh: true, way: "nothing: the topic was made anew"},
-	106: {class: Passing, reason: "FETCH_SESSION_TOPIC_ID_ERROR", refresh: true, way: "nothing: the topic was made anew"},
+	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
+	3:   {class: Passing, reason: "UNKNOWN_TOPIC_OR_PARTITION", unknown: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
+	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs"},
+	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", unknown: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
+	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", unknown: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
+	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, hint: "start the broker, or wait until another one leads the partition"},
+	9:   {class: Passing, reason: "REPLICA_NOT_AVAILABLE", refresh: true, hint: "start the brokers that follow the partition"},
+	10:  {class: Poison, reason: "MESSAGE_TOO_LARGE", cut: true, hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
+	13:  {class: Passing, reason: "NETWORK_EXCEPTION", unknown: true, refresh: true, hint: "look at the log of the broker: it cannot reach another one"},
+	14:  {class: Passing, reason: "COORDINATOR_LOAD_IN_PROGRESS", hint: "nothing: the coordinator is starting"},
+	15:  {class: Passing, reason: "COORDINATOR_NOT_AVAILABLE", hint: "look at the partitions of __transaction_state; one broker needs transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"},
+	16:  {class: Passing, reason: "NOT_COORDINATOR", hint: "nothing, unless it lasts: then look at the partitions of __transaction_state"},
+	17:  {class: Permanent, reason: "INVALID_TOPIC_EXCEPTION", hint: "change the topic template or the aggregate type"},
+	18:  {class: Poison, reason: "RECORD_LIST_TOO_LARGE", cut: true, hint: "raise segment.bytes of the topic"},
+	19:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS", trouble: true, hint: "start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"},
+	20:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", unknown: true, trouble: true, hint: "start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"},
+	26:  {class: Permanent, reason: "INVALID_SESSION_TIMEOUT", hint: "set group.min.session.timeout.ms of the brokers to 10000 or less, and group.max.session.timeout.ms to 10000 or more, and restart them"},
+	29:  {class: Permanent, reason: "TOPIC_AUTHORIZATION_FAILED", hint: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
+	31:  {class: Permanent, reason: "CLUSTER_AUTHORIZATION_FAILED", hint: "grant WRITE on a topic, or IDEMPOTENT_WRITE on the cluster, to walpost's principal"},
+	32:  {class: Poison, reason: "INVALID_TIMESTAMP", hint: "the record is too old or too new for the topic: raise its message.timestamp.before.max.ms or message.timestamp.after.max.ms; brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead"},
+	33:  {class: Permanent, reason: "UNSUPPORTED_SASL_MECHANISM", hint: "set kafka.sasl.mechanism to one that the broker enables"},
+	34:  {class: Permanent, reason: "ILLEGAL_SASL_STATE", hint: "this listener does not use SASL: use the SASL listener's port, or remove kafka.sasl"},
+	35:  {class: Permanent, reason: "UNSUPPORTED_VERSION", hint: "where the brokers are Kafka 2.8 or later, raise their inter.broker.protocol.version to 2.8 or later, and restart them; else upgrade them"},
+	36:  {class: Permanent, reason: "TOPIC_ALREADY_EXISTS", hint: "start the brokers that are away: Kafka deletes the topic, and cannot end that without them; then walpost makes it"},
+	37:  {class: Permanent, reason: "INVALID_PARTITIONS", hint: "correct topics.partitions"},
+	38:  {class: Permanent, reason: "INVALID_REPLICATION_FACTOR", hint: "correct topics.replication_factor: it may not exceed the number of brokers"},
+	39:  {class: Permanent, reason: "INVALID_REPLICA_ASSIGNMENT", hint: "correct topics.replication_factor and topics.partitions, or create the topic by hand"},
+	40:  {class: Permanent, reason: "INVALID_CONFIG", hint: "correct topics.configs"},
+	41:  {class: Passing, reason: "NOT_CONTROLLER", refresh: true, hint: "nothing, unless it lasts: then the cluster has no controller, so look at the log of the brokers"},
+	42:  {class: Permanent, reason: "INVALID_REQUEST", hint: "create the topic by hand; if it is there, please report this, with the broker's log"},
+	43:  {class: Permanent, reason: "UNSUPPORTED_FOR_MESSAGE_FORMAT", hint: "raise message.format.version of the topic to 0.11 or later; where the topic does not set it, log.message.format.version of the brokers"},
+	44:  {class: Permanent, reason: "POLICY_VIOLATION", hint: "the cluster's create.topic.policy refuses the topic: create it by hand"},
+	45:  {class: Permanent, reason: "OUT_OF_ORDER_SEQUENCE_NUMBER", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	46:  {class: Permanent, reason: "DUPLICATE_SEQUENCE_NUMBER", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	47:  {class: Fenced, reason: "INVALID_PRODUCER_EPOCH", hint: "another relay of the same slot has taken over"},
+	48:  {class: Permanent, reason: "INVALID_TXN_STATE", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	49:  {class: Permanent, reason: "INVALID_PRODUCER_ID_MAPPING", lost: true, hint: "nothing: walpost goes on with a new producer id, or a new epoch; please report it if it comes again"},
+	51:  {class: Passing, reason: "CONCURRENT_TRANSACTIONS", hint: "nothing, unless it lasts: then start the brokers that have the partitions of the last transaction, or lower min.insync.replicas of their topics to the number of replicas that are left"},
+	53:  {class: Permanent, reason: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", hint: "grant WRITE on walpost's TransactionalId to its principal"},
+	54:  {class: Permanent, reason: "SECURITY_DISABLED", hint: "the broker has no authorizer: create the topic by hand"},
+	55:  {class: Permanent, reason: "OPERATION_NOT_ATTEMPTED", hint: "another request has to succeed first: see the broker's log"},
+	56:  {class: Passing, reason: "KAFKA_STORAGE_ERROR", unknown: true, refresh: true, hint: "look at the disk of the broker that leads the partition"},
+	58:  {class: Permanent, reason: "SASL_AUTHENTICATION_FAILED", hint: "check kafka.sasl.username and the password"},
+	59:  {class: Permanent, reason: "UNKNOWN_PRODUCER_ID", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	70:  {class: Passing, reason: "FETCH_SESSION_ID_NOT_FOUND", hint: "nothing: it is asked again"},
+	71:  {class: Passing, reason: "INVALID_FETCH_SESSION_EPOCH", hint: "nothing: it is asked again"},
+	72:  {class: Passing, reason: "LISTENER_NOT_FOUND", refresh: true, hint: "give the broker that leads the partition a listener of the name that this one has"},
+	74:  {class: Passing, reason: "FENCED_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
+	75:  {class: Passing, reason: "UNKNOWN_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
+	76:  {class: Permanent, reason: "UNSUPPORTED_COMPRESSION_TYPE", hint: "set kafka.compression to one that the topic accepts"},
+	77:  {class: Passing, reason: "STALE_BROKER_EPOCH", refresh: true, hint: "nothing: a broker is starting"},
+	78:  {class: Passing, reason: "OFFSET_NOT_AVAILABLE", hint: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
+	80:  {class: Passing, reason: "PREFERRED_LEADER_NOT_AVAILABLE", refresh: true, hint: "start the broker that leads the partition"},
+	83:  {class: Passing, reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", refresh: true, hint: "start the brokers that have the partition"},
+	87:  {class: Poison, reason: "INVALID_RECORD", hint: "a compacted topic refuses records without a key: give each event an aggregate id"},
+	89:  {class: Passing, reason: "THROTTLING_QUOTA_EXCEEDED", hint: "raise the quota controller_mutation_rate, or wait"},
+	90:  {class: Fenced, reason: "PRODUCER_FENCED", hint: "another relay of the same slot has taken over"},
+	100: {class: Passing, reason: "UNKNOWN_TOPIC_ID", refresh: true, hint: "nothing: the topic was made anew"},
+	103: {class: Passing, reason: "INCONSISTENT_TOPIC_ID", refresh: true, hint: "nothing: the topic was made anew"},
+	106: {class: Passing, reason: "FETCH_SESSION_TOPIC_ID_ERROR", refresh: true, hint: "nothing: the topic was made anew"},
 }
 
 // verdictOf is the row of codes for an error that walpost names itself.
@@ -117,16 +117,16 @@ func Answered(reason string) bool {
 // What holds records without an error of the cluster.
 var (
 	noLeader        = verdictOf(kafka.LeaderNotAvailable)
-	noAnswer        = verdict{class: Passing, reason: "no_answer", unknown: true, refresh: true, way: "look at the broker's log, and please report it"}
-	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", unknown: true, refresh: true, way: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
-	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", way: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
-	noSuchPartition = verdict{class: Poison, reason: "no_such_partition", way: "correct the partition column, or add partitions to the topic"}
-	notRegistered   = verdict{class: Passing, reason: "checkpoint", way: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
-	foreignCluster  = verdict{class: Passing, reason: "another_kafka", refresh: true, way: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
-	movedAway       = verdict{class: Passing, reason: Moved, way: "restart walpost to publish to the new cluster: it shows what is missing there; if you have not moved, make the addresses lead to the cluster of before"}
-	twoClusters     = verdict{class: Permanent, reason: "two_clusters", way: "name the brokers of one cluster in kafka.brokers"}
-	throttled       = verdict{class: Passing, reason: Throttled, way: "raise the quota of walpost's principal or client id: producer_byte_rate, or request_percentage; the wait that the broker has announced goes on after that: restart walpost to end it"}
-	throttledReads  = verdict{class: Passing, reason: Throttled, way: "raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage"}
+	noAnswer        = verdict{class: Passing, reason: "no_answer", unknown: true, refresh: true, hint: "look at the broker's log, and please report it"}
+	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", unknown: true, refresh: true, hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
+	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", hint: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
+	noSuchPartition = verdict{class: Poison, reason: "no_such_partition", hint: "correct the partition column, or add partitions to the topic"}
+	notRegistered   = verdict{class: Passing, reason: "checkpoint", hint: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
+	foreignCluster  = verdict{class: Passing, reason: "another_kafka", refresh: true, hint: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
+	movedAway       = verdict{class: Passing, reason: Moved, hint: "restart walpost to publish to the new cluster: it shows what is missing there; if you have not moved, make the addresses lead to the cluster of before"}
+	twoClusters     = verdict{class: Permanent, reason: "two_clusters", hint: "name the brokers of one cluster in kafka.brokers"}
+	throttled       = verdict{class: Passing, reason: Throttled, hint: "raise the quota of walpost's principal or client id: producer_byte_rate, or request_percentage; the wait that the broker has announced goes on after that: restart walpost to end it"}
+	throttledReads  = verdict{class: Passing, reason: Throttled, hint: "raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage"}
 )
 
 // classify reads an error of the client library. Transport errors say nothing
@@ -151,18 +151,18 @@ func classify(err error) verdict {
 			return v
 		}
 		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), unknown: true,
-			way: "look at the broker's log for this answer, and please report it"}
+			hint: "look at the broker's log for this answer, and please report it"}
 	case isTLS(err):
-		return verdict{class: Permanent, reason: "tls", unknown: true, way: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
+		return verdict{class: Permanent, reason: "tls", unknown: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
 	case errors.As(err, &dns):
-		return verdict{class: Passing, reason: "dns", refresh: true, way: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
+		return verdict{class: Passing, reason: "dns", refresh: true, hint: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return verdict{class: Passing, reason: "connection_refused", refresh: true, way: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
+		return verdict{class: Passing, reason: "connection_refused", refresh: true, hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
-			way: "if this lasts, look whether the broker hangs, or the network drops its packets; if it has never answered, " + wrongListener}
+			hint: "if this lasts, look whether the broker hangs, or the network drops its packets; if it has never answered, " + wrongListener}
 	default:
-		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, way: "if this lasts, " + wrongListener}
+		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, hint: "if this lasts, " + wrongListener}
 	}
 }
 
@@ -173,7 +173,7 @@ func notRegisteredFor(err error) verdict {
 	v := notRegistered
 	var hinted interface{ Hint() string }
 	if errors.Is(err, net.ErrClosed) && errors.As(err, &hinted) && hinted.Hint() != "" {
-		v.way = hinted.Hint()
+		v.hint = hinted.Hint()
 	}
 	return v
 }
@@ -206,7 +206,7 @@ type DeliveryError struct {
 	Class     Class
 	Reason    string
 	Detail    string // the broker's or the library's words
-	Way       string
+	HintText  string
 }
 
 func (e *DeliveryError) Error() string {
@@ -224,8 +224,8 @@ func (e *DeliveryError) Error() string {
 }
 
 // Hint is what to do about it; it may be empty.
-func (e *DeliveryError) Hint() string { return e.Way }
+func (e *DeliveryError) Hint() string { return e.HintText }
 
 func failure(topic string, partition int32, v verdict, detail string) *DeliveryError {
-	return &DeliveryError{Topic: topic, Partition: partition, Class: v.class, Reason: v.reason, Detail: detail, Way: v.way}
+	return &DeliveryError{Topic: topic, Partition: partition, Class: v.class, Reason: v.reason, Detail: detail, HintText: v.hint}
 }

@@ -124,7 +124,7 @@ func TestCodesHaveReasons(t *testing.T) {
 			t.Errorf("codes %d and %d share the reason %s", code, other, v.reason)
 		}
 		seen[v.reason] = code
-		if (v.class == Poison || v.class == Fenced) && v.way == "" {
+		if (v.class == Poison || v.class == Fenced) && v.hint == "" {
 			t.Errorf("code %d: no hint", code)
 		}
 	}
@@ -139,8 +139,8 @@ func TestHintsNameTheSetting(t *testing.T) {
 		kafka.UnsupportedForMessageFormat: {" message.format.version of the topic", "log.message.format.version of the brokers"},
 	} {
 		for _, setting := range settings {
-			if way := classify(code).way; !strings.Contains(way, setting) {
-				t.Errorf("%v: %q does not name %s", code, way, setting)
+			if hint := classify(code).hint; !strings.Contains(hint, setting) {
+				t.Errorf("%v: %q does not name %s", code, hint, setting)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (c *clock) now(last time.Duration) (now time.Time, known bool) {
 
 // wrongClock is the refusal of a timestamp that the application has not chosen. The records have
 // got another one.
-var wrongClock = verdict{class: Passing, reason: "wrong_clock", way: `nothing: the records get the broker's time; "walpost status" names the clock that is wrong`}
+var wrongClock = verdict{class: Passing, reason: "wrong_clock", hint: `nothing: the records get the broker's time; "walpost status" names the clock that is wrong`}
 
 // retime gives the records of a refused batch the broker's time, where theirs is in its future. It is
 // false where there is none, or the application has chosen the time. The mutex is held.

@@ -229,7 +229,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 			k.namedCluster = k.cluster
 		}
 		if err := k.moved(); err != nil {
-			k.log.Log(k.limitedLevel("moved", zap.WarnLevel), "kafka.brokers leads to another cluster now", zap.Error(err), zap.String("hint", err.Way))
+			k.log.Log(k.limitedLevel("moved", zap.WarnLevel), "kafka.brokers leads to another cluster now", zap.Error(err), zap.String("hint", err.HintText))
 		}
 		k.mu.Unlock()
 	}

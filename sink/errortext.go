@@ -78,7 +78,7 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 	}
 	if k.outage == nil && len(k.brokerAddrs) > 0 {
 		named := k.brokerAddrs[:min(len(k.brokerAddrs), 5)]
-		v.way = "the cluster answers, and says that its brokers are at " + strings.Join(named, ", ") + away +
+		v.hint = "the cluster answers, and says that its brokers are at " + strings.Join(named, ", ") + away +
 			"; or, if these addresses do not lead to them from here, correct advertised.listeners on the brokers"
 	}
 	return v

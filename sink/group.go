@@ -78,7 +78,7 @@ func (k *Kafka) ExplainGroupError(ctx context.Context, group string, err error) 
 	case noCoordinator(err):
 		return "the cluster has no group coordinator; " + k.toCoordinator(ctx, groupTopic, "offsets.topic.replication.factor")
 	}
-	return errorText(err) + "; " + classify(err).way
+	return errorText(err) + "; " + classify(err).hint
 }
 
 // CallMembers makes the members of a group join it again. It gives the names of those that do, and

@@ -40,9 +40,9 @@ func TestEveryErrorHasAHint(t *testing.T) {
 // TestTooFewReplicas: a broker that is gone for good cannot be started.
 func TestTooFewReplicas(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{codes[19].way, codes[20].way, codes[51].way, codes[78].way, (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
-		if !strings.Contains(way, "min.insync.replicas") || strings.Contains(way, "delete") {
-			t.Errorf("the hint does not help: %s", way)
+	for _, hint := range []string{codes[19].hint, codes[20].hint, codes[51].hint, codes[78].hint, (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
+		if !strings.Contains(hint, "min.insync.replicas") || strings.Contains(hint, "delete") {
+			t.Errorf("the hint does not help: %s", hint)
 		}
 	}
 }
@@ -51,15 +51,15 @@ func TestTooFewReplicas(t *testing.T) {
 func TestWayOut(t *testing.T) {
 	t.Parallel()
 	running := []metadata.ResponseBroker{{NodeID: 1}}
-	for name, c := range map[string]struct{ way, want string }{
-		"the wait for a quota that is gone": {throttled.way, "restart walpost"},
-		"a broker that hangs":               {classify(os.ErrDeadlineExceeded).way, "hangs"},
-		"a request that gets no answer":     {classify(context.DeadlineExceeded).way, "hangs"},
+	for name, c := range map[string]struct{ hint, want string }{
+		"the wait for a quota that is gone": {throttled.hint, "restart walpost"},
+		"a broker that hangs":               {classify(os.ErrDeadlineExceeded).hint, "hangs"},
+		"a request that gets no answer":     {classify(context.DeadlineExceeded).hint, "hangs"},
 		"the only replica is gone for good": {toLeader([]int32{3}, running), "empty broker with the same id"},
 		"the last in sync is gone for good": {toLeader([]int32{1, 3}, running), "--election-type unclean"},
 	} {
-		if !strings.Contains(c.way, c.want) {
-			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.way)
+		if !strings.Contains(c.hint, c.want) {
+			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.hint)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestRefusedTopicName(t *testing.T) {
 	t.Parallel()
 	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
 	k.holdTopic(tp, kafka.InvalidTopic)
-	if way := hintOf(*tp.hold); way != verdictOf(kafka.InvalidTopic).way {
-		t.Errorf("hint %q", way)
+	if hint := hintOf(*tp.hold); hint != verdictOf(kafka.InvalidTopic).hint {
+		t.Errorf("hint %q", hint)
 	}
 }

@@ -477,7 +477,7 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 	}
 	h.Attempts++
 	if h.noteLogged(v, h.Attempts) {
-		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.Error(err), zap.String("hint", v.way))
+		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.Error(err), zap.String("hint", v.hint))
 	}
 	h.Class, h.Reason = v.class, v.reason
 	h.Err = failure("", -1, v, errorText(err))

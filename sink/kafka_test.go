@@ -285,8 +285,8 @@ func TestNoProducerIDs(t *testing.T) {
 				c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.UnsupportedVersion, Count: -1})
 			}
 			r := newRig(t, c, nil).start(t)
-			if h := r.holdOf(t, "", -1, noProducers.reason); h.Class != Permanent || !strings.Contains(h.Err.(*DeliveryError).Way, "idempotent producers") {
-				t.Errorf("%v: %s", h.Class, h.Err.(*DeliveryError).Way)
+			if h := r.holdOf(t, "", -1, noProducers.reason); h.Class != Permanent || !strings.Contains(h.Err.(*DeliveryError).HintText, "idempotent producers") {
+				t.Errorf("%v: %s", h.Class, h.Err.(*DeliveryError).HintText)
 			}
 		})
 	}

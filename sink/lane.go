@@ -306,7 +306,7 @@ var renewedEpoch = verdict{class: Passing, reason: "renewed_epoch"}
 // disputed is the refusal of a partition that has seen a newer epoch of our producer. Any client that may
 // write to the topic can have sent that epoch. The coordinator of the transactional id knows whether another
 // relay has the id.
-var disputed = verdict{class: Passing, reason: "disputed_epoch", way: "nothing: the cluster is asked whether another relay has taken over"}
+var disputed = verdict{class: Passing, reason: "disputed_epoch", hint: "nothing: the cluster is asked whether another relay has taken over"}
 
 // renewed says whether we have taken a newer epoch than the lane writes with. Another relay
 // may have one that is newer still; the next session finds that out. The mutex is held.
@@ -345,7 +345,7 @@ func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
 			level = k.limitedLevel(v.reason, level)
 		}
 		k.log.Log(level, "partition held", zap.String("topic", h.Topic), zap.Int32("partition", h.Partition),
-			zap.Stringer("class", v.class), zap.String("reason", v.reason), zap.String("detail", detail), zap.String("hint", v.way))
+			zap.Stringer("class", v.class), zap.String("reason", v.reason), zap.String("detail", detail), zap.String("hint", v.hint))
 	}
 	h.Class, h.Reason, h.Attempts = v.class, v.reason, l.attempts
 	h.Err = failure(h.Topic, h.Partition, v, detail)

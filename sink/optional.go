@@ -87,15 +87,15 @@ func (p *patience) failing(last *time.Time) time.Duration {
 
 // noFenceError says that the cluster gives us no fence.
 type noFenceError struct {
-	err error
-	id  string
-	way string // to a coordinator, if there is none
+	err  error
+	id   string
+	hint string // to a coordinator, if there is none
 }
 
 func (e *noFenceError) Error() string {
 	switch {
-	case e.way != "":
-		return "the cluster has no transaction coordinator; " + e.way
+	case e.hint != "":
+		return "the cluster has no transaction coordinator; " + e.hint
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
 		return errorText(e.err) + "; grant WRITE on the TransactionalId " + e.id + " to it"
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
@@ -128,11 +128,11 @@ func (k *Kafka) toCoordinator(ctx context.Context, topic, settings string) strin
 	defer cancel()
 	cluster, err := k.metadata(ctx, []string{topic})
 	if err != nil || len(cluster.Topics) != 1 || cluster.Topics[0].ErrorCode != 0 {
-		way := ifItLasts + "with fewer than three brokers, set " + settings + " to 1 on them, and restart them"
+		hint := ifItLasts + "with fewer than three brokers, set " + settings + " to 1 on them, and restart them"
 		if err == nil && errors.Is(kafka.Error(cluster.Topics[0].ErrorCode), kafka.UnknownTopicOrPartition) {
-			return way
+			return hint
 		}
-		return way + "; else start the brokers that have the partitions of " + topic
+		return hint + "; else start the brokers that have the partitions of " + topic
 	}
 	away, leaderless := make(map[int32]bool), false
 	for _, p := range cluster.Topics[0].Partitions {

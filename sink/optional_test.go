@@ -262,8 +262,8 @@ func TestToCoordinator(t *testing.T) {
 				resp.Topics = append(resp.Topics, topic)
 				return resp, nil, true
 			})
-			if way := r.toCoordinator(r.ctx, transactionTopic, "the.setting"); !strings.Contains(way, test.want) {
-				t.Errorf("%q, want something of %q", way, test.want)
+			if hint := r.toCoordinator(r.ctx, transactionTopic, "the.setting"); !strings.Contains(hint, test.want) {
+				t.Errorf("%q, want something of %q", hint, test.want)
 			}
 		})
 	}

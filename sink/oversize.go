@@ -18,9 +18,9 @@ import (
 const wideRequest = 100_000
 
 var (
-	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", cut: true, way: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
+	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", cut: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
 	closedOn = verdict{class: Passing, reason: "connection_closed", unknown: true, refresh: true,
-		way: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
+		hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
 )
 
 // most is n, or less where the broker takes less in a request.

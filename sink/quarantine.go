@@ -248,10 +248,10 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 
 // explained is an error with its hint.
 func explained(e *DeliveryError) string {
-	if e.Way == "" {
+	if e.HintText == "" {
 		return e.Error()
 	}
-	return e.Error() + "; " + e.Way
+	return e.Error() + "; " + e.HintText
 }
 
 // takeOut moves records out of a queue; the others keep their order. Their memory stays

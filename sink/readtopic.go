@@ -86,7 +86,7 @@ func (e *StalledError) Unwrap() error { return e.err }
 
 // Hint says what to do.
 func (e *StalledError) Hint() string {
-	return strings.TrimPrefix(classify(e.err).way, "nothing, unless it lasts: then ")
+	return strings.TrimPrefix(classify(e.err).hint, "nothing, unless it lasts: then ")
 }
 
 // again repeats a call while its failure passes and ctx lasts; the error is the

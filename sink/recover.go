@@ -240,8 +240,8 @@ func (f *fence) giveUp(err error) bool {
 	if !ok {
 		return false
 	}
-	why, way, _ := strings.Cut(given.Error(), "; ")
-	f.k.log.Warn("no fence against predecessors: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", way))
+	why, hint, _ := strings.Cut(given.Error(), "; ")
+	f.k.log.Warn("no fence against predecessors: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", hint))
 	f.off, f.id, f.inVain = given.Error(), "", !errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
 	return true
 }
@@ -434,7 +434,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if f.id != "" && f.givesUp(ctx, err) {
 			given := &noFenceError{err: err, id: f.id}
 			if noCoordinator(err) {
-				given.way = f.k.toCoordinator(ctx, transactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
+				given.hint = f.k.toCoordinator(ctx, transactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
 			}
 			return given
 		}

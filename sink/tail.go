@@ -133,7 +133,7 @@ func unread(why error) string {
 	case errors.Is(why, kafka.UnknownTopicOrPartition):
 		return "not there any more: the topic was deleted, or made anew with fewer partitions"
 	}
-	return errorText(why) + "; " + classify(why).way
+	return errorText(why) + "; " + classify(why).hint
 }
 
 const mayNotRead = "walpost's principal may not read them; grant READ on the topics to it"

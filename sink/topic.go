@@ -419,7 +419,7 @@ func toLeader(replicas []int32, brokers []metadata.ResponseBroker) string {
 	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
 	switch {
 	case len(replicas) == 0:
-		return noLeader.way
+		return noLeader.hint
 	case len(away) == 0:
 		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
 	}
@@ -588,26 +588,26 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 				by = fmt.Sprintf("create it, if it is wanted; this process has made %d topics, and topics.create_limit allows no more", k.created)
 			}
 		case v.reason == verdictOf(kafka.TopicAlreadyExists).reason:
-			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.way
+			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.hint
 		case v.reason == "TOPIC_AUTHORIZATION_FAILED", v.reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
 		case v.reason == verdictOf(kafka.InvalidTopic).reason:
-			by = v.way // Kafka refuses the name to an operator, too
+			by = v.hint // Kafka refuses the name to an operator, too
 		case v.class != Passing:
-			by = v.way + "; or " + by
+			by = v.hint + "; or " + by
 		}
 		if !t.uncreatable || v.class != Passing {
 			v.class = Permanent
 		}
 		// Whatever keeps us from making it, its events flow as soon as it is there.
-		v.reason, v.way = missing.reason, by
+		v.reason, v.hint = missing.reason, by
 	}
 	if t.hold == nil {
 		level := zapcore.WarnLevel
 		if k.topicHolds >= MaxHolds { // the application's events decide how many topics there are
 			level = k.limitedLevel("topic held", level)
 		}
-		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.reason), zap.String("hint", v.way))
+		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.reason), zap.String("hint", v.hint))
 		t.hold = &Hold{Topic: t.name, Partition: -1, Since: time.Now()}
 		k.topicHolds++
 	}

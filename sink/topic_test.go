@@ -208,8 +208,8 @@ func TestTopicsAreCreatedUpToALimit(t *testing.T) {
 		r.drained(t)
 	}
 	r.send(t, "c", ByKey, "k")
-	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(h.Err.(*DeliveryError).Way, "topics.create_limit") {
-		t.Errorf("hint %q", h.Err.(*DeliveryError).Way)
+	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(h.Err.(*DeliveryError).HintText, "topics.create_limit") {
+		t.Errorf("hint %q", h.Err.(*DeliveryError).HintText)
 	}
 }
 
@@ -517,8 +517,8 @@ func TestToLeader(t *testing.T) {
 		"start brokers 3, 4:":           {3, 4},
 		"start the broker that leads":   nil,
 	} {
-		if way := toLeader(replicas, running); !strings.HasPrefix(way, want) {
-			t.Errorf("replicas %v: %q, want %q", replicas, way, want)
+		if hint := toLeader(replicas, running); !strings.HasPrefix(hint, want) {
+			t.Errorf("replicas %v: %q, want %q", replicas, hint, want)
 		}
 	}
 }

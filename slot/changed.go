@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-const changedWay = `rows inserted in between may be missing from the stream: "walpost recover" publishes them from the table`
+const changedHint = `rows inserted in between may be missing from the stream: "walpost recover" publishes them from the table`
 
 // Changed says what became different since p in a way that lost rows or may
 // have: PostgreSQL skips the rows of that time without a word. A new partition
@@ -48,7 +48,7 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 // difference is the first one that Changed tells of.
 func (p *Published) difference(now *Published) *Error {
 	changed := func(kind error, format string, args ...any) *Error {
-		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), Way: changedWay}
+		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), HintText: changedHint}
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:

@@ -15,9 +15,9 @@ func CheckName(name string) error {
 		return nil
 	}
 	return &Error{
-		Kind: ErrUnfit,
-		Text: quote(name) + " cannot be the name of a slot",
-		Way:  "use lower case letters, digits and underscores, at most 63 of them",
+		Kind:     ErrUnfit,
+		Text:     quote(name) + " cannot be the name of a slot",
+		HintText: "use lower case letters, digits and underscores, at most 63 of them",
 	}
 }
 
@@ -27,8 +27,8 @@ func CheckSlot(info *Info, database string) error {
 	if !info.Exists {
 		return notFound(info.Name, nil)
 	}
-	unfit := func(text, way string) error {
-		return &Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, Way: way}
+	unfit := func(text, hint string) error {
+		return &Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, HintText: hint}
 	}
 	another := `choose another name with --slot, or drop it if nobody needs it: select pg_drop_replication_slot(` +
 		pg.QuoteLiteral(info.Name) + `)`
@@ -77,6 +77,6 @@ func lostSlot(info *Info) *Error {
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
-		Way: `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`,
+		HintText: `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`,
 	}
 }

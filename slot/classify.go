@@ -30,8 +30,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		// The slot came from a copy of the data directory that is older than the WAL.
 		return &Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
-			Text: fmt.Sprintf("slot %s needs WAL that is gone: %s", quote(slot), pe.Message),
-			Way:  `"walpost recover" makes the slot anew and publishes what is missing from the table; --plan shows it first`,
+			Text:     fmt.Sprintf("slot %s needs WAL that is gone: %s", quote(slot), pe.Message),
+			HintText: `"walpost recover" makes the slot anew and publishes what is missing from the table; --plan shows it first`,
 		}
 	case pe.Code == "42704":
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
@@ -39,13 +39,13 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, Text: "PostgreSQL cannot send a row: as text it has more than 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
-				e.Text, e.Way = info.runsOutText(), info.runsOutWay()
+				e.Text, e.HintText = info.runsOutText(), info.runsOutHint()
 			}
 		}
 		return e
 	case unreadable(pe):
 		e := pg.Describe(err)
-		e.Way = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
+		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
 			`"walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == "55000":
@@ -85,10 +85,10 @@ func (s *Stream) inUse(ctx context.Context, pe *pgconn.PgError) error {
 	if info, err := s.look(ctx); err == nil && info.Active {
 		return heldBy(info)
 	}
-	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, Way: inUseWay, Err: pe}
+	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
 }
 
-const inUseWay = "another instance is relaying; this one takes over when it stops"
+const inUseHint = "another instance is relaying; this one takes over when it stops"
 
 // Printer begins the application_name of a relay that prints events and publishes none. No slot
 // can have that name, so that it is no other relay's.
@@ -105,8 +105,8 @@ func OnlyPrinted(info *Info) *Error {
 	}
 	return &Error{
 		Kind: ErrOnlyPrinted, SQLState: "55006",
-		Text: fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout has slot %q and only prints the events. It is on %s, PID %d in PostgreSQL", info.Name, at, *info.ActivePID),
-		Way:  "stop that relay. The one that publishes takes the slot then, and gets all events: what is printed is not confirmed",
+		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout has slot %q and only prints the events. It is on %s, PID %d in PostgreSQL", info.Name, at, *info.ActivePID),
+		HintText: "stop that relay. The one that publishes takes the slot then, and gets all events: what is printed is not confirmed",
 	}
 }
 
@@ -117,8 +117,8 @@ func Stranger(info *Info) *Error {
 	}
 	return &Error{
 		Kind: ErrStranger, SQLState: "55006",
-		Text: "walpost publishes nothing: another program has slot " + quote(info.Name) + ". It is active" + holder(info),
-		Way:  "stop that program: walpost never gets the events that it confirms. If it is the Debezium connector that walpost replaces, this is in order until you stop it",
+		Text:     "walpost publishes nothing: another program has slot " + quote(info.Name) + ". It is active" + holder(info),
+		HintText: "stop that program: walpost never gets the events that it confirms. If it is the Debezium connector that walpost replaces, this is in order until you stop it",
 	}
 }
 
@@ -130,7 +130,7 @@ func heldBy(info *Info) *Error {
 	if e := Stranger(info); e != nil {
 		return e
 	}
-	return &Error{Kind: ErrInUse, SQLState: "55006", Text: "slot " + quote(info.Name) + " is active" + holder(info), Way: inUseWay}
+	return &Error{Kind: ErrInUse, SQLState: "55006", Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 
 // holder names the session that has the slot.
@@ -161,8 +161,8 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 func notFound(slot string, cause error) *Error {
 	return &Error{
 		Kind: ErrNotFound, SQLState: "42704", Err: cause,
-		Text: fmt.Sprintf("slot %q does not exist", slot),
-		Way:  `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew and publishes what is missing from the table`,
+		Text:     fmt.Sprintf("slot %q does not exist", slot),
+		HintText: `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew and publishes what is missing from the table`,
 	}
 }
 
@@ -174,11 +174,11 @@ func WithoutTable(err error) error {
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
-		e.Way = `"walpost recover" makes the slot anew; ` + lost
+		e.HintText = `"walpost recover" makes the slot anew; ` + lost
 	case e.Kind == ErrNotFound:
-		e.Way = `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew; ` + lost
+		e.HintText = `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew; ` + lost
 	case isSkipping(err):
-		e.Way = `run "walpost init", which makes it if it does not exist; if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, ` +
+		e.HintText = `run "walpost init", which makes it if it does not exist; if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, ` +
 			`"walpost slot advance --leave-gap --to LSN" with the LSN that init has printed, and start it again; the services have to write again what was committed up to there. ` +
 			`Without --to, the events since then are passed over, too`
 	}
@@ -209,7 +209,7 @@ func publicationGone(publication, code string, cause error) *Error {
 	return &Error{
 		Kind: ErrPublication, SQLState: code, Err: cause,
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
-		Way: `run "walpost init", which makes it if it does not exist: the relay gets past that part, and what is missing comes from the table; ` +
+		HintText: `run "walpost init", which makes it if it does not exist: the relay gets past that part, and what is missing comes from the table; ` +
 			`if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, "walpost slot advance --leave-gap", start it again, ` +
 			`and "walpost recover" publishes that from the table`,
 	}

@@ -94,7 +94,7 @@ func TestSlotOfAnotherProgram(t *testing.T) {
 	pid := int32(7)
 	for name, strange := range map[string]bool{"pg_recvlogical": true, "Debezium Streaming": true, "walpost/orders/abc": false, "": false} {
 		err := heldBy(&Info{Name: "orders", Active: true, ActivePID: &pid, HolderApplication: name})
-		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, ErrInUse) || !IsPassing(err) || err.Way == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
+		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, ErrInUse) || !IsPassing(err) || err.HintText == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
 			t.Errorf("%q: %s", name, twoLines(err))
 		}
 	}

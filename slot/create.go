@@ -32,21 +32,21 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	switch {
 	case version < oldestVersion:
 		return 0, &Error{
-			Kind: ErrServer,
-			Text: "PostgreSQL " + name + " is too old",
-			Way:  "upgrade to 14 or later",
+			Kind:     ErrServer,
+			Text:     "PostgreSQL " + name + " is too old",
+			HintText: "upgrade to 14 or later",
 		}
 	case standby && version < 160000:
 		return 0, &Error{
-			Kind: ErrServer,
-			Text: "the server is a standby, and PostgreSQL " + name + " does not decode there",
-			Way:  "take target_session_attrs out of --dsn, and name the primary there; a standby decodes from 16 on",
+			Kind:     ErrServer,
+			Text:     "the server is a standby, and PostgreSQL " + name + " does not decode there",
+			HintText: "take target_session_attrs out of --dsn, and name the primary there; a standby decodes from 16 on",
 		}
 	case level != "logical":
 		return 0, &Error{
-			Kind: ErrServer,
-			Text: "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
-			Way:  "alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it",
+			Kind:     ErrServer,
+			Text:     "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
+			HintText: "alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it",
 		}
 	}
 	return version, nil
@@ -75,7 +75,7 @@ func noFreeSlot(used, limit int, cause error) *Error {
 	return &Error{
 		Kind: ErrServer,
 		Text: fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
-		Way: "drop one that nobody needs (select slot_name, active from pg_replication_slots), " +
+		HintText: "drop one that nobody needs (select slot_name, active from pg_replication_slots), " +
 			"or raise max_replication_slots and restart the server",
 		Err: cause,
 	}
@@ -155,11 +155,11 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	switch pe.Code {
 	case "42501":
 		e.Kind = ErrDenied
-		e.Way = "alter role " + pg.QuoteIdent(conn.Config().User) + " replication (on a managed service grant its replication role), " +
+		e.HintText = "alter role " + pg.QuoteIdent(conn.Config().User) + " replication (on a managed service grant its replication role), " +
 			`or let an administrator run what "walpost init --print" shows`
 	case "42710":
 		e.Kind = ErrInUse
-		e.Way = "somebody else made it at this moment; run it again"
+		e.HintText = "somebody else made it at this moment; run it again"
 	case "53400":
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
@@ -171,13 +171,13 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	case "55P03", "57014":
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for transactions that were open before", doing, opt.Wait)
-		e.Way = "end them, or let them end, and run it again"
+		e.HintText = "end them, or let them end, and run it again"
 		if opt.Standby {
-			e.Way = "on the primary: select pg_log_standby_snapshot(); and run it again; with the primary among the hosts of --dsn, that is done for you"
+			e.HintText = "on the primary: select pg_log_standby_snapshot(); and run it again; with the primary among the hosts of --dsn, that is done for you"
 		}
 		if oldest, err := oldestTransaction(ctx, conn, 0); err == nil && oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
-			e.Way = oldest.way()
+			e.HintText = oldest.hint()
 		}
 	}
 	return e
@@ -195,7 +195,7 @@ func (p *Pinner) describe() string {
 	return fmt.Sprintf("that of %s, %s old", who, age)
 }
 
-func (p *Pinner) way() string {
+func (p *Pinner) hint() string {
 	if p.Prepared != "" {
 		return p.End() + "; then run it again"
 	}

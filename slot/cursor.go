@@ -197,12 +197,12 @@ func (c *Cursor) refused(sel *Selection, err error) error {
 	case state == "42501":
 		return &Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
-			Way: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
+			HintText: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
 		}
 	case state == "53400": // temp_file_limit
-		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, Way: "select fewer of them at once, or raise temp_file_limit"}
+		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer of them at once, or raise temp_file_limit"}
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, Way: "the table has " + c.def.names()}
+		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table has " + c.def.names()}
 	}
 	return describe(doing, err)
 }

@@ -16,10 +16,10 @@ func describe(doing string, err error) error {
 		if pe.Code == "42501" {
 			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err}
 		}
-		return &pg.Error{Text: doing + ": " + err.Error(), Way: pg.Describe(err).Way, SQLState: pe.Code, Err: err}
+		return &pg.Error{Text: doing + ": " + err.Error(), HintText: pg.Describe(err).HintText, SQLState: pe.Code, Err: err}
 	}
 	d := pg.Describe(err)
-	return &pg.Error{Text: doing + ": " + d.Text, Way: d.Way, Err: err}
+	return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
 }
 
 func quote(s string) string { return strconv.Quote(s) }
@@ -27,5 +27,5 @@ func quote(s string) string { return strconv.Quote(s) }
 // What a synchronous standby that is none means, and what to do.
 const (
 	SyncStandbyText = "the server takes the relay for a synchronous standby: every commit in the cluster waits until Kafka has the events before it"
-	SyncStandbyWay  = "name the standbys in synchronous_standby_names instead of using *, and reload the server"
+	SyncStandbyHint = "name the standbys in synchronous_standby_names instead of using *, and reload the server"
 )

@@ -32,7 +32,7 @@ var (
 type Error struct {
 	Kind     error
 	Text     string
-	Way      string // the hint; may be empty
+	HintText string // may be empty
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
@@ -51,7 +51,7 @@ func (e *Error) Error() string {
 }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -65,7 +65,7 @@ func (e *Error) Unwrap() []error {
 func describeOnSlot(name, doing string, err error) error {
 	if pg.SQLState(err) == "55006" { // object_in_use
 		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: "55006", Err: err,
-			Way: "stop the program that streams from it"}
+			HintText: "stop the program that streams from it"}
 	}
 	return describe(doing, err)
 }

@@ -31,7 +31,7 @@ func (s *Stream) heldBack(text string) {
 	s.mu.Unlock()
 	if loud {
 		err := heldError(text)
-		s.log.Warn("nothing comes until a standby is back", zap.Error(err), zap.String("hint", err.Way))
+		s.log.Warn("nothing comes until a standby is back", zap.Error(err), zap.String("hint", err.HintText))
 	}
 }
 
@@ -48,7 +48,7 @@ func (s *Stream) HeldBack() error {
 func heldError(text string) *Error {
 	return &Error{
 		Kind: ErrServer, SQLState: "55000",
-		Text: "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
-		Way:  "start that standby; or take its slot out of synchronized_standby_slots, and reload the server",
+		Text:     "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
+		HintText: "start that standby; or take its slot out of synchronized_standby_slots, and reload the server",
 	}
 }

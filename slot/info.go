@@ -75,9 +75,9 @@ func (i *Info) IdleRisk() *Error {
 		return nil
 	}
 	return &Error{
-		Kind: ErrServer,
-		Text: "PostgreSQL gives the slot up when no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
-		Way:  "set it to 0, or to more than a relay may ever be stopped or hold, and reload the server; max_slot_wal_keep_size protects the disk",
+		Kind:     ErrServer,
+		Text:     "PostgreSQL gives the slot up when no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
+		HintText: "set it to 0, or to more than a relay may ever be stopped or hold, and reload the server; max_slot_wal_keep_size protects the disk",
 	}
 }
 

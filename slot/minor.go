@@ -22,22 +22,22 @@ func (i *Info) runsOut() bool {
 	return !i.PassesOver() && i.ServerVersion%10000 < soundFrom[i.ServerVersion/10000]
 }
 
-// PassesOverText says what that means, and PassesOverWay what mends it.
+// PassesOverText says what that means, and PassesOverHint what mends it.
 func (i *Info) PassesOverText() string {
 	return fmt.Sprintf("PostgreSQL %s can leave events out of the stream when the publication is changed while transactions are open; "+
 		"the relay then publishes them later, from the table", minor(i.ServerVersion))
 }
 
-// PassesOverWay is what to do about it.
-func (i *Info) PassesOverWay() string { return "upgrade PostgreSQL to " + i.sound() + " or later" }
+// PassesOverHint is what to do about it.
+func (i *Info) PassesOverHint() string { return "upgrade PostgreSQL to " + i.sound() + " or later" }
 
 func (i *Info) runsOutText() string {
 	return fmt.Sprintf("PostgreSQL %s cannot read a transaction from the WAL: either tables were changed while it was open, which this release cannot handle, "+
 		"or a row has more than 1 GB as text", minor(i.ServerVersion))
 }
 
-func (i *Info) runsOutWay() string {
-	return i.PassesOverWay() + ", and then restart walpost"
+func (i *Info) runsOutHint() string {
+	return i.PassesOverHint() + ", and then restart walpost"
 }
 
 // sound is the first release of the server's major version without these defects.

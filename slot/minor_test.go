@@ -28,7 +28,7 @@ func TestMinorReleases(t *testing.T) {
 		t.Error("a server that is not known passes over rows")
 	}
 	old := &Info{ServerVersion: 150012}
-	if !strings.Contains(old.PassesOverText(), "PostgreSQL 15.12 ") || !strings.Contains(old.PassesOverWay(), "15.14") {
-		t.Errorf("%s; %s", old.PassesOverText(), old.PassesOverWay())
+	if !strings.Contains(old.PassesOverText(), "PostgreSQL 15.12 ") || !strings.Contains(old.PassesOverHint(), "15.14") {
+		t.Errorf("%s; %s", old.PassesOverText(), old.PassesOverHint())
 	}
 }

@@ -283,7 +283,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		m.onBroken(pubErr)
 	}
 	if info.SyncStandby && ours {
-		m.opt.Log.Warn(SyncStandbyText, zap.String("hint", SyncStandbyWay))
+		m.opt.Log.Warn(SyncStandbyText, zap.String("hint", SyncStandbyHint))
 	}
 	if change != nil {
 		m.onChanged(*change)
@@ -331,7 +331,7 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, publi
 			replaced = append(replaced, was.Table)
 			changed = &Error{
 				Kind: ErrTable, Text: fmt.Sprintf("table %s was taken out of publication %q, and then dropped or renamed", was.Table, published.Name),
-				Way: changedWay, Err: &ReplacedError{replaced},
+				HintText: changedHint, Err: &ReplacedError{replaced},
 			}
 		}
 	}

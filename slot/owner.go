@@ -28,9 +28,9 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	}
 	if len(before.Tables) == 0 && len(tables) > 0 {
 		return &Error{
-			Kind: ErrUnfit,
-			Text: fmt.Sprintf("slot %q is for logical messages, and not for %s: those events would be lost", name, tables[0]),
-			Way:  `if you mean the messages: --source message; if not, the table needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
+			Kind:     ErrUnfit,
+			Text:     fmt.Sprintf("slot %q is for logical messages, and not for %s: those events would be lost", name, tables[0]),
+			HintText: `if you mean the messages: --source message; if not, the table needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
 		}
 	}
 	if before.Name == publication {
@@ -61,7 +61,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	return &Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: those events would be lost", name, strings.Join(list, ", "), before.Name),
-		Way: fmt.Sprintf(`if you mean that outbox: --publication %s %s; if not, this one needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
+		HintText: fmt.Sprintf(`if you mean that outbox: --publication %s %s; if not, this one needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
 			shell.Quote(before.Name), shell.Flags("--table", list)),
 	}
 }

@@ -70,11 +70,11 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	if err := conn.QueryRow(ctx, strangersLockSQL, name).Scan(&locked); err != nil || !locked {
 		return nil
 	}
-	who, way := pg.Holder(ctx, conn, snapshotLockName+name)
+	who, hint := pg.Holder(ctx, conn, snapshotLockName+name)
 	if who == "" {
 		return nil
 	}
-	return &Error{Kind: ErrInUse, Text: "no relay can publish rows of the table for slot " + quote(name) + ", and new events wait behind these: " + who, Way: way}
+	return &Error{Kind: ErrInUse, Text: "no relay can publish rows of the table for slot " + quote(name) + ", and new events wait behind these: " + who, HintText: hint}
 }
 
 // checkSnapshot refuses the slot while another instance publishes rows of the tables, which come before the
@@ -90,7 +90,7 @@ func checkSnapshot(ctx context.Context, conn *pgx.Conn, opt StreamOptions) error
 		return describe("look who reads the tables", err)
 	}
 	return &Error{
-		Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which publishes rows of the table first", quote(opt.Slot), pid, application), Way: inUseWay,
+		Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which publishes rows of the table first", quote(opt.Slot), pid, application), HintText: inUseHint,
 	}
 }
 

@@ -150,7 +150,7 @@ func previewFailed(opt *PreviewOptions, err error) error {
 	case "55006":
 		return &Error{
 			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + quote(opt.Slot) + " is in use, and no other is free to look at a copy of it",
-			Way: "drop a slot that nobody needs, or raise max_replication_slots and restart the server",
+			HintText: "drop a slot that nobody needs, or raise max_replication_slots and restart the server",
 		}
 	case "42704":
 		return publicationGone(opt.Publication, state, err)

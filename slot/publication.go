@@ -209,17 +209,17 @@ func checkPublication(ctx context.Context, conn *pgx.Conn, name string, tables [
 
 func (p *Publication) check(ctx context.Context, conn *pgx.Conn, name string, tables []Table, connector bool, fits func(*Definition) error) (*Published, error) {
 	if p == nil {
-		way := `run "walpost init", which makes it, also when it was dropped`
+		hint := `run "walpost init", which makes it, also when it was dropped`
 		if len(tables) > 0 {
-			way += "; rows written meanwhile come from the table"
+			hint += "; rows written meanwhile come from the table"
 		}
-		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", Way: way}
+		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", HintText: hint}
 	}
 	if !p.Insert {
 		return nil, &Error{
-			Kind: ErrPublication,
-			Text: "publication " + quote(name) + " does not publish inserts",
-			Way:  "alter publication " + pg.QuoteIdent(name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
+			Kind:     ErrPublication,
+			Text:     "publication " + quote(name) + " does not publish inserts",
+			HintText: "alter publication " + pg.QuoteIdent(name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
 		}
 	}
 	var version int
@@ -275,9 +275,9 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 		return err
 	}
 	return &Error{
-		Kind: ErrPublication,
-		Text: fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
-		Way:  "if that is the outbox, leave --source message away; if not, choose other names with --slot and --publication",
+		Kind:     ErrPublication,
+		Text:     fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
+		HintText: "if that is the outbox, leave --source message away; if not, choose other names with --slot and --publication",
 	}
 }
 
@@ -301,9 +301,9 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 		return nil
 	}
 	return &Error{
-		Kind: ErrPublication,
-		Text: fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
-		Way:  publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap",
+		Kind:     ErrPublication,
+		Text:     fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
+		HintText: publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap",
 	}
 }
 
@@ -353,9 +353,9 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 	for _, m := range members {
 		if m.HasFilter {
 			return nil, &Error{
-				Kind: ErrPublication,
-				Text: fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t),
-				Way:  publishAnew(p.Name, t),
+				Kind:     ErrPublication,
+				Text:     fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t),
+				HintText: publishAnew(p.Name, t),
 			}
 		}
 		if m.OfTable && pt.Membership == 0 {
@@ -375,7 +375,7 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 		return nil, &Error{
 			Kind: ErrPublication,
 			Text: fmt.Sprintf("table %s is not in publication %q", t, p.Name),
-			Way: "alter publication " + pg.QuoteIdent(p.Name) + " add table " + t.quoted() +
+			HintText: "alter publication " + pg.QuoteIdent(p.Name) + " add table " + t.quoted() +
 				"; rows written meanwhile are shown as a gap",
 		}
 	}
@@ -435,15 +435,15 @@ func (t *PublishedTable) checkPartitions(ctx context.Context, conn *pgx.Conn) er
 			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
-				Way: "if it is an archive, take it out: " + detach + "; if events are written to it, put an ordinary partition in its place: begin; " + detach +
+				HintText: "if it is an archive, take it out: " + detach + "; if events are written to it, put an ordinary partition in its place: begin; " + detach +
 					"; create table " + Table{p.Schema, p.Name + "_logged"}.quoted() + " partition of " + p.Parent.quoted() + " " + p.Bound +
 					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
 			}
 		case p.Unlogged:
 			return &Error{
-				Kind: ErrTable,
-				Text: fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
-				Way:  "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
+				Kind:     ErrTable,
+				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
+				HintText: "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
 			}
 		case p.Rewritten:
 			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)
@@ -477,7 +477,7 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
-				Way: "drop the trigger or rule that writes to it, and then: begin; insert into " + t.quoted() + " overriding system value select * from " + child.quoted() +
+				HintText: "drop the trigger or rule that writes to it, and then: begin; insert into " + t.quoted() + " overriding system value select * from " + child.quoted() +
 					"; drop table " + child.quoted() + "; commit; if you need partitions, make the outbox a partitioned table",
 			}
 		}

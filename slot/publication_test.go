@@ -41,7 +41,7 @@ func TestCheckPublication(t *testing.T) {
 			publication string
 			table       Table
 			kind        error
-			text, way   string
+			text, hint  string
 		}{
 			"fine":              {"Pub-1", publication, nil, "", ""},
 			"quoted":            {"Pub-1", Table{"My-App", "Out.Box"}, nil, "", ""},
@@ -101,8 +101,8 @@ func TestCheckPublication(t *testing.T) {
 				continue
 			}
 			e, ok := errors.AsType[*Error](err)
-			if !ok || !errors.Is(err, tc.kind) || e.Error() != tc.text || e.Hint() != tc.way {
-				t.Errorf("%s:\ngot  %s\nwant %s\n     %s", name, twoLines(err), tc.text, tc.way)
+			if !ok || !errors.Is(err, tc.kind) || e.Error() != tc.text || e.Hint() != tc.hint {
+				t.Errorf("%s:\ngot  %s\nwant %s\n     %s", name, twoLines(err), tc.text, tc.hint)
 			}
 		}
 		p, err := CheckPublication(t.Context(), conn, "Pub-1", []Table{publication, {"public", "parts"}})

@@ -16,9 +16,9 @@ import (
 // server that is streamed from. It passes: the next session may reach one server.
 func anotherServer(format string, args ...any) error {
 	return &pg.Error{
-		Err:  pg.ErrAnotherServer,
-		Text: "two connections reached two servers: " + fmt.Sprintf(format, args...),
-		Way:  "if this does not end, give the address of the primary in --dsn",
+		Err:      pg.ErrAnotherServer,
+		Text:     "two connections reached two servers: " + fmt.Sprintf(format, args...),
+		HintText: "if this does not end, give the address of the primary in --dsn",
 	}
 }
 

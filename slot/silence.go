@@ -69,9 +69,9 @@ func (s *Stream) endIfDead() {
 			return
 		}
 		s.EndFor(&pg.Error{
-			Err:  net.ErrClosed,
-			Text: fmt.Sprintf("nothing came from PostgreSQL for %s, and %s: the connection is dead", silence.Round(time.Second), why),
-			Way:  "a new one is made; if this comes again and again, look at the proxies and firewalls between the two",
+			Err:      net.ErrClosed,
+			Text:     fmt.Sprintf("nothing came from PostgreSQL for %s, and %s: the connection is dead", silence.Round(time.Second), why),
+			HintText: "a new one is made; if this comes again and again, look at the proxies and firewalls between the two",
 		})
 	}()
 }

@@ -45,9 +45,9 @@ func emptied(ctx context.Context, conn *pgx.Conn, def *Definition, column, where
 // emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
 func emptiedError(n int64, def *Definition, column string) *Error {
 	return &Error{
-		Kind: ErrTable,
-		Text: fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, column),
-		Way:  "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)",
+		Kind:     ErrTable,
+		Text:     fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, column),
+		HintText: "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)",
 	}
 }
 
@@ -75,6 +75,6 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 		return err
 	}
 	e := emptiedError(n, c.def, column)
-	e.Way += ", and run this again; or select other rows"
+	e.HintText += ", and run this again; or select other rows"
 	return e
 }

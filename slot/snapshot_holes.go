@@ -76,9 +76,9 @@ func (s *Snapshot) replayed(ctx context.Context, end pglogrepl.LSN) error {
 		}
 		if time.Now().After(deadline) {
 			return &pg.Error{
-				Err:  context.DeadlineExceeded,
-				Text: fmt.Sprintf("the standby has not come to %s in %s, where its primary was", end, s.opt.Wait),
-				Way:  "it is tried again; the log of the standby says why it does not go on",
+				Err:      context.DeadlineExceeded,
+				Text:     fmt.Sprintf("the standby has not come to %s in %s, where its primary was", end, s.opt.Wait),
+				HintText: "it is tried again; the log of the standby says why it does not go on",
 			}
 		}
 		select {
@@ -106,7 +106,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	n, ok := s.numbers[def.OID]
 	none := &Error{
 		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server has begun to count anew, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
-		Way: `compare with what the application knows, then "walpost recover --give-up REASON"`,
+		HintText: `compare with what the application knows, then "walpost recover --give-up REASON"`,
 	}
 	if !ok {
 		return none
@@ -114,7 +114,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	if n.last < 0 {
 		return &Error{
 			Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the relay may not read the sequence of column " + n.column + ", which would tell",
-			Way: "grant select on sequence " + n.sequence + " to " + pg.QuoteIdent(s.conn.Config().User) + `; then "walpost recover"`,
+			HintText: "grant select on sequence " + n.sequence + " to " + pg.QuoteIdent(s.conn.Config().User) + `; then "walpost recover"`,
 		}
 	}
 	column, first := pg.QuoteIdent(n.column), n.first
@@ -162,7 +162,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	return &Error{
 		Kind: ErrTable, Text: fmt.Sprintf("column %s of %s lacks the numbers %s: rows were deleted before they were published, or an insert was rolled back, or the sequence has skipped them in a crash or a promotion",
 			n.column, def, strings.Join(list, ", ")),
-		Way: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON"`,
+		HintText: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON"`,
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 	if s.opt.Order != "" && state != "42501" && strings.HasPrefix(state, "42") {
 		return &Error{
 			Kind: ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
-			Way: "name a column of the table, or an expression, in postgres.snapshot_order",
+			HintText: "name a column of the table, or an expression, in postgres.snapshot_order",
 		}
 	}
 	e, ok := errors.AsType[*Error](err)
@@ -46,9 +46,9 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 		names[i] = def.quoted()
 	}
 	role := pg.QuoteIdent(s.conn.Config().User)
-	e.Way = "grant select on " + strings.Join(names, ", ") + " to " + role
+	e.HintText = "grant select on " + strings.Join(names, ", ") + " to " + role
 	if strings.Contains(err.Error(), "row-level security") {
-		e.Way = "the snapshot must see all rows: alter role " + role + " bypassrls, or let the table's owner relay"
+		e.HintText = "the snapshot must see all rows: alter role " + role + " bypassrls, or let the table's owner relay"
 	}
 	return e
 }

@@ -476,12 +476,12 @@ func TestSnapshotRefused(t *testing.T) {
 	dsn := srv.DSN("postgres")
 	conn := connect(t, dsn)
 	exec(t, conn, "create table out (id int)", "insert into out values (1)")
-	refused := func(change func(*SnapshotOptions), kind error, text, way string) {
+	refused := func(change func(*SnapshotOptions), kind error, text, hint string) {
 		t.Helper()
 		_, err := snapshotOf(t, dsn, change, "out")
 		e, ok := errors.AsType[*Error](err)
-		if !ok || !errors.Is(err, kind) || !strings.Contains(e.Error(), text) || !strings.Contains(e.Hint(), way) {
-			t.Errorf("got  %s\nwant %s: %s, %s", twoLines(err), kind, text, way)
+		if !ok || !errors.Is(err, kind) || !strings.Contains(e.Error(), text) || !strings.Contains(e.Hint(), hint) {
+			t.Errorf("got  %s\nwant %s: %s, %s", twoLines(err), kind, text, hint)
 		}
 	}
 	open, err := connect(t, dsn).Begin(t.Context())

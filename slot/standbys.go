@@ -10,12 +10,12 @@ import (
 
 // OnStandby is what a server has of the slot that the DSN names beside the one that is read.
 type OnStandby struct {
-	Address string
-	Usable  bool   // after a failover to it the relay goes on
-	Behind  *int64 // bytes that its slot is behind; nil: there is none
-	Err     error  // it did not answer, and nothing is known
-	Text    string // what is wrong; empty: nothing
-	Way     string
+	Address  string
+	Usable   bool   // after a failover to it the relay goes on
+	Behind   *int64 // bytes that its slot is behind; nil: there is none
+	Err      error  // it did not answer, and nothing is known
+	Text     string // what is wrong; empty: nothing
+	HintText string
 	// HoldsWAL says that it has a slot which does not move, and holds more and more WAL there.
 	HoldsWAL bool
 	// Wanted says that an operator has set the servers up so that a failover keeps the slot.
@@ -34,7 +34,7 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 		for _, address := range pg.OtherHolders(ctx, cfg, here.Name, application) {
 			list = append(list, OnStandby{
 				Address: address, Usable: true, HoldsWAL: true,
-				Text: "has a slot of that name, too, which nobody reads, and which holds WAL there", Way: "if it is not wanted, " + drop,
+				Text: "has a slot of that name, too, which nobody reads, and which holds WAL there", HintText: "if it is not wanted, " + drop,
 			})
 		}
 		return list
@@ -85,24 +85,24 @@ func (s *OnStandby) judge(there, primary *Info, copies bool, drop string) {
 	const settings = "on that server, set sync_replication_slots = on, hot_standby_feedback = on, primary_slot_name, and a dbname in primary_conninfo; its log says what is missing"
 	switch {
 	case !there.Exists && there.ServerVersion < 170000:
-		s.Text, s.Way = "the slot is not there", "let Patroni keep it there: docs/high-availability.md"
+		s.Text, s.HintText = "the slot is not there", "let Patroni keep it there: docs/high-availability.md"
 	case !there.Exists:
-		s.Text, s.Way = "the slot is not there", settings
+		s.Text, s.HintText = "the slot is not there", settings
 	case failover && there.Synced != nil && !*there.Synced:
 		s.Text = "it has a slot of that name of its own, perhaps from when it was the primary: that holds WAL there, and is in the way of the synchronized one"
-		s.Way, s.HoldsWAL = drop, true
+		s.HintText, s.HoldsWAL = drop, true
 	case there.WALStatus == "lost" || there.InvalidationCause != "":
-		s.Text, s.Way = "the slot is there, and lost", settings
+		s.Text, s.HintText = "the slot is there, and lost", settings
 		if there.ServerVersion < 170000 {
-			s.Way = drop + "; Patroni makes it again, if it keeps it"
+			s.HintText = drop + "; Patroni makes it again, if it keeps it"
 		}
 	case there.Temporary:
-		s.Text, s.Way = "the slot is not synchronized yet", "it passes while the relay runs; if not, the log of that server says what it waits for"
+		s.Text, s.HintText = "the slot is not synchronized yet", "it passes while the relay runs; if not, the log of that server says what it waits for"
 	case s.Behind != nil && *s.Behind > farBehind:
 		s.Usable, s.HoldsWAL = true, true
-		s.Text, s.Way = "its slot is far behind, and holds WAL there", "look whether that server follows the primary; if nothing keeps the slot up to date, as Patroni does, "+drop
+		s.Text, s.HintText = "its slot is far behind, and holds WAL there", "look whether that server follows the primary; if nothing keeps the slot up to date, as Patroni does, "+drop
 		if there.Synced != nil && *there.Synced {
-			s.Way = "the log of that server says why it does not follow the primary's slot"
+			s.HintText = "the log of that server says why it does not follow the primary's slot"
 		}
 	default:
 		s.Usable = true

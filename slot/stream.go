@@ -199,9 +199,9 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 	}
 	if id.XLogPos < info.position() {
 		return &Error{
-			Kind: ErrForeign,
-			Text: fmt.Sprintf("the slot's position %s is not in the WAL of the server that was reached: system identifier %s, at %s", info.position(), id.SystemID, id.XLogPos),
-			Way:  "make all hosts of the DSN lead to one cluster, and its primary",
+			Kind:     ErrForeign,
+			Text:     fmt.Sprintf("the slot's position %s is not in the WAL of the server that was reached: system identifier %s, at %s", info.position(), id.SystemID, id.XLogPos),
+			HintText: "make all hosts of the DSN lead to one cluster, and its primary",
 		}
 	}
 	s.slotAt, s.start, s.confirmed = info.position(), info.position(), info.position()
@@ -279,7 +279,7 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	if now != s.slotAt {
 		return &Error{
 			Kind: ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while it was taken", s.opt.Slot, s.slotAt, now),
-			Way: "another instance had it; it is taken again",
+			HintText: "another instance had it; it is taken again",
 		}
 	}
 	return nil

@@ -119,9 +119,9 @@ func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 	}
 	if kind != "r" && kind != "p" {
 		return nil, &Error{
-			Kind: ErrTable,
-			Text: t.String() + " is not a table",
-			Way:  "name the table itself: views and foreign tables have no changes that could be published",
+			Kind:     ErrTable,
+			Text:     t.String() + " is not a table",
+			HintText: "name the table itself: views and foreign tables have no changes that could be published",
 		}
 	}
 	def.Partitioned, def.Persistent = kind == "p", persistence == "p"
@@ -191,9 +191,9 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 		return err
 	}
 	return &Error{
-		Kind: ErrTable,
-		Text: t.String() + " is " + now.String() + " now",
-		Way:  "name it in the configuration of the relay and of every command, and start the relay again: --table " + shell.Quote(now.String()),
+		Kind:     ErrTable,
+		Text:     t.String() + " is " + now.String() + " now",
+		HintText: "name it in the configuration of the relay and of every command, and start the relay again: --table " + shell.Quote(now.String()),
 	}
 }
 
@@ -202,9 +202,9 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 		return err
 	}
 	return &Error{
-		Kind: ErrTable,
-		Text: "table " + t.String() + " does not exist",
-		Way:  `create it with "walpost init --create-table", or name the outbox table with --table; names are case sensitive`,
+		Kind:     ErrTable,
+		Text:     "table " + t.String() + " does not exist",
+		HintText: `create it with "walpost init --create-table", or name the outbox table with --table; names are case sensitive`,
 	}
 }
 
@@ -213,9 +213,9 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 func (d *Definition) Check(fits func(*Definition) error) error {
 	if !d.Persistent {
 		return &Error{
-			Kind: ErrTable,
-			Text: "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
-			Way:  "alter table " + d.quoted() + " set logged",
+			Kind:     ErrTable,
+			Text:     "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
+			HintText: "alter table " + d.quoted() + " set logged",
 		}
 	}
 	if fits == nil {
@@ -230,7 +230,7 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 		error
 		Hint() string
 	}](err); ok {
-		e.Way = h.Hint()
+		e.HintText = h.Hint()
 	}
 	return e
 }

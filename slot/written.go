@@ -30,7 +30,7 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	}
 	return "", &Error{
 		Kind: ErrTable, Text: "nothing tells when the rows of " + def.String() + " were written",
-		Way: "name a column of type timestamptz with --time-column; it has " + def.names(),
+		HintText: "name a column of type timestamptz with --time-column; it has " + def.names(),
 	}
 }
 
@@ -46,7 +46,7 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	}
 	return "", &Error{
 		Kind: ErrTable, Text: "no column tells when the rows of " + def.String() + " were written",
-		Way: "name one in retention.time_column; it has " + def.names(),
+		HintText: "name one in retention.time_column; it has " + def.names(),
 	}
 }
 
@@ -81,7 +81,7 @@ func (p *Published) Unchanged(mark string) error {
 	before := marked(mark)
 	for _, t := range p.Tables {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
-			return &Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.Table.String() + " in publication " + quote(p.Name), Way: "the relay does when it runs"}
+			return &Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.Table.String() + " in publication " + quote(p.Name), HintText: "the relay does when it runs"}
 		}
 	}
 	return p.ChangedSince(mark)

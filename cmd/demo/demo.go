@@ -222,7 +222,7 @@ func (d *demonstration) confirmed(ctx context.Context, instance *wire.Instance) 
 				last, moved = at, time.Now()
 			case time.Since(moved) > stuck:
 				s := instance.Snapshot()
-				return hint(fmt.Errorf("the relay stands still at %s, before the last commit: %s %s", at, s.State, s.Detail), s.Hint)
+				return withHint(fmt.Errorf("the relay stands still at %s, before the last commit: %s %s", at, s.State, s.Detail), s.Hint)
 			}
 			select {
 			case <-tick.C:
@@ -259,6 +259,6 @@ func (d *demonstration) report(r *demo.Report, took time.Duration) error {
 		return table.Flush()
 	}
 	table.Row("FAILED")
-	return errors.Join(table.Flush(), hint(errors.New("what arrived is not what was committed"),
+	return errors.Join(table.Flush(), withHint(errors.New("what arrived is not what was committed"),
 		"this is a fault of walpost: please report it, with the table above and the output of --verbose"))
 }

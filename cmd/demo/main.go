@@ -127,15 +127,15 @@ func parse(args []string) (*options, error) {
 	o := &options{}
 	fs := newFlags(o)
 	fs.Usage = func() {}
-	const way = `see "go run ./cmd/demo --help"`
+	const hint = `see "go run ./cmd/demo --help"`
 	err := fs.Parse(args)
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
 		return nil, err
 	case err != nil:
-		return nil, cli.UsageError(err.Error(), way)
+		return nil, cli.UsageError(err.Error(), hint)
 	case fs.NArg() > 0:
-		return nil, cli.UsageError(fmt.Sprintf("demo takes no argument, got %q", fs.Arg(0)), way)
+		return nil, cli.UsageError(fmt.Sprintf("demo takes no argument, got %q", fs.Arg(0)), hint)
 	case o.events < 0:
 		return nil, cli.UsageError(fmt.Sprintf("--events: %d is less than 0", o.events), "name the number of events to commit")
 	case o.serve && fs.Changed("events"):

@@ -119,14 +119,14 @@ func (d *demonstration) createTopic(ctx context.Context) error {
 			if !d.reached {
 				return nil
 			}
-			return hint(topic.Delete(ctx, d.brokers, name), "delete topic "+name+" yourself")
+			return withHint(topic.Delete(ctx, d.brokers, name), "delete topic "+name+" yourself")
 		})
 	}
 	if _, err := topic.List(create, d.brokers); err != nil {
-		return hint(fmt.Errorf("reach Kafka at %v: %w", d.brokers, err), "check --brokers; it has to be a listener without TLS and SASL")
+		return withHint(fmt.Errorf("reach Kafka at %v: %w", d.brokers, err), "check --brokers; it has to be a listener without TLS and SASL")
 	}
 	d.reached = true
-	return hint(topic.Create(create, d.brokers, topic.Spec{Name: name, Partitions: partitions}),
+	return withHint(topic.Create(create, d.brokers, topic.Spec{Name: name, Partitions: partitions}),
 		"the demo creates a topic of its own, and has to be allowed to")
 }
 
@@ -172,11 +172,11 @@ func (d *demonstration) makeSchema(ctx context.Context) error {
 			drop = append(drop, "drop table if exists "+strings.Join(checkpoint.Tables, ", "), "drop function if exists "+strings.Join(checkpoint.Functions, ", "), "drop schema if exists walpost")
 		}
 		d.atEnd(func(ctx context.Context) error {
-			way := "drop slot, publication and schema " + d.names.schema + " yourself: the slot keeps WAL"
-			return hint(d.withPostgres(ctx, func(conn *pgx.Conn) error { return d.drop(ctx, conn, drop) }), way)
+			hint := "drop slot, publication and schema " + d.names.schema + " yourself: the slot keeps WAL"
+			return withHint(d.withPostgres(ctx, func(conn *pgx.Conn) error { return d.drop(ctx, conn, drop) }), hint)
 		})
 		if _, err := conn.Exec(ctx, "create schema "+name); err != nil {
-			return hint(fmt.Errorf("create schema %s: %w", d.names.schema, err),
+			return withHint(fmt.Errorf("create schema %s: %w", d.names.schema, err),
 				"the demo works in a schema of its own; its role needs the right to create in the database")
 		}
 		d.say("made schema, slot, publication and topic %s; they are dropped at the end", d.names.schema)
@@ -232,10 +232,10 @@ func eventually(ctx context.Context, f func() error) error {
 	}
 }
 
-// hint gives an error that may be nil its second line.
-func hint(err error, way string) error {
+// withHint gives an error that may be nil its second line.
+func withHint(err error, hint string) error {
 	if err == nil {
 		return nil
 	}
-	return &cli.Exit{Code: cli.Failure, Err: err, Way: way}
+	return &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
 }

@@ -62,7 +62,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 	}
 	for _, w := range cfg.Warnings {
 		if !a.warned {
-			a.warn(w.Text, w.Way)
+			a.warn(w.Text, w.HintText)
 		}
 	}
 	a.warned = true
@@ -75,7 +75,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 // logger writes to stderr, in the form that the configuration asks for.
 func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
 	return logging.New(logging.Options{
-		Writer: a.stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.stderr), Way: a.given.way,
+		Writer: a.stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.stderr), CompleteHint: a.given.withFlags,
 	})
 }
 

@@ -95,9 +95,9 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		results, err := s.Sweep(ctx, tables)
 		switch {
 		case errors.Is(err, checkpoint.ErrNoStore):
-			return nil, &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the tables; "walpost init --print" shows the grants`}
+			return nil, &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --print" shows the grants`}
 		case errors.Is(err, retention.ErrBusy):
-			return nil, &cli.Exit{Code: cli.Failure, Err: err, Way: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
+			return nil, &cli.Exit{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
 		case err != nil:
 			return nil, setupExit(err)
 		}
@@ -135,7 +135,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 func blocked(results []*retention.Result) error {
 	for _, r := range results {
 		if r.Blocked != "" {
-			return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), Way: r.Way}
+			return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), HintText: r.HintText}
 		}
 	}
 	return nil
@@ -190,7 +190,7 @@ func cleanupSteps(results []*retention.Result, keep time.Duration) (steps []stri
 func keptText(why retention.Kept, r *retention.Result, keep time.Duration) string {
 	switch why {
 	case retention.Undated:
-		return retention.NoTime + "; " + retention.NoTimeWay
+		return retention.NoTime + "; " + retention.NoTimeHint
 	case retention.Young:
 		return "they are younger than " + keep.String()
 	case retention.InGap:
@@ -233,7 +233,7 @@ func (a *app) printCleanup(steps []string, results []*retention.Result) error {
 	tables := make([]reportCleanup, len(results))
 	for i, r := range results {
 		t := reportCleanup{
-			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: known(r.Blocked), Hint: known(r.Way),
+			Table: r.Table, Rows: r.Deleted.Rows, Kept: make(map[string]int64), Blocked: known(r.Blocked), Hint: known(r.HintText),
 			Dropped: append([]string{}, r.Dropped...), Made: append([]string{}, r.Made...),
 		}
 		if r.Deleted.Rows > 0 {

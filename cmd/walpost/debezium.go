@@ -130,7 +130,7 @@ func (a *app) convert(cmd *cobra.Command, file string) error {
 	}
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			a.warn(e.Key+": "+e.Does+"; "+e.Difference, e.Way)
+			a.warn(e.Key+": "+e.Does+"; "+e.Difference, e.HintText)
 		}
 	}
 	return nil

@@ -92,10 +92,10 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		case time.Since(began) > wait:
 			late := &cli.Exit{
 				Code: cli.Failure, Err: fmt.Errorf("the slot is at %s after %s, and not at %s", at, wait, end),
-				Way: `"walpost status" says what holds the relay; nothing is lost, and drain can be run again`,
+				HintText: `"walpost status" says what holds the relay; nothing is lost, and drain can be run again`,
 			}
 			for _, p := range r.holding(ctx) {
-				late.Err, late.Way = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
+				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
 			}
 			return "", late
 		case !info.Active && time.Since(began) > 5*time.Second:
@@ -118,7 +118,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) problems {
 	if own := r.app.running; own != nil {
-		status := admin.StatusFrom(own.Snapshot(), r.app.given.way)
+		status := admin.StatusFrom(own.Snapshot(), r.app.given.withFlags)
 		return liveFrom(&status).problems()
 	}
 	if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil {
@@ -137,7 +137,7 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 		checkpoint.OfMessages(gaps)
 	}
 	if len(gaps) > 0 {
-		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, gapProblem(gaps[0])), Way: gaps[0].Hint()}
+		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, gapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}
 	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {

@@ -164,7 +164,7 @@ func (a *app) drillRun(cmd *cobra.Command, name string, events int, keep bool) e
 		return err
 	}
 	if !report.Held() {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New("not everything held"), Way: "see the lines that end with NOT HELD"}
+		return &cli.Exit{Code: cli.Findings, Err: errors.New("not everything held"), HintText: "see the lines that end with NOT HELD"}
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func printExplanation(w io.Writer, verdict, file string, entries []connectorconf
 		// Settings of which the same is to be said share a paragraph.
 		first := shown[0]
 		same := func(e connectorconfig.Entry) bool {
-			return e.Does == first.Does && e.Severity == first.Severity && (e.Severity != connectorconfig.SeverityRefused || e.Way == first.Way)
+			return e.Does == first.Does && e.Severity == first.Severity && (e.Severity != connectorconfig.SeverityRefused || e.HintText == first.HintText)
 		}
 		if all {
 			same = func(e connectorconfig.Entry) bool { return e == first }
@@ -133,12 +133,12 @@ func writeEntries(b *strings.Builder, folder string, list []connectorconfig.Entr
 	var variables []string
 	for i, e := range list {
 		names[i] = e.Key
-		variable, isVariable := strings.CutSuffix(e.Way, " where walpost runs")
+		variable, isVariable := strings.CutSuffix(e.HintText, " where walpost runs")
 		switch {
 		case isVariable && strings.HasPrefix(variable, "set ") && strings.Count(variable, " ") == 1:
 			variables = append(variables, variable[len("set "):])
-		case e.Way != "" && !slices.Contains(ways, sentence(e.Way)):
-			ways = append(ways, sentence(e.Way))
+		case e.HintText != "" && !slices.Contains(ways, sentence(e.HintText)):
+			ways = append(ways, sentence(e.HintText))
 		}
 	}
 	if len(variables) > 0 {

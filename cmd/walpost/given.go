@@ -76,13 +76,13 @@ var (
 var itself = []string{"config", "debezium", "drill", "help", "version"}
 
 // warn prints a warning with its hint.
-func (a *app) warn(text, way string) { cli.PrintWarning(a.stderr, text, a.way(way)) }
+func (a *app) warn(text, hint string) { cli.PrintWarning(a.stderr, text, a.withFlags(hint)) }
 
-func (a *app) way(hint string) string { return a.given.way(hint) }
+func (a *app) withFlags(hint string) string { return a.given.withFlags(hint) }
 
-// way gives a hint whose commands have the flags. They come first: a command may end with a flag whose value the reader adds.
+// withFlags gives a hint whose commands have the flags. They come first: a command may end with a flag whose value the reader adds.
 // A hint that has passed it stays as it is: "walpost status" shows those of the relay.
-func (g *given) way(hint string) string {
+func (g *given) withFlags(hint string) string {
 	if g == nil {
 		return hint
 	}

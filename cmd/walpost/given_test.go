@@ -50,7 +50,7 @@ func TestPrintedCommands(t *testing.T) {
 		cfg, err := a.load(cmd, 0)
 		must.OK(t, err)
 		for _, hint := range []string{test.hint, test.want} {
-			if got := a.way(hint); got != test.want {
+			if got := a.withFlags(hint); got != test.want {
 				t.Errorf("%v:\n got %s\nwant %s", test.flags, got, test.want)
 			}
 		}

@@ -59,7 +59,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	tick := time.NewTicker(r.cfg.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
-		a.warn(risk.Text, risk.Way)
+		a.warn(risk.Text, risk.HintText)
 	}
 	said := guard.Stage(-1)
 	for {
@@ -76,7 +76,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &slot.Error{Text: walText(r.info, &v), Way: v.Hint(r.info)}
+				err = &slot.Error{Text: walText(r.info, &v), HintText: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &cli.Exit{Code: cli.Findings, Err: err}
@@ -185,7 +185,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &cli.Exit{Code: cli.Findings, Err: errors.New(walText(r.info, v) + "; it is not let go: " + why.Error()), Way: v.Hint(r.info)}
+			return &cli.Exit{Code: cli.Findings, Err: errors.New(walText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
 		}
 		return setupExit(err)
 	}
@@ -219,9 +219,9 @@ func (r *slotRun) stillHeld(ctx context.Context) error {
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {
 		return nil
 	}
-	text, way := "the slot is advanced, but "+walText(now, &v), "run this again in a minute"
+	text, hint := "the slot is advanced, but "+walText(now, &v), "run this again in a minute"
 	if p := now.RestartPinner; p != nil {
-		text, way = text+"; "+pinner(p), p.End()+"; then "+way
+		text, hint = text+"; "+pinner(p), p.End()+"; then "+hint
 	}
-	return &cli.Exit{Code: cli.Findings, Err: errors.New(text), Way: way}
+	return &cli.Exit{Code: cli.Findings, Err: errors.New(text), HintText: hint}
 }

@@ -77,7 +77,7 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
 	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
 	}
 	return err
 }
@@ -184,7 +184,7 @@ func (a *app) removeHold(cmd *cobra.Command, f *holdFlags, number string) error 
 		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
 			if err == nil && !removed {
-				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), Way: `"walpost hold list" shows them`}
+				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}
 			}
 			return fmt.Sprintf("hold %d has ended", id), err
 		})

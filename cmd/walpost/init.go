@@ -242,10 +242,10 @@ func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 // warnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
 func (a *app) warnOfServer(cfg *config.Config, info *slot.Info) {
 	if info.PassesOver() && !cfg.Messages() {
-		a.warn(info.PassesOverText(), info.PassesOverWay())
+		a.warn(info.PassesOverText(), info.PassesOverHint())
 	}
 	if risk := info.IdleRisk(); risk != nil {
-		a.warn(risk.Text, risk.Way)
+		a.warn(risk.Text, risk.HintText)
 	}
 }
 
@@ -277,7 +277,7 @@ func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 		}
 		if a.connector == nil {
 			for _, w := range wire.MappingWarnings(ctx, conn, cfg, def) {
-				a.warn(w.Text, w.Way)
+				a.warn(w.Text, w.HintText)
 			}
 		}
 	}
@@ -299,7 +299,7 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 
 func (a *app) printSetup(result *setup.Result, next string) error {
 	for i := range result.Steps {
-		result.Steps[i].Note = a.way(result.Steps[i].Note)
+		result.Steps[i].Note = a.withFlags(result.Steps[i].Note)
 	}
 	for _, g := range result.Gaps {
 		p := gapProblem(g)

@@ -43,7 +43,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 	if len(users) > 0 {
 		return nil, &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("a relay of slot %q is connected: %s (PID %d). This may be the original, and not the copy", name, users[0].Application, users[0].PID),
-			Way: "look whether --dsn names the copy; if it does, stop that relay, and run this again",
+			HintText: "look whether --dsn names the copy; if it does, stop that relay, and run this again",
 		}
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, conn, name)
@@ -66,7 +66,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 	if reason == "" {
 		return nil, &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),
-			Way: `if it is the copy, say why: --reason "staging"; if it is the original: "walpost init --original"`,
+			HintText: `if it is the copy, say why: --reason "staging"; if it is the original: "walpost init --original"`,
 		}
 	}
 	op := operation{reason: reason, plan: []string{"leave to the original, and never publish from here: " + given}}

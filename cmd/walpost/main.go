@@ -27,6 +27,6 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.CheckingOwners(ctx, true))
-	cli.PrintError(stderr, err, logging.Scrub, a.way)
+	cli.PrintError(stderr, err, logging.Scrub, a.withFlags)
 	return cli.ExitCode(err)
 }

@@ -91,7 +91,7 @@ func (a *app) stopMaintenance(cmd *cobra.Command) error {
 	return a.onMaintenance(cmd, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, conn, cfg.Postgres.Slot)
 		if err == nil && !stopped {
-			return "", &cli.Exit{Code: cli.Findings, Err: errors.New("no maintenance is announced"), Way: "it may have come to its end"}
+			return "", &cli.Exit{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
 		}
 		if err == nil {
 			err = relayKnows(ctx, conn, cfg)
@@ -120,7 +120,7 @@ func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 		case live == nil && waited > relayReads, waited > relayWait:
 			return &cli.Exit{
 				Code: cli.Failure, Err: errors.New("the maintenance has ended, and the relay may not know it: it does not reach PostgreSQL"),
-				Way: "restart the relay: else it calls delays announced until the end that was planned",
+				HintText: "restart the relay: else it calls delays announced until the end that was planned",
 			}
 		}
 		if err := retry.Wait(ctx, 100*time.Millisecond); err != nil {
@@ -146,7 +146,7 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 	return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {
-			return "", &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
 		}
 		if _, said := errors.AsType[*cli.Exit](err); err != nil && !said {
 			return "", setupExit(pg.Describe(err))

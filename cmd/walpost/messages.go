@@ -10,11 +10,11 @@ import (
 )
 
 // needsTable refuses what cannot be where events are logical messages. why is one sentence.
-func needsTable(cfg *config.Config, why, way string) error {
+func needsTable(cfg *config.Config, why, hint string) error {
 	if !cfg.Messages() {
 		return nil
 	}
-	return &cli.Exit{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), Way: way}
+	return &cli.Exit{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), HintText: hint}
 }
 
 // ofSource gives gaps with what their hints say of the source.

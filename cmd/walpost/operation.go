@@ -81,16 +81,16 @@ func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operat
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	entry := op.entry(cmd, slot)
-	const way = `"walpost init" makes walpost.operator_log; "walpost init --print" shows the grants`
+	const hint = `"walpost init" makes walpost.operator_log; "walpost init --print" shows the grants`
 	err := entry.Log(ctx, conn, "")
 	switch {
 	case err == nil:
 	case !errors.Is(err, checkpoint.ErrNoStore):
 		return setupExit(pg.Describe(err))
 	case op.givesUp:
-		return &cli.Exit{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), Way: way}
+		return &cli.Exit{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), HintText: hint}
 	default:
-		a.warn("this is not logged: "+err.Error(), way)
+		a.warn("this is not logged: "+err.Error(), hint)
 	}
 	logged := err == nil
 	for _, step := range op.plan {
@@ -103,7 +103,7 @@ func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operat
 	if err != nil {
 		return err
 	}
-	outcome = a.way(outcome)
+	outcome = a.withFlags(outcome)
 	if a.json() {
 		return cli.WriteJSON(a.stdout, operated{entry.Run, op.plan, outcome})
 	}
@@ -168,7 +168,7 @@ func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 		return
 	}
 	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, name, a.namedTables(cfg))); ok && unknown.Kind == slot.ErrNotFound {
-		a.warn(unknown.Text, unknown.Way)
+		a.warn(unknown.Text, unknown.HintText)
 	}
 }
 

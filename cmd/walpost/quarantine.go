@@ -142,7 +142,7 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 	defer func() { _ = r.conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfUnknownSlot(ctx, r.conn, cfg)
 	if err = do(r, ctx); errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
 	}
 	return err
 }
@@ -252,7 +252,7 @@ func (r *quarantineRun) list(ctx context.Context) error {
 func (r *quarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error) {
 	q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, r.sel.Numbers[0])
 	if err == nil && q == nil {
-		return nil, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), Way: `"walpost quarantine list" shows them`}
+		return nil, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
 	}
 	return q, err
 }

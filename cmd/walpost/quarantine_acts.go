@@ -15,11 +15,11 @@ import (
 // mistake.
 func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation, err error) {
 	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.all {
-		way := "name their numbers, --in-topic, --without-topic or --code"
+		hint := "name their numbers, --in-topic, --without-topic or --code"
 		if r.cmd.Flags().Lookup("all") != nil {
-			way += ", or --all"
+			hint += ", or --all"
 		}
-		return op, cli.UsageError("which events?", way+"; \"walpost quarantine list\" shows them")
+		return op, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
 	}
 	events, behind, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
@@ -93,7 +93,7 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 }
 
 func (r *quarantineRun) nothingSelected() error {
-	return &cli.Exit{Code: cli.Findings, Err: errors.New("no such event is refused"), Way: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; one that a relay was publishing when it ended is there again when a relay has started`}
+	return &cli.Exit{Code: cli.Findings, Err: errors.New("no such event is refused"), HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; one that a relay was publishing when it ended is there again when a relay has started`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this
@@ -125,10 +125,10 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 			return 0, err
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
-			why, way, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
+			why, hint, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
 			return 0, &cli.Exit{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, oneLine(why)),
-				Way: way + "; the relay tries them again by itself",
+				HintText: hint + "; the relay tries them again by itself",
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
@@ -168,7 +168,7 @@ func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 		if time.Since(moved) > r.flags.wait {
 			return &cli.Exit{
 				Code: cli.Failure, Err: fmt.Errorf("%d events are not tried again after %s", left, r.flags.wait),
-				Way: `the request stays: a relay that runs or starts does it; without one, add --offline; "walpost status" tells`,
+				HintText: `the request stays: a relay that runs or starts does it; without one, add --offline; "walpost status" tells`,
 			}
 		}
 		select {

@@ -24,7 +24,7 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 		if i == mostReasons {
 			return append(list, &problem{
 				text: fmt.Sprintf("%d more events are in quarantine, for other reasons or topics", more),
-				way:  `"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`,
+				hint: `"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`,
 			})
 		}
 		more -= r.Events
@@ -32,14 +32,14 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 		if r.Topic != "" {
 			where = " for topic " + r.Topic
 		}
-		why, way := meaning(&r), mend(r)
+		why, hint := meaning(&r), mend(r)
 		if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == "UNKNOWN_TOPIC_OR_PARTITION" && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
-			why, way, _ = strings.Cut(now, "; ")
-			why, way = "they cannot be sent now: "+oneLine(why), way+"; these events are published by themselves then"
+			why, hint, _ = strings.Cut(now, "; ")
+			why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
 		}
 		list = append(list, &problem{
 			text:   fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
-			way:    way + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),
+			hint:   hint + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),
 			passes: r.Reason == sink.Unavailable,
 		})
 	}
@@ -101,13 +101,13 @@ func mend(r checkpoint.QuarantineReason) string {
 	set := func(setting string) string { return "set " + setting + " of topic " + topic + then }
 	switch r.Reason {
 	case sink.Unavailable:
-		_, way := r.Words()
-		return way + "; these events are published by themselves then"
+		_, hint := r.Words()
+		return hint + "; these events are published by themselves then"
 	case "UNKNOWN_TOPIC_OR_PARTITION":
-		why, way, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
+		why, hint, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
 		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way
 			return fmt.Sprintf(`%s; %s; the events are published by themselves when the topic is there. They keep this topic also with another template: `+
-				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(why), way, topic)
+				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(why), hint, topic)
 		}
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
@@ -137,11 +137,11 @@ func mend(r checkpoint.QuarantineReason) string {
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
 	case "not_mappable":
-		way := `correct the configuration and restart` + then
+		hint := `correct the configuration and restart` + then
 		if r.Topic == "" {
-			way += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"`
+			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"`
 		}
-		return way + `; "walpost quarantine discard" gives events up`
+		return hint + `; "walpost quarantine discard" gives events up`
 	}
 	return `"walpost quarantine list --code ` + code + `" shows them; mend the reason` + then
 }

@@ -165,8 +165,8 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	case f.giveUp != "":
 		return a.operate(cmd, r.books, cfg.Postgres.Slot, r.givingUp(), r.giveUp)
 	}
-	if way := r.grants(); way != "" {
-		return &cli.Exit{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), Way: way}
+	if hint := r.grants(); hint != "" {
+		return &cli.Exit{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
 	}
 	return a.operate(cmd, r.books, cfg.Postgres.Slot, operation{plan: r.steps(ctx)}, r.do)
 }
@@ -202,7 +202,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, Way: `"walpost init" makes the tables in which gaps are kept`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
 	}
 	ofSource(r.cfg, r.gaps)
 	if err == nil {
@@ -251,9 +251,9 @@ func (r *recovering) choose() error {
 
 // ask is an error where --gap has to say which gap is meant.
 func (r *recovering) ask() error {
-	done, way := "published", checkpoint.Gap.Hint
+	done, hint := "published", checkpoint.Gap.Hint
 	if r.flags.giveUp != "" {
-		done, way = "given up", func(g checkpoint.Gap) string {
+		done, hint = "given up", func(g checkpoint.Gap) string {
 			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shell.Quote(r.flags.giveUp), g.ID)
 		}
 	}
@@ -262,7 +262,7 @@ func (r *recovering) ask() error {
 	}
 	list := problems{&problem{text: fmt.Sprintf("nothing is %s: %d gaps are open, and --gap does not say which one is meant", done, len(r.gaps))}}
 	for _, g := range r.gaps {
-		list = append(list, &problem{text: fmt.Sprintf("gap %d: %s", g.ID, g), way: way(g)})
+		list = append(list, &problem{text: fmt.Sprintf("gap %d: %s", g.ID, g), hint: hint(g)})
 	}
 	return &cli.Exit{Code: cli.Decision, Err: list}
 }
@@ -427,7 +427,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		case <-deadline.C:
 			return "", &cli.Exit{
 				Code: cli.Failure, Err: fmt.Errorf("the gaps are still open after %s", r.flags.wait),
-				Way: `the request stays: a relay that runs or starts does it; "walpost status" tells`,
+				HintText: `the request stays: a relay that runs or starts does it; "walpost status" tells`,
 			}
 		}
 	}
@@ -466,8 +466,8 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	for _, g := range gaps {
 		if !g.Requested && g.Problem != "" {
 			text, _, _ := strings.Cut(g.Problem, "; ")
-			_, way, _ := strings.Cut(g.Hint(), "; ") // names the gap
-			return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(text), Way: way}
+			_, hint, _ := strings.Cut(g.Hint(), "; ") // names the gap
+			return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(text), HintText: hint}
 		}
 	}
 	if len(gaps) == 0 {
@@ -476,12 +476,12 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 			return "", false, setupExit(pg.Describe(err))
 		}
 		if len(others) > 0 {
-			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, gapProblem(others[0])), Way: others[0].Hint()}
+			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, gapProblem(others[0])), HintText: others[0].Hint()}
 		}
 		return how, true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
-		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), Way: gaps[0].Hint()}
+		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
 	}
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
 		if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, gaps, r.wanted); err != nil {

@@ -21,8 +21,8 @@ import (
 )
 
 func (r *recovering) steps(ctx context.Context) (steps []string) {
-	if way := r.grants(); way != "" {
-		steps = append(steps, "first, "+way)
+	if hint := r.grants(); hint != "" {
+		steps = append(steps, "first, "+hint)
 	}
 	if r.slotErr != nil {
 		steps = append(steps, r.making())
@@ -134,7 +134,7 @@ const compareTime = time.Minute
 func (r *recovering) print(ctx context.Context) error {
 	steps := r.steps(ctx)
 	for i := range steps {
-		steps[i] = r.app.way(steps[i])
+		steps[i] = r.app.withFlags(steps[i])
 	}
 	lacking := r.lacking(ctx)
 	if r.app.json() {
@@ -169,7 +169,7 @@ func (r *recovering) warnOfCapacity(ctx context.Context) {
 		needed++
 	}
 	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.conn, needed)); ok {
-		r.app.warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.Way+"; do that before the relay starts")
+		r.app.warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
 	}
 }
 

@@ -26,7 +26,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 	if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil && live.stillLooking() {
 		return &cli.Exit{
 			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + orUnknown(text(live.Detail))),
-			Way: `run this again in a moment; "walpost status" says how the relay is`,
+			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
 	return r.app.say("nothing is known to be missing in Kafka")

@@ -224,7 +224,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if err := a.operate(cmd, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return err
 	}
-	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), Way: "for their events, " + withoutRows}
+	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
 }
 
 // connect opens two connections. The rows come on one of them, as slowly as they are
@@ -351,7 +351,7 @@ func (r *replaying) published(ctx context.Context) error {
 	point, behind, err := publishedBefore(ctx, r.conn, r.cfg, r.flags.wait)
 	if err == nil && point == "" {
 		err = &cli.Exit{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
-			Way: `run this beside the relay ("walpost run"), which confirms them`}
+			HintText: `run this beside the relay ("walpost run"), which confirms them`}
 	}
 	r.sel.WrittenBefore, r.plan.Behind = point, behind
 	if oldest, failed := strconv.ParseUint(point, 10, 64); failed == nil && oldest < next { // a cursor gives a snapshot, which is exact

@@ -138,14 +138,14 @@ func (n *replayNewer) String() string {
 
 // later says how these rows are published again.
 func (p *replayPlan) later() string {
-	way := "when no transaction is open that is older than these rows, run this again"
+	hint := "when no transaction is open that is older than these rows, run this again"
 	if p.Behind {
-		way = "when the relay has published them, run this again"
+		hint = "when the relay has published them, run this again"
 	}
 	if n := p.Newer; n.From != nil { // the end is left out
-		way += fmt.Sprintf(" with --from %s --to %s", n.From.Format(time.RFC3339Nano), n.To.Add(time.Microsecond).Format(time.RFC3339Nano))
+		hint += fmt.Sprintf(" with --from %s --to %s", n.From.Format(time.RFC3339Nano), n.To.Add(time.Microsecond).Format(time.RFC3339Nano))
 	}
-	return way
+	return hint
 }
 
 // mostSearched bounds how many events are looked for in the topics: they take some 60 MB.
@@ -353,16 +353,16 @@ func (r *replaying) refused() error {
 	if n := len(p.quarantined); n > 0 && !r.flags.withoutQuarantined && !r.sel.WithoutQuarantined {
 		return &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
-			Way: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
+			HintText: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
 		}
 	}
 	if p.Events == 0 {
 		e := &cli.Exit{Code: cli.Findings, Err: errors.New("no event is selected that is published and still in the table")}
 		if p.Cleaned != nil {
-			e.Way = "cleanup has deleted rows of that time: " + withoutRows
+			e.HintText = "cleanup has deleted rows of that time: " + withoutRows
 		}
 		if p.Newer != nil {
-			e.Err, e.Way = fmt.Errorf("%w; %s are left out", e.Err, p.Newer), p.later()
+			e.Err, e.HintText = fmt.Errorf("%w; %s are left out", e.Err, p.Newer), p.later()
 		}
 		return e
 	}
@@ -375,12 +375,12 @@ func (r *replaying) refused() error {
 		case i.Compacted:
 			return &cli.Exit{
 				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key", name),
-				Way: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
+				HintText: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
 			}
 		case i.Unknown != nil:
 			return &cli.Exit{
 				Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", name, i.Unknown),
-				Way: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
+				HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
 			}
 		}
 	}

@@ -74,17 +74,17 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 		return outcome, nil
 	}
-	way := "go on with: walpost replay --resume " + shell.Quote(name)
+	hint := "go on with: walpost replay --resume " + shell.Quote(name)
 	if !resumable {
-		way = ""
+		hint = ""
 	}
 	if errors.Is(err, replay.ErrInterrupted) {
-		return "", &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), Way: way}
+		return "", &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), HintText: hint}
 	}
-	if hint := cli.Hint(err); hint != "" {
-		way = hint + "; then " + way
+	if first := cli.Hint(err); first != "" {
+		hint = first + "; then " + hint
 	}
-	return "", &cli.Exit{Code: cli.Failure, Err: err, Way: way}
+	return "", &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
 }
 
 // lockRun locks the run, so that two processes do not go on with it.
@@ -95,9 +95,9 @@ func (r *replaying) lockRun(ctx context.Context, name string) error {
 		return setupExit(pg.Describe(err))
 	}
 	if !ours {
-		e := &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), Way: "wait for it, or stop it"}
-		if who, way := pg.Holder(ctx, r.source.Conn, lock); who != "" {
-			e.Err, e.Way = fmt.Errorf("%w: %s", e.Err, who), way
+		e := &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), HintText: "wait for it, or stop it"}
+		if who, hint := pg.Holder(ctx, r.source.Conn, lock); who != "" {
+			e.Err, e.HintText = fmt.Errorf("%w: %s", e.Err, who), hint
 		}
 		return e
 	}

@@ -30,19 +30,19 @@ type fetched struct {
 	version   string // of Debezium; empty: not said
 }
 
-const connectorWay = "name the connector as http://HOST:8083/connectors/NAME; curl has to be able to read it from here"
+const connectorHint = "name the connector as http://HOST:8083/connectors/NAME; curl has to be able to read it from here"
 
 // fetchConnector asks Kafka Connect for a connector and its status, for the version of Debezium, and
 // for the converters of the worker. The options of those are not served.
 func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, cli.UsageError("not an address: "+err.Error(), connectorWay)
+		return nil, cli.UsageError("not an address: "+err.Error(), connectorHint)
 	}
 	base, name, ok := strings.Cut(u.Path, "/connectors/")
 	name = strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(name, "/"), "/config"), "/status")
 	if !ok || name == "" {
-		return nil, cli.UsageError(u.Redacted()+" does not name a connector", connectorWay)
+		return nil, cli.UsageError(u.Redacted()+" does not name a connector", connectorHint)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -58,7 +58,7 @@ func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 	}
 	var connector struct{ Config map[string]string }
 	if err := json.Unmarshal(f.connector, &connector); err != nil {
-		return nil, cli.UsageError(u.Redacted()+" does not answer as Kafka Connect does", connectorWay)
+		return nil, cli.UsageError(u.Redacted()+" does not answer as Kafka Connect does", connectorHint)
 	}
 	if status, err := ask(http.MethodGet, "/connectors/"+name+"/status", ""); err == nil {
 		f.state = connectorState(status)
@@ -141,7 +141,7 @@ func request(ctx context.Context, method string, u *url.URL, body string) ([]byt
 		if wrapped, ok := errors.AsType[*url.Error](err); ok {
 			err = wrapped.Err // its text has the address, with a password
 		}
-		return nil, cli.UsageError(u.Redacted()+": "+err.Error(), connectorWay)
+		return nil, cli.UsageError(u.Redacted()+": "+err.Error(), connectorHint)
 	}
 	defer answer.Body.Close()
 	content, err := io.ReadAll(io.LimitReader(answer.Body, 8<<20))
@@ -151,7 +151,7 @@ func request(ctx context.Context, method string, u *url.URL, body string) ([]byt
 	if answer.StatusCode != http.StatusOK {
 		var said struct{ Message string }
 		_ = json.Unmarshal(content, &said)
-		return nil, cli.UsageError(strings.TrimSpace(fmt.Sprintf("%s answers %s %s", u.Redacted(), answer.Status, said.Message)), connectorWay)
+		return nil, cli.UsageError(strings.TrimSpace(fmt.Sprintf("%s answers %s %s", u.Redacted(), answer.Status, said.Message)), connectorHint)
 	}
 	return content, nil
 }

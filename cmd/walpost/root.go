@@ -97,12 +97,12 @@ func noCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	way := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
+	hint := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
 	cmd.SuggestionsMinimumDistance = 2
 	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		way = fmt.Sprintf("did you mean %q?", cmd.CommandPath()+" "+near[0])
+		hint = fmt.Sprintf("did you mean %q?", cmd.CommandPath()+" "+near[0])
 	}
-	return cli.UsageError(fmt.Sprintf("unknown command %q", cmd.CommandPath()+" "+logging.Scrub(args[0])), way)
+	return cli.UsageError(fmt.Sprintf("unknown command %q", cmd.CommandPath()+" "+logging.Scrub(args[0])), hint)
 }
 
 // noArgs is the Args of a command that takes flags only.
@@ -117,16 +117,16 @@ func noArgs(cmd *cobra.Command, args []string) error {
 
 // flagError makes a usage error of what pflag reports.
 func flagError(cmd *cobra.Command, err error) error {
-	way := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
+	hint := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		if near, ok := config.Closest(unknown.GetSpecifiedName(), names); ok {
-			way = fmt.Sprintf("did you mean --%s?", near)
+			hint = fmt.Sprintf("did you mean --%s?", near)
 		}
 	}
-	return cli.UsageError(err.Error(), way)
+	return cli.UsageError(err.Error(), hint)
 }
 
 func newHelpCommand(root *cobra.Command) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -83,7 +83,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		return err
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
-	opt.Stdout, opt.ReadFile, opt.Way = a.stdout, a.readFile, a.given.way
+	opt.Stdout, opt.ReadFile, opt.CompleteHint = a.stdout, a.readFile, a.given.withFlags
 	instance, err := wire.New(opt)
 	if err != nil {
 		return startExit(err)

@@ -60,7 +60,7 @@ func (a *app) inShares(shares []string, do func() error) error {
 			list = problems{err}
 		}
 		for _, p := range list {
-			all = append(all, &problem{text: inShare(a.share) + p.Error(), way: cli.Hint(p)})
+			all = append(all, &problem{text: inShare(a.share) + p.Error(), hint: cli.Hint(p)})
 		}
 	}
 	if all == nil {

@@ -202,7 +202,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	}
 	return &cli.Exit{
 		Code: cli.Failure, Err: fmt.Errorf("slot %q is in use: %s", r.info.Name, who),
-		Way: "stop every relay of this slot, and run this again; a relay that runs moves the slot by itself",
+		HintText: "stop every relay of this slot, and run this again; a relay that runs moves the slot by itself",
 	}
 }
 

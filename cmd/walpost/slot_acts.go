@@ -71,16 +71,16 @@ func (r *slotRun) refuse(given string) error {
 	if given == "" || r.flags.skip || r.flags.gap || r.flags.plan {
 		return nil
 	}
-	way := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
+	hint := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
 	switch {
 	case r.noPublication && r.foreign:
-		way = "name the slot's publication with --publication, and they are counted; or give them up with --skip-undelivered --reason WHY"
+		hint = "name the slot's publication with --publication, and they are counted; or give them up with --skip-undelivered --reason WHY"
 	case r.noPublication:
-		way = `"walpost init" makes the publication again, and then ` + way
+		hint = `"walpost init" makes the publication again, and then ` + hint
 	case r.successor != "":
-		way = fmt.Sprintf("slot %q took the place of this one: run this again when its relay has published them; or give them up with --skip-undelivered --reason WHY", r.successor)
+		hint = fmt.Sprintf("slot %q took the place of this one: run this again when its relay has published them; or give them up with --skip-undelivered --reason WHY", r.successor)
 	}
-	return &cli.Exit{Code: cli.Decision, Err: errors.New("this would give up " + given), Way: way}
+	return &cli.Exit{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
 }
 
 func (r *slotRun) advance(ctx context.Context) error {
@@ -118,7 +118,7 @@ func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, 
 	}
 	return events, &cli.Exit{
 		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, plural(events, "event")),
-		Way: publish + `; or give them up with "walpost quarantine discard"; or leave them there with --skip-undelivered --reason WHY`,
+		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them there with --skip-undelivered --reason WHY`,
 	}
 }
 
@@ -239,9 +239,9 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 	}
 	if other != "" && !r.flags.skip {
 		return &cli.Exit{
-			Code: cli.Decision,
-			Err:  fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
-			Way:  `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
+			Code:     cli.Decision,
+			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
+			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
 		}
 	}
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {

@@ -96,7 +96,7 @@ func (a *app) status(cmd *cobra.Command) error {
 func (a *app) printStatus(s *statusView) error {
 	if a.json() {
 		r := s.report()
-		a.ways(r.Problems)
+		a.addFlags(r.Problems)
 		return cli.WriteJSON(a.stdout, r)
 	}
 	return s.print(a.stdout)
@@ -238,15 +238,15 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 
 // problem is a finding with what to do about it.
 type problem struct {
-	text, way string
-	passes    bool // with planned work, if that is the reason
+	text, hint string
+	passes     bool // with planned work, if that is the reason
 }
 
 func (p *problem) Error() string { return p.text }
-func (p *problem) Hint() string  { return p.way }
+func (p *problem) Hint() string  { return p.hint }
 
 func gapProblem(g checkpoint.Gap) *problem {
-	return &problem{text: g.String(), way: g.Hint()}
+	return &problem{text: g.String(), hint: g.Hint()}
 }
 
 // openGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
@@ -265,7 +265,7 @@ func openGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	}
 	return nil, &problem{
 		text: "it is not known whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables",
-		way:  "grant select on all tables in schema walpost to " + pg.QuoteIdent(conn.Config().User),
+		hint: "grant select on all tables in schema walpost to " + pg.QuoteIdent(conn.Config().User),
 	}, nil
 }
 
@@ -285,7 +285,7 @@ func (s *statusView) problems() problems {
 		list = append(list, s.noSource)
 	}
 	if errors.Is(s.slotErr, slot.ErrLost) || errors.Is(s.slotErr, slot.ErrNotFound) && s.hadSlot {
-		list = append(list, &problem{text: s.slotErr.Error(), way: cli.Hint(s.slotErr) + ". A relay ends without its slot: start it again when recover has made the slot"})
+		list = append(list, &problem{text: s.slotErr.Error(), hint: cli.Hint(s.slotErr) + ". A relay ends without its slot: start it again when recover has made the slot"})
 	} else if s.slotErr != nil {
 		list = append(list, s.slotErr)
 	}
@@ -294,7 +294,7 @@ func (s *statusView) problems() problems {
 	}
 	if s.live != nil && s.published != nil && s.publicationErr == nil && slot.MarkedName(s.live.publication) == s.published.Name {
 		if err := s.published.ChangedSince(s.live.publication); err != nil {
-			list = append(list, &problem{text: err.Error(), way: "the relay sees it at its next look (postgres.poll_interval), and notes what may be missing"})
+			list = append(list, &problem{text: err.Error(), hint: "the relay sees it at its next look (postgres.poll_interval), and notes what may be missing"})
 		}
 	}
 	if s.elsewhere != nil && (s.live == nil || text(s.live.Reason) != sink.Moved) { // else the relay says it itself, with what mends it
@@ -315,10 +315,10 @@ func (s *statusView) problems() problems {
 	for _, g := range s.gaps {
 		p := gapProblem(g)
 		if g.Requested && g.Read == 0 && s.info.Active && s.info.RestartPinner != nil {
-			p.way = olderText(s.info.RestartPinner)
+			p.hint = olderText(s.info.RestartPinner)
 		}
 		if s.elsewhere != nil {
-			p.way = `first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`
+			p.hint = `first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`
 		}
 		list = append(list, p)
 	}
@@ -327,7 +327,7 @@ func (s *statusView) problems() problems {
 		list = append(list, e)
 	}
 	if s.kafkaOnly.Events > 0 {
-		list = append(list, &problem{text: s.kafkaOnly.String(), way: checkpoint.KafkaOnlyHint})
+		list = append(list, &problem{text: s.kafkaOnly.String(), hint: checkpoint.KafkaOnlyHint})
 	}
 	if s.reused != nil {
 		list = append(list, s.reused)
@@ -336,26 +336,26 @@ func (s *statusView) problems() problems {
 		list = append(list, s.inDoubt)
 	}
 	if s.slotErr == nil && !s.info.Active {
-		way := `start "walpost run"; if it runs, its log says why it does not stream`
+		hint := `start "walpost run"; if it runs, its log says why it does not stream`
 		if s.live != nil {
-			way = "the instance that answers says why it does not stream, here or in its log"
+			hint = "the instance that answers says why it does not stream, here or in its log"
 		}
-		list = append(list, &problem{"slot \"" + s.info.Name + "\" is not active: nothing is relayed, and the WAL it holds grows", way, true})
+		list = append(list, &problem{"slot \"" + s.info.Name + "\" is not active: nothing is relayed, and the WAL it holds grows", hint, true})
 	}
 	if p := s.lateProblem(); p != nil {
 		list = append(list, p)
 	}
 	if s.info.SyncStandby {
-		list = append(list, &problem{text: slot.SyncStandbyText, way: slot.SyncStandbyWay})
+		list = append(list, &problem{text: slot.SyncStandbyText, hint: slot.SyncStandbyHint})
 	}
 	if s.info.WALStatus == "unreserved" {
 		list = append(list, &problem{
 			text: "slot \"" + s.info.Name + "\" holds more WAL than max_slot_wal_keep_size allows, and may be lost at the next checkpoint",
-			way:  "raise max_slot_wal_keep_size and reload the server, then let the relay catch up",
+			hint: "raise max_slot_wal_keep_size and reload the server, then let the relay catch up",
 		})
 	}
 	if s.wal.Stage >= guard.Urgent && (s.info.WALStatus != "unreserved" || s.wal.ByOther()) {
-		list = append(list, &problem{text: walText(s.info, &s.wal), way: s.wal.Hint(s.info)})
+		list = append(list, &problem{text: walText(s.info, &s.wal), hint: s.wal.Hint(s.info)})
 	}
 	list = append(list, standbyProblems(s.standbys)...)
 	return s.live.addTo(list)
@@ -366,13 +366,13 @@ func (s *statusView) lateProblem() *problem {
 	if s.late.IsZero() || s.live != nil && s.live.streaming || slot.OnlyPrinted(s.info) != nil || slot.Stranger(s.info) != nil {
 		return nil
 	}
-	way := "ask that relay why: "
+	hint := "ask that relay why: "
 	if s.live != nil {
-		way = "the instance that answers here only waits for the slot; ask the one that has it: "
+		hint = "the instance that answers here only waits for the slot; ask the one that has it: "
 	}
 	return &problem{
 		text:   fmt.Sprintf("events of slot %q wait: only what was committed before %s is known to be published", s.info.Name, s.late.UTC().Format(time.RFC3339)),
-		way:    way + holder(s.info) + `. "walpost status" tells it on that machine, and so does its log`,
+		hint:   hint + holder(s.info) + `. "walpost status" tells it on that machine, and so does its log`,
 		passes: true,
 	}
 }

@@ -31,23 +31,23 @@ func onlySlots(cmd *cobra.Command, cfg *config.Config) error {
 		return cli.UsageError("walpost "+name+" cannot tell when a row was written that has a mark: the mark changes the row",
 			"see \"A table that may not be altered\" in docs/polling.md")
 	}
-	way := ""
+	hint := ""
 	switch name {
 	case "slot", "guard":
-		way = `"walpost status" shows the cursor, which holds no WAL back`
+		hint = `"walpost status" shows the cursor, which holds no WAL back`
 	case "drain":
-		way = `"walpost run" publishes what waits, and "walpost status" tells when nothing does; SIGTERM ends it`
+		hint = `"walpost run" publishes what waits, and "walpost status" tells when nothing does; SIGTERM ends it`
 	case "peek":
-		way = `"walpost run --sink stdout" shows what comes, and takes nothing`
+		hint = `"walpost run --sink stdout" shows what comes, and takes nothing`
 	case "recover":
 		if f := cmd.Flags().Lookup("give-up"); f != nil && f.Changed {
 			return nil
 		}
-		way = checkpoint.Gap{Polled: true, Marks: wire.MarksOf(cfg)}.Hint()
+		hint = checkpoint.Gap{Polled: true, Marks: wire.MarksOf(cfg)}.Hint()
 	default:
 		return nil
 	}
-	return cli.UsageError("walpost "+name+" needs a replication slot, and source poll has none", way)
+	return cli.UsageError("walpost "+name+" needs a replication slot, and source poll has none", hint)
 }
 
 // forgottenSource is for a command that finds no slot. It is an error where a cursor has the slot's name, and the
@@ -158,7 +158,7 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 func (v *cursorView) show(a *app, found problems) error {
 	if a.json() {
 		r := v.report(found)
-		a.ways(r.Problems)
+		a.addFlags(r.Problems)
 		return cli.WriteJSON(a.stdout, r)
 	}
 	return v.print(a)
@@ -171,15 +171,15 @@ func (v *cursorView) problems() (list problems) {
 	}
 	if c == nil {
 		return append(list, &slot.Error{
-			Kind: slot.ErrTable, Text: fmt.Sprintf("there is no cursor %q", v.cfg.Postgres.Slot), Way: `run "walpost init --source poll", which makes it`,
+			Kind: slot.ErrTable, Text: fmt.Sprintf("there is no cursor %q", v.cfg.Postgres.Slot), HintText: `run "walpost init --source poll", which makes it`,
 		})
 	}
 	if !c.Held {
-		list = append(list, &problem{text: "no relay has the lease of the cursor: nothing is published", way: `start "walpost run --source poll"; if it runs, its log says why it does not poll`, passes: true})
+		list = append(list, &problem{text: "no relay has the lease of the cursor: nothing is published", hint: `start "walpost run --source poll"; if it runs, its log says why it does not poll`, passes: true})
 	} else if !v.since.IsZero() && v.at.Sub(v.since) > longWait && (v.live == nil || !v.live.streaming) {
 		list = append(list, &problem{
 			text: "events wait, the oldest since " + v.since.UTC().Format(time.RFC3339),
-			way:  "ask the relay that has the lease why, instance " + c.Owner + `: "walpost status" tells it on that machine, and so does its log`, passes: true,
+			hint: "ask the relay that has the lease why, instance " + c.Owner + `: "walpost status" tells it on that machine, and so does its log`, passes: true,
 		})
 	}
 	if v.gapsDenied != nil {
@@ -193,7 +193,7 @@ func (v *cursorView) problems() (list problems) {
 		list = append(list, e)
 	}
 	if v.kafkaOnly.Events > 0 {
-		list = append(list, &problem{text: v.kafkaOnly.String(), way: checkpoint.KafkaOnlyHint})
+		list = append(list, &problem{text: v.kafkaOnly.String(), hint: checkpoint.KafkaOnlyHint})
 	}
 	return v.live.addTo(list)
 }

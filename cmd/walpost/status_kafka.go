@@ -48,7 +48,7 @@ func (a *app) otherKafkaProblem(ctx context.Context, cfg *config.Config, info *s
 	return &problem{
 		text: fmt.Sprintf("the relay that has slot %q publishes to another Kafka cluster than this configuration names: to %s, and not to %s. It is %s on %s, PID %d in PostgreSQL",
 			info.Name, theirs, ours, info.HolderApplication, at, *info.ActivePID),
-		way: `stop that relay, and let one with this configuration run: it notes what its cluster lacks, and "walpost recover" publishes that. If the other cluster is the right one, correct kafka.brokers here`,
+		hint: `stop that relay, and let one with this configuration run: it notes what its cluster lacks, and "walpost recover" publishes that. If the other cluster is the right one, correct kafka.brokers here`,
 	}
 }
 
@@ -59,7 +59,7 @@ func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 		return setupExit(pg.Describe(err))
 	}
 	if p := a.otherKafkaProblem(ctx, cfg, info, theirs, fetchLive(ctx, cfg.Admin.Listen, info)); p != nil {
-		return &cli.Exit{Code: cli.Findings, Err: p, Way: p.way}
+		return &cli.Exit{Code: cli.Findings, Err: p, HintText: p.hint}
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 	}
 	return &cli.Exit{
 		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", cfg.Postgres.Slot, left.KafkaCluster, ours),
-		Way: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
+		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
 	}
 }
 

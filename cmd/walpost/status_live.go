@@ -55,7 +55,7 @@ type livePoison struct {
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
 
-	way string // empty: the hint of the relay
+	hint string // empty: the hint of the relay
 }
 
 // askInstance asks the running instance on this machine. It is nil when none
@@ -159,7 +159,7 @@ func (l *liveStatus) otherHolds(holds []admin.Hold) {
 		case text(h.Detail) != first:
 			l.holds = append(l.holds, h)
 		case l.Poison != nil:
-			l.Poison.way = text(h.Hint) // the relay's hint is that of its worst hold
+			l.Poison.hint = text(h.Hint) // the relay's hint is that of its worst hold
 		}
 		seen[h.Reason] = true
 	}
@@ -183,11 +183,11 @@ func (l *liveStatus) problems() problems {
 	if p := l.Poison; p != nil {
 		list = append(list, &problem{
 			text: fmt.Sprintf("event %s of table %s at %s cannot be published: %s", p.EventID, p.Table, p.CommitLSN, p.Reason),
-			way:  cmp.Or(p.way, text(l.Hint)),
+			hint: cmp.Or(p.hint, text(l.Hint)),
 		})
 	} else if l.Reason != nil && *l.Reason == "gap" {
 		if l.unwritten {
-			list = append(list, &problem{text: text(l.Detail), way: text(l.Hint)})
+			list = append(list, &problem{text: text(l.Detail), hint: text(l.Hint)})
 		}
 	} else if l.Reason != nil && l.State != string(relay.WaitingForSlot) { // a standby does what it is there for
 		what := "the relay does not publish: "
@@ -200,11 +200,11 @@ func (l *liveStatus) problems() problems {
 		list = append(list, &problem{what + orUnknown(text(l.Detail)), text(l.Hint), slices.Contains(explainedReasons, *l.Reason)})
 	}
 	for _, h := range l.holds {
-		list = append(list, &problem{text: "events wait: " + cmp.Or(text(h.Detail), h.Reason), way: text(h.Hint)})
+		list = append(list, &problem{text: "events wait: " + cmp.Or(text(h.Detail), h.Reason), hint: text(h.Hint)})
 	}
 	for _, trouble := range l.troubles {
 		if trouble != nil {
-			list = append(list, &problem{text: text(trouble.Detail), way: text(trouble.Hint)})
+			list = append(list, &problem{text: text(trouble.Detail), hint: text(trouble.Hint)})
 		}
 	}
 	return list

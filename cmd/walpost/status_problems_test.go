@@ -17,7 +17,7 @@ import (
 // contradict each other, and nothing is said twice.
 func TestStatusProblemsAgree(t *testing.T) {
 	t.Parallel()
-	gone := &slot.Error{Kind: slot.ErrPublication, Text: `publication "p" does not exist`, Way: "make it"}
+	gone := &slot.Error{Kind: slot.ErrPublication, Text: `publication "p" does not exist`, HintText: "make it"}
 	reason, detail, other := "publication", gone.Text, "the broker is away"
 	holding := func(detail string) *liveStatus {
 		return &liveStatus{State: "holding", Reason: &reason, Detail: &detail}
@@ -122,12 +122,12 @@ func TestStatusWithoutPostgres(t *testing.T) {
 // TestStatusOfMovedKafka: a relay that publishes, and whose addresses lead to another cluster now, is told of once, with its own hint.
 func TestStatusOfMovedKafka(t *testing.T) {
 	t.Parallel()
-	reason, detail, way := "kafka_moved", "kafka.brokers leads elsewhere", "restart"
+	reason, detail, hint := "kafka_moved", "kafka.brokers leads elsewhere", "restart"
 	s := &statusView{
 		info: &slot.Info{Name: "s", Exists: true, Active: true}, elsewhere: &problem{text: "the relay publishes to another Kafka cluster"},
-		live: &liveStatus{State: "streaming", streaming: true, Reason: &reason, Detail: &detail, Hint: &way},
+		live: &liveStatus{State: "streaming", streaming: true, Reason: &reason, Detail: &detail, Hint: &hint},
 	}
-	if found := s.problems(); len(found) != 1 || found[0].Error() != detail || cli.Hint(found[0]) != way {
+	if found := s.problems(); len(found) != 1 || found[0].Error() != detail || cli.Hint(found[0]) != hint {
 		t.Errorf("%v", found)
 	}
 }

@@ -74,10 +74,10 @@ type reportServer struct {
 	SystemID   *string `json:"system_id"`
 }
 
-// ways is way for the hints of a report.
-func (a *app) ways(list []reportProblem) {
+// addFlags is withFlags for the hints of a report.
+func (a *app) addFlags(list []reportProblem) {
 	for i := range list {
-		list[i].Hint = a.way(list[i].Hint)
+		list[i].Hint = a.withFlags(list[i].Hint)
 	}
 }
 

@@ -66,7 +66,7 @@ func standbyProblems(standbys []slot.OnStandby) (list problems) {
 		if !s.Usable {
 			text += "; a failover to it would lose the slot"
 		}
-		list = append(list, &problem{text: text, way: s.Way, passes: !s.HoldsWAL})
+		list = append(list, &problem{text: text, hint: s.HintText, passes: !s.HoldsWAL})
 	}
 	return list
 }

@@ -65,12 +65,12 @@ func (a *app) verdictWithout(cause error, all problems, m *checkpoint.Maintenanc
 
 // knownWithout are the problems that are known while PostgreSQL does not answer.
 func knownWithout(cause error, gaps []checkpoint.Gap, only checkpoint.KafkaOnlySummary, live *liveStatus) problems {
-	list := problems{&problem{text: cause.Error(), way: cli.Hint(cause), passes: true}}
+	list := problems{&problem{text: cause.Error(), hint: cli.Hint(cause), passes: true}}
 	for _, g := range gaps {
 		list = append(list, gapProblem(g))
 	}
 	if only.Events > 0 {
-		list = append(list, &problem{text: only.String(), way: checkpoint.KafkaOnlyHint})
+		list = append(list, &problem{text: only.String(), hint: checkpoint.KafkaOnlyHint})
 	}
 	return live.addTo(list)
 }

@@ -131,10 +131,10 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	}
 	for _, found := range plan.Findings {
 		if found.Level == takeover.LevelDecision {
-			return &cli.Exit{Code: cli.Decision, Err: errors.New(found.Text), Way: found.Way}
+			return &cli.Exit{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
 		}
 		if found.Level == takeover.LevelFinding {
-			a.warn(found.Text, found.Way)
+			a.warn(found.Text, found.HintText)
 		}
 	}
 	if err := await(cmd.Context(), release); err != nil {
@@ -330,7 +330,7 @@ func planExit(p *takeover.Plan) error {
 	for _, f := range p.Findings {
 		switch f.Level {
 		case takeover.LevelDecision:
-			return &cli.Exit{Code: cli.Decision, Err: errors.New("it takes a decision first: " + f.Text), Way: f.Way}
+			return &cli.Exit{Code: cli.Decision, Err: errors.New("it takes a decision first: " + f.Text), HintText: f.HintText}
 		case takeover.LevelFinding:
 			n := 0
 			for _, f := range p.Findings {
@@ -338,7 +338,7 @@ func planExit(p *takeover.Plan) error {
 					n++
 				}
 			}
-			return &cli.Exit{Code: cli.Findings, Err: errors.New("it can be done, with " + plural(n, "finding")), Way: "see the lines that begin with finding"}
+			return &cli.Exit{Code: cli.Findings, Err: errors.New("it can be done, with " + plural(n, "finding")), HintText: "see the lines that begin with finding"}
 		}
 	}
 	return nil

@@ -79,7 +79,7 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 		r.Result = map[takeover.Level]string{takeover.LevelDecision: "decision", takeover.LevelFinding: "findings"}[level]
 	}
 	for _, f := range p.Findings {
-		r.Findings = append(r.Findings, planFinding{string(f.Level), f.Text, f.Way})
+		r.Findings = append(r.Findings, planFinding{string(f.Level), f.Text, f.HintText})
 	}
 	if !p.FirstUnconfirmed.IsZero() {
 		r.Slot.FirstUnconfirmed = new(p.FirstUnconfirmed.UTC())
@@ -115,8 +115,8 @@ func writePlan(w io.Writer, p *takeover.Plan) error {
 			t.Row("")
 		}
 		t.Row(string(f.Level), f.Text)
-		if f.Way != "" {
-			t.Row("", f.Way)
+		if f.HintText != "" {
+			t.Row("", f.HintText)
 		}
 	}
 	if err := t.Flush(); err != nil {

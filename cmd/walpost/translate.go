@@ -42,7 +42,7 @@ func (a *app) foreign(d config.Debezium) ([]config.Value, []config.Warning, erro
 	var warnings []config.Warning
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			warnings = append(warnings, config.Warning{Text: e.Key + ": " + e.Does + "; " + e.Difference, Way: e.Way})
+			warnings = append(warnings, config.Warning{Text: e.Key + ": " + e.Does + "; " + e.Difference, HintText: e.HintText})
 		}
 	}
 	return values, warnings, nil
@@ -76,7 +76,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 		}
 		if probed == nil {
 			var fault error
-			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.way); fault != nil {
+			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.withFlags); fault != nil {
 				return nil, fault
 			}
 		}

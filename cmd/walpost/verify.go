@@ -210,20 +210,20 @@ func (a *app) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, 
 
 // verifyExit names what walpost's tables need to be read.
 func verifyExit(err error, conn *pgx.Conn) error {
-	way := ""
+	hint := ""
 	_, typed := errors.AsType[*slot.Error](err)
 	switch state := pg.SQLState(err); {
 	case typed: // it says what to do
 	case state == "42501":
 		role := pg.QuoteIdent(conn.Config().User)
-		way = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
+		hint = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
 	case state == "42P01" || state == "3F000" || state == "42703" || errors.Is(err, checkpoint.ErrNoStore):
-		way = `"walpost init" makes the tables, and upgrades old ones`
+		hint = `"walpost init" makes the tables, and upgrades old ones`
 	}
-	if way == "" {
+	if hint == "" {
 		return setupExit(err)
 	}
-	return &cli.Exit{Code: cli.Usage, Err: err, Way: way}
+	return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
 }
 
 // refilled says that "walpost recover" publishes what is missing, before anything else does.
@@ -476,17 +476,17 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 		out := verifiedJSON(r, refill, polls, text)
 		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, fingerprint(r)
 		for i := range out.Findings {
-			out.Findings[i].Mend = a.way(out.Findings[i].Mend)
+			out.Findings[i].Mend = a.withFlags(out.Findings[i].Mend)
 		}
 		if out.Replay != nil {
-			*out.Replay = a.way(*out.Replay)
+			*out.Replay = a.withFlags(*out.Replay)
 		}
 		err = cli.WriteJSON(a.stdout, out)
 	} else if err = a.say(text); err == nil && (gap || len(r.Findings) > 0) {
 		t := cli.NewTable(a.stdout)
 		t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 		for _, g := range gaps {
-			t.Row("gap", "", "", "", "", g.String(), a.way(mendGap(g)))
+			t.Row("gap", "", "", "", "", g.String(), a.withFlags(mendGap(g)))
 		}
 		for i := range r.Findings {
 			f := &r.Findings[i]
@@ -505,10 +505,10 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 			if f.Kind == verify.Unbalanced {
 				id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 			}
-			t.Row(string(f.Kind), f.Topic, partition, offset, printable([]byte(f.Key)), id, a.way(mendFinding(f, refill, polls)))
+			t.Row(string(f.Kind), f.Topic, partition, offset, printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, polls)))
 		}
 		err = t.Flush()
-		if again := a.way(replayFound(r, refill)); err == nil && again != "" {
+		if again := a.withFlags(replayFound(r, refill)); err == nil && again != "" {
 			what, n := "what is missing or wrong, behind what the topics have", int64(0)
 			for k, of := range r.Counts {
 				if k.Replays() {

@@ -36,19 +36,19 @@ type dayLine struct {
 // verifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
 // --from, the first day is the oldest one of the file, or else the last whole day.
 func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) error {
-	const way = "name a file that this user may write, and that only --daily has written"
+	const hint = "name a file that this user may write, and that only --daily has written"
 	ours, err := whoseDays(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	file, err := os.OpenFile(f.daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
 	if err != nil {
-		return cli.UsageError("--daily: "+err.Error(), way)
+		return cli.UsageError("--daily: "+err.Error(), hint)
 	}
 	defer file.Close() // each line was synced
 	proven, err := readDays(file, &ours)
 	if err != nil {
-		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), way)
+		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), hint)
 	}
 	end := opt.To.UTC().Truncate(oneDay)
 	first := end.Add(-oneDay)
@@ -92,7 +92,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	if open > 0 {
 		return &cli.Exit{
 			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, plural(open, "day")),
-			Way: "mend the findings, and run this again; where nothing mends them, begin behind that day with --from",
+			HintText: "mend the findings, and run this again; where nothing mends them, begin behind that day with --from",
 		}
 	}
 	cli.PrintNote(a.stderr, "all days from "+days+" are proven; "+f.daily+" has their fingerprints")
@@ -134,7 +134,7 @@ func dayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	}
 	return &cli.Exit{
 		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
-		Way: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
+		HintText: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
 	}
 }
 

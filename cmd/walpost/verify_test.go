@@ -27,8 +27,8 @@ func TestVerifyBesideAGap(t *testing.T) {
 func TestMendWithoutSlot(t *testing.T) {
 	t.Parallel()
 	for _, polls := range []bool{false, true} {
-		if way := mendFinding(&verify.Finding{Kind: verify.Pending}, false, polls); strings.Contains(way, "drain") == polls {
-			t.Errorf("polls %t: %s", polls, way)
+		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, polls); strings.Contains(hint, "drain") == polls {
+			t.Errorf("polls %t: %s", polls, hint)
 		}
 	}
 }

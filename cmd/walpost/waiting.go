@@ -27,7 +27,7 @@ type waiting struct {
 }
 
 // newWaiting listens at admin.listen until end is called.
-func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, way func(hint string) string) (*waiting, error) {
+func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, complete func(hint string) string) (*waiting, error) {
 	now := time.Now()
 	w := &waiting{name: cfg.Postgres.Slot, started: now, since: now, stop: func() {}}
 	if cfg.Admin.Listen == "" {
@@ -35,7 +35,7 @@ func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, way fu
 	}
 	server, err := admin.New(admin.Options{
 		Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Live: func() error { return nil },
-		Metrics: metrics.New(metrics.Options{Slot: w.name, Version: version, Revision: revision}), Log: log, Way: way,
+		Metrics: metrics.New(metrics.Options{Slot: w.name, Version: version, Revision: revision}), Log: log, CompleteHint: complete,
 	})
 	if err != nil {
 		return nil, err

@@ -26,15 +26,15 @@ const (
 	grace    = time.Second // of answers under way at the end
 )
 
-// Options of a Server; all but Log, Way, WALGuard and Shares are required.
+// Options of a Server; all but Log, HintText, WALGuard and Shares are required.
 type Options struct {
-	Listen   string // host:port; an empty host is every address
-	Snapshot func() relay.Snapshot
-	Live     func() error // nil when the loops turn
-	Metrics  *metrics.Metrics
-	Log      *zap.Logger
-	Way      func(hint string) string // completes the commands in a hint; nil: they stay
-	WALGuard func() *WALGuard
+	Listen       string // host:port; an empty host is every address
+	Snapshot     func() relay.Snapshot
+	Live         func() error // nil when the loops turn
+	Metrics      *metrics.Metrics
+	Log          *zap.Logger
+	CompleteHint func(hint string) string // completes the commands in a hint; nil: they stay
+	WALGuard     func() *WALGuard
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
 	// gives each to Observe.
 	Shares map[string]func() relay.Snapshot
@@ -82,8 +82,8 @@ func New(opt Options) (*Server, error) {
 		snapshot: &singleflight.Query[relay.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
 		shares:   make(map[string]*singleflight.Query[relay.Snapshot]),
 	}
-	if opt.Way == nil {
-		s.opt.Way = asIs
+	if opt.CompleteHint == nil {
+		s.opt.CompleteHint = asIs
 	}
 	for name, snapshot := range opt.Shares {
 		s.shares[name] = &singleflight.Query[relay.Snapshot]{Ask: snapshot, Timeout: patience}

@@ -53,7 +53,7 @@ func TestHintsAreComplete(t *testing.T) {
 	snapshot.HeadersErr = snapshot.Sink.Holds[0].Err
 	snapshot.CleanupErr, snapshot.ClockErr = snapshot.Sink.Holds[0].Err, snapshot.Sink.Holds[0].Err
 	s := setup(t, snapshot, nil)
-	s.opt.Way = func(hint string) string { return hint + " of orders" }
+	s.opt.CompleteHint = func(hint string) string { return hint + " of orders" }
 	for path, want := range map[string]int{"/readyz": 1, "/status.json": 5} {
 		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, ` of orders"`) != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)

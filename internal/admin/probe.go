@@ -82,7 +82,7 @@ func (s *Server) ready(r *http.Request) (int, any) {
 		body.Reason = text(string(snapshot.State))
 	}
 	if s.isLocal(r) {
-		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.Way(snapshot.Hint)), MaintenanceFrom(snapshot.Maintenance)
+		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(s.opt.CompleteHint(snapshot.Hint)), MaintenanceFrom(snapshot.Maintenance)
 	}
 	if !body.Ready {
 		return http.StatusServiceUnavailable, body
@@ -101,7 +101,7 @@ func (s *Server) status(r *http.Request) (int, any) {
 	if !ok {
 		return http.StatusServiceUnavailable, map[string]any{"error": locked}
 	}
-	status := StatusFrom(snapshot, s.opt.Way)
+	status := StatusFrom(snapshot, s.opt.CompleteHint)
 	if s.opt.WALGuard != nil {
 		status.WALGuard = s.opt.WALGuard()
 	}

@@ -199,11 +199,11 @@ type Hold struct {
 }
 
 // StatusFrom a snapshot. The hints pass way.
-func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
+func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 	out := Status{
 		At: s.At.UTC(), StartedAt: s.StartedAt.UTC(), Instance: s.Instance,
 		State: string(s.State), Since: s.Since.UTC(), Ready: s.Ready, StandbyReady: s.StandbyReady,
-		Reason: text(s.Reason), Detail: text(s.Detail), Hint: text(way(s.Hint)),
+		Reason: text(s.Reason), Detail: text(s.Detail), Hint: text(complete(s.Hint)),
 		LagExact: s.AgeExact,
 		Slot:     ownSlot(s),
 		Positions: Positions{
@@ -253,16 +253,16 @@ func StatusFrom(s relay.Snapshot, way func(hint string) string) Status {
 	}
 	out.Maintenance = MaintenanceFrom(s.Maintenance)
 	if s.CleanupErr != nil {
-		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(way(cli.Hint(s.CleanupErr)))}
+		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(complete(cli.Hint(s.CleanupErr)))}
 	}
 	if s.ClockErr != nil {
-		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(way(cli.Hint(s.ClockErr)))}
+		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(complete(cli.Hint(s.ClockErr)))}
 	}
 	if s.HeadersErr != nil {
-		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(way(cli.Hint(s.HeadersErr)))}
+		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(complete(cli.Hint(s.HeadersErr)))}
 	}
 	for i := range s.Sink.Holds {
-		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], way))
+		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], complete))
 	}
 	return out
 }
@@ -320,14 +320,14 @@ func MaintenanceFrom(m *checkpoint.Maintenance) *Maintenance {
 	return &Maintenance{m.Since.UTC(), m.Until.UTC(), clip(m.Reason), m.By}
 }
 
-func hold(h *sink.Hold, way func(string) string) Hold {
+func hold(h *sink.Hold, complete func(string) string) Hold {
 	out := Hold{
 		Topic: text(h.Topic), Partition: partition(h.Partition), Class: h.Class.String(), Reason: h.Reason,
 		Since: h.Since.UTC(), Attempts: h.Attempts,
 	}
 	if h.Err != nil {
 		out.Detail = text(h.Err.Error())
-		out.Hint = text(way(cli.Hint(h.Err)))
+		out.Hint = text(complete(cli.Hint(h.Err)))
 	}
 	return out
 }

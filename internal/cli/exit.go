@@ -14,9 +14,9 @@ const (
 
 // Exit gives an error an exit code and a hint. Fill Err.
 type Exit struct {
-	Code int
-	Err  error
-	Way  string // the hint; empty leaves that of Err
+	Code     int
+	Err      error
+	HintText string // the hint; empty leaves that of Err
 }
 
 func (e *Exit) Error() string { return e.Err.Error() }
@@ -29,15 +29,15 @@ func (e *Exit) ExitCode() int { return e.Code }
 
 // Hint is the line printed below the error.
 func (e *Exit) Hint() string {
-	if e.Way != "" {
-		return e.Way
+	if e.HintText != "" {
+		return e.HintText
 	}
 	return Hint(e.Err)
 }
 
 // UsageError is an Exit for a command line that does not do.
-func UsageError(text, way string) error {
-	return &Exit{Code: Usage, Err: errors.New(text), Way: way}
+func UsageError(text, hint string) error {
+	return &Exit{Code: Usage, Err: errors.New(text), HintText: hint}
 }
 
 // ExitCode is that of the outermost error that has one, and Failure where none

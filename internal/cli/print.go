@@ -11,37 +11,37 @@ import (
 )
 
 // PrintError writes the two lines of an error, or of each one in a list. The
-// texts pass scrub, and the hints way before; both may be nil.
-func PrintError(w io.Writer, err error, scrub, way func(string) string) {
+// texts pass scrub, and the hints pass complete before; both may be nil.
+func PrintError(w io.Writer, err error, scrub, complete func(string) string) {
 	if err == nil {
 		return
 	}
 	if scrub == nil {
 		scrub = func(s string) string { return s }
 	}
-	if way == nil {
-		way = func(s string) string { return s }
+	if complete == nil {
+		complete = func(s string) string { return s }
 	}
 	var list interface{ Errors() []error }
 	if errors.As(err, &list) {
 		for _, each := range list.Errors() {
-			PrintError(w, each, scrub, way)
+			PrintError(w, each, scrub, complete)
 		}
 		return
 	}
-	printLines(w, "error", scrub(err.Error()), scrub(way(Hint(err))))
+	printLines(w, "error", scrub(err.Error()), scrub(complete(Hint(err))))
 }
 
 // PrintWarning writes a warning like an error.
-func PrintWarning(w io.Writer, text, way string) { printLines(w, "warning", text, way) }
+func PrintWarning(w io.Writer, text, hint string) { printLines(w, "warning", text, hint) }
 
 // PrintNote writes what happens, for a command that takes long.
 func PrintNote(w io.Writer, text string) { printLines(w, "note", text, "") }
 
-func printLines(w io.Writer, kind, text, way string) {
+func printLines(w io.Writer, kind, text, hint string) {
 	fmt.Fprintf(w, "%s: %s\n", kind, Cut(oneLine(text)))
-	if way != "" {
-		fmt.Fprintf(w, "hint: %s\n", Cut(oneLine(way)))
+	if hint != "" {
+		fmt.Fprintf(w, "hint: %s\n", Cut(oneLine(hint)))
 	}
 }
 

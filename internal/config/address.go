@@ -10,7 +10,7 @@ import (
 
 const (
 	defaultBrokerPort = "9092"
-	brokerWay         = "write host:port, such as kafka-1:9092 or [::1]:9092"
+	brokerHint        = "write host:port, such as kafka-1:9092 or [::1]:9092"
 )
 
 func (l *loader) checkBrokers() {
@@ -28,7 +28,7 @@ func (l *loader) checkBrokers() {
 	for i, b := range brokers {
 		address, bad := parseBroker(b)
 		if bad != nil {
-			l.failAt(name, bad.what, bad.way)
+			l.failAt(name, bad.what, bad.hint)
 			continue
 		}
 		brokers[i] = address
@@ -39,10 +39,10 @@ func (l *loader) checkBrokers() {
 func parseBroker(text string) (string, *fault) {
 	if scheme, _, ok := strings.Cut(text, "://"); ok {
 		return "", &fault{fmt.Sprintf("a broker has no scheme such as %s://", scheme),
-			brokerWay + "; TLS is kafka.tls.enabled, a login is kafka.sasl"}
+			brokerHint + "; TLS is kafka.tls.enabled, a login is kafka.sasl"}
 	}
 	if strings.ContainsAny(text, "@/ ") {
-		return "", &fault{"a broker is a host and a port, nothing else", brokerWay + "; a login is kafka.sasl"}
+		return "", &fault{"a broker is a host and a port, nothing else", brokerHint + "; a login is kafka.sasl"}
 	}
 	if addr, err := netip.ParseAddr(text); err == nil && addr.Is6() {
 		return "", &fault{quote(text) + " is an IPv6 address without brackets", "write [" + text + "]:" + defaultBrokerPort}
@@ -52,15 +52,15 @@ func parseBroker(text string) (string, *fault) {
 		host, port, err = net.SplitHostPort(text + ":" + defaultBrokerPort)
 	}
 	if err != nil || host == "" {
-		return "", &fault{quote(text) + " is not a broker address", brokerWay}
+		return "", &fault{quote(text) + " is not a broker address", brokerHint}
 	}
 	if strings.Contains(host, ":") {
 		if _, err := netip.ParseAddr(host); err != nil {
-			return "", &fault{quote(text) + " is not a broker address", brokerWay}
+			return "", &fault{quote(text) + " is not a broker address", brokerHint}
 		}
 	}
 	if !validPort(port, 1) {
-		return "", &fault{quote(text) + " has no port from 1 to 65535", brokerWay}
+		return "", &fault{quote(text) + " has no port from 1 to 65535", brokerHint}
 	}
 	return net.JoinHostPort(host, port), nil
 }

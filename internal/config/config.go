@@ -180,6 +180,6 @@ type Log struct {
 
 // Warning is a line for stderr, with what to do about it.
 type Warning struct {
-	Text string
-	Way  string
+	Text     string
+	HintText string
 }

@@ -21,7 +21,7 @@ func (l *loader) checkDSN() {
 	}
 	conn, err := pg.ParseDSN(l.cfg.Postgres.DSN)
 	if e, ok := errors.AsType[*pg.Error](err); ok {
-		l.failAt(name, e.Text, e.Way)
+		l.failAt(name, e.Text, e.HintText)
 		return
 	} else if err != nil {
 		l.failAt(name, err.Error(), "")

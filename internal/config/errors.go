@@ -8,14 +8,14 @@ const exitCode = 2
 // Error is one fault of the configuration: what is wrong, and what to do.
 // Neither line holds a secret.
 type Error struct {
-	Text string
-	Way  string
+	Text     string
+	HintText string
 }
 
 func (e *Error) Error() string { return e.Text }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // ExitCode is that of a usage or configuration error.
 func (e *Error) ExitCode() int { return exitCode }
@@ -46,5 +46,5 @@ func (es Errors) ExitCode() int { return exitCode }
 // fault is an Error that does not know yet where its value came from.
 type fault struct {
 	what string
-	way  string
+	hint string
 }

@@ -149,15 +149,15 @@ func environment(list []string) map[string]string {
 	return env
 }
 
-func (l *loader) fail(what, way string) {
-	l.errs = append(l.errs, &Error{Text: what, Way: way})
+func (l *loader) fail(what, hint string) {
+	l.errs = append(l.errs, &Error{Text: what, HintText: hint})
 }
 
 func (l *loader) needs(n Need) bool { return l.src.Need&n != 0 && !l.needless }
 
 // failAt reports a fault of the option's value, where the value came from.
-func (l *loader) failAt(name, what, way string) {
-	l.fail(l.place(name)+": "+what, way)
+func (l *loader) failAt(name, what, hint string) {
+	l.fail(l.place(name)+": "+what, hint)
 	l.spoil(name)
 }
 
@@ -240,7 +240,7 @@ func (l *loader) option(o *Option) {
 		return
 	}
 	if bad := parseText(at, o.Default); bad != nil {
-		l.failAt(o.Name, bad.what, bad.way) // a test sees to it that this cannot be
+		l.failAt(o.Name, bad.what, bad.hint) // a test sees to it that this cannot be
 	}
 }
 
@@ -323,7 +323,7 @@ func (l *loader) parse(o *Option, at any, text string) {
 		return
 	}
 	if bad := parseText(at, text); bad != nil {
-		l.failAt(o.Name, bad.what, bad.way)
+		l.failAt(o.Name, bad.what, bad.hint)
 	}
 }
 
@@ -358,7 +358,7 @@ func (l *loader) secret(o *Option, at any, path, origin, place string) {
 		return
 	}
 	if bad := parseText(at, text); bad != nil {
-		l.failAt(o.Name, "the file's content is not valid", bad.way)
+		l.failAt(o.Name, "the file's content is not valid", bad.hint)
 	}
 }
 

@@ -15,7 +15,7 @@ func (l *loader) checkMessages() {
 		l.failAt("source", "a Debezium connector says itself what it reads", "remove one of the two")
 		return
 	}
-	const way = "remove it, or take source slot, which reads a table"
+	const hint = "remove it, or take source slot, which reads a table"
 	for _, it := range []struct {
 		name string
 		set  bool
@@ -30,7 +30,7 @@ func (l *loader) checkMessages() {
 		{"topic", strings.Contains(c.Topic, "<table>"), "with source message an event has no <table>"},
 	} {
 		if it.set && !l.bad[it.name] {
-			l.failAt(it.name, it.why, way)
+			l.failAt(it.name, it.why, hint)
 		}
 	}
 	c.Postgres.Tables = nil

@@ -79,7 +79,7 @@ func (o *Option) fileFlag() string { return o.Flag + "-file" }
 func (o *Option) fileEnv() string  { return o.Env() + "_FILE" }
 
 // refused are keys that look like options and are none, with the reason.
-func refused(name string) (way string, ok bool) {
+func refused(name string) (hint string, ok bool) {
 	switch name {
 	case "kafka.acks":
 		return "walpost always waits for all in-sync replicas (acks=all) and nothing weaker exists; remove the key", true

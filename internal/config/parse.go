@@ -9,8 +9,8 @@ import (
 func quote(s string) string { return strconv.Quote(s) }
 
 const (
-	durationWay = "write a number with a unit: 500ms, 10s, 2m"
-	pairsWay    = "write name=value, such as min.insync.replicas=2"
+	durationHint = "write a number with a unit: 500ms, 10s, 2m"
+	pairsHint    = "write name=value, such as min.insync.replicas=2"
 )
 
 // parseText puts a value from a flag, the environment or the table of defaults
@@ -56,7 +56,7 @@ func parseText(at any, text string) *fault {
 func parseDuration(text string) (time.Duration, *fault) {
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, &fault{quote(text) + " is not a duration", durationWay}
+		return 0, &fault{quote(text) + " is not a duration", durationHint}
 	}
 	return d, nil
 }
@@ -94,7 +94,7 @@ func parsePairs(text string) (map[string]string, *fault) {
 			pairs[last] += "," + strings.TrimSpace(part)
 		case strings.TrimSpace(part) == "":
 		default:
-			return nil, &fault{quote(part) + " is not a setting", pairsWay}
+			return nil, &fault{quote(part) + " is not a setting", pairsHint}
 		}
 	}
 	if len(pairs) == 0 {

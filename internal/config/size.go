@@ -33,14 +33,14 @@ func (s Size) String() string {
 	return strconv.FormatInt(int64(s), 10)
 }
 
-const sizeWay = "write a number of bytes, or one with a unit: 1000000, 16MB, 32MiB"
+const sizeHint = "write a number of bytes, or one with a unit: 1000000, 16MB, 32MiB"
 
 func parseSize(text string) (Size, *fault) {
 	digits, suffix := strings.TrimSpace(text), ""
 	if i := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' }); i >= 0 {
 		digits, suffix = digits[:i], strings.TrimSpace(digits[i:])
 	}
-	bad := &fault{quote(text) + " is not a size", sizeWay}
+	bad := &fault{quote(text) + " is not a size", sizeHint}
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
 		return 0, bad

@@ -82,11 +82,11 @@ func (c *Columns) fields() []columnField {
 	}
 }
 
-const tableWay = `write schema.table; a name with a dot or a comma in it goes in double quotes: sales."out.box"`
+const tableHint = `write schema.table; a name with a dot or a comma in it goes in double quotes: sales."out.box"`
 
 // parseTable reads schema.table or table, each part plain or in double quotes.
 func parseTable(text string) (Table, *fault) {
-	bad := &fault{quote(text) + " is not a table name", tableWay}
+	bad := &fault{quote(text) + " is not a table name", tableHint}
 	var parts []string
 	rest := strings.TrimSpace(text)
 	for {

@@ -50,11 +50,11 @@ func (l *loader) checkOne(o *Option, at any) {
 	switch p := at.(type) {
 	case *time.Duration:
 		if *p < 0 || *p == 0 && l.set(o.Name) {
-			l.failAt(o.Name, "must be more than zero, is "+formatDuration(*p), durationWay)
+			l.failAt(o.Name, "must be more than zero, is "+formatDuration(*p), durationHint)
 		}
 	case *Size:
 		if *p < 0 || *p == 0 && l.set(o.Name) {
-			l.failAt(o.Name, "must be more than zero, is "+p.String(), sizeWay)
+			l.failAt(o.Name, "must be more than zero, is "+p.String(), sizeHint)
 		}
 	case *string:
 		l.checkEnum(o, p)
@@ -71,11 +71,11 @@ func (l *loader) checkEnum(o *Option, p *string) {
 			return
 		}
 	}
-	way := "one of " + strings.Join(o.Enum, ", ")
+	hint := "one of " + strings.Join(o.Enum, ", ")
 	if near, ok := Closest(*p, o.Enum); ok {
-		way = fmt.Sprintf("did you mean %q?", near)
+		hint = fmt.Sprintf("did you mean %q?", near)
 	}
-	l.failAt(o.Name, "unknown value "+quote(*p), way)
+	l.failAt(o.Name, "unknown value "+quote(*p), hint)
 }
 
 // set says whether an option has a value of its own, good or bad.
@@ -96,7 +96,7 @@ func (l *loader) checkPostgres() {
 	}
 	if !l.bad["postgres.publication"] {
 		if bad := checkName(p.Publication); bad != nil {
-			l.failAt("postgres.publication", bad.what, bad.way)
+			l.failAt("postgres.publication", bad.what, bad.hint)
 		}
 	}
 	if !l.bad["postgres.status_interval"] && p.StatusInterval > maxStatusInterval {
@@ -203,8 +203,8 @@ func (l *loader) checkSASL() {
 	}
 }
 
-func (l *loader) warn(text, way string) {
-	l.cfg.Warnings = append(l.cfg.Warnings, Warning{Text: text, Way: way})
+func (l *loader) warn(text, hint string) {
+	l.cfg.Warnings = append(l.cfg.Warnings, Warning{Text: text, HintText: hint})
 }
 
 func (l *loader) checkTopics() {
@@ -259,7 +259,7 @@ func (l *loader) checkRetention() {
 	}
 	if r.TimeColumn != "" && !l.bad["retention.time_column"] {
 		if bad := checkName(r.TimeColumn); bad != nil {
-			l.failAt("retention.time_column", bad.what, bad.way)
+			l.failAt("retention.time_column", bad.what, bad.hint)
 		}
 	}
 }

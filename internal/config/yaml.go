@@ -24,8 +24,8 @@ type file struct {
 	errs   Errors
 }
 
-func (f *file) fail(line int, what, way string) {
-	f.errs = append(f.errs, &Error{Text: fmt.Sprintf("%s:%d: %s", f.path, line, what), Way: way})
+func (f *file) fail(line int, what, hint string) {
+	f.errs = append(f.errs, &Error{Text: fmt.Sprintf("%s:%d: %s", f.path, line, what), HintText: hint})
 }
 
 // parseFile reads the structure of the file: every key must be that of an
@@ -56,7 +56,7 @@ func parseFile(path string, data []byte, options []Option) *file {
 // syntax reports what the YAML parser found. Its text can quote the file in
 // one case: an unknown alias, which a password with a * in front looks like.
 func (f *file) syntax(err error, data []byte) {
-	const way = "check indentation and quotes; a value with : or # in it goes in quotes"
+	const hint = "check indentation and quotes; a value with : or # in it goes in quotes"
 	if m := regexp.MustCompile(`unknown anchor '(.*)' referenced`).FindStringSubmatch(err.Error()); m != nil {
 		before, _, _ := bytes.Cut(data, []byte("*"+m[1]))
 		f.fail(1+bytes.Count(before, []byte("\n")), "a value begins with *, which YAML takes for an alias", "put the value in quotes")
@@ -70,7 +70,7 @@ func (f *file) syntax(err error, data []byte) {
 	if m[1] != "" {
 		place += ":" + m[1]
 	}
-	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], Way: way})
+	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], HintText: hint})
 }
 
 // section reads the keys below prefix, which is "" or ends in a dot.
@@ -118,8 +118,8 @@ func lookup(options []Option, name string) keyKind {
 
 func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
 	name := prefix + key.Value
-	if way, ok := refused(name); ok {
-		f.fail(key.Line, name+" cannot be set", way)
+	if hint, ok := refused(name); ok {
+		f.fail(key.Line, name+" cannot be set", hint)
 		return
 	}
 	var siblings, leaves []string
@@ -136,18 +136,18 @@ func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
 		leaves = append(leaves, leaf)
 		byLeaf[leaf] = full
 	}
-	way := "see \"walpost config reference\" for all keys"
+	hint := "see \"walpost config reference\" for all keys"
 	if s, ok := Closest(key.Value, siblings); ok {
-		way = fmt.Sprintf("did you mean %q?", prefix+s)
+		hint = fmt.Sprintf("did you mean %q?", prefix+s)
 	} else if s, ok := Closest(key.Value, leaves); ok {
-		way = fmt.Sprintf("did you mean %q?", byLeaf[s])
+		hint = fmt.Sprintf("did you mean %q?", byLeaf[s])
 	}
 	if secret {
 		f.fail(key.Line, fmt.Sprintf("unknown key at column %d; it is not shown, because it may be a part of a password", key.Column),
-			way+` (YAML needs a space after ":", and quotes around a value with ",")`)
+			hint+` (YAML needs a space after ":", and quotes around a value with ",")`)
 		return
 	}
-	f.fail(key.Line, fmt.Sprintf("unknown key %q", name), way)
+	f.fail(key.Line, fmt.Sprintf("unknown key %q", name), hint)
 }
 
 // noKey says that a key looks like a piece of a value, as in {password:a} or {password: a,b}.

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const quoteWay = "write text; in quotes if it looks like a number, a date, true or false"
+const quoteHint = "write text; in quotes if it looks like a number, a date, true or false"
 
 // value puts a node in the place of an option's value.
 func (f *file) value(name string, at any, n *yaml.Node) {
@@ -26,40 +26,40 @@ func (f *file) value(name string, at any, n *yaml.Node) {
 	case *int:
 		f.scalar(name, "a whole number", "write digits only, without quotes", at, n, "!!int")
 	case *Size:
-		f.scalar(name, "a size", sizeWay, at, n, "!!int", "!!str")
+		f.scalar(name, "a size", sizeHint, at, n, "!!int", "!!str")
 	case *time.Duration:
-		f.scalar(name, "a duration", durationWay, at, n, "!!str")
+		f.scalar(name, "a duration", durationHint, at, n, "!!str")
 	}
 }
 
 // scalar reads a value of one of the tags by its text, as a flag is read.
-func (f *file) scalar(name, expected, way string, at any, n *yaml.Node, tags ...string) {
+func (f *file) scalar(name, expected, hint string, at any, n *yaml.Node, tags ...string) {
 	if n.Kind == yaml.ScalarNode {
 		for _, tag := range tags {
 			if n.ShortTag() != tag {
 				continue
 			}
 			if bad := parseText(at, n.Value); bad != nil {
-				f.fail(n.Line, name+": "+bad.what, bad.way)
+				f.fail(n.Line, name+": "+bad.what, bad.hint)
 			}
 			return
 		}
 	}
-	f.fail(n.Line, fmt.Sprintf("%s: expected %s, found %s", name, expected, found(n)), way)
+	f.fail(n.Line, fmt.Sprintf("%s: expected %s, found %s", name, expected, found(n)), hint)
 }
 
 func (f *file) text(name string, n *yaml.Node, at *string) bool {
 	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" {
-		f.fail(n.Line, fmt.Sprintf("%s: expected text, found %s", name, found(n)), quoteWay)
+		f.fail(n.Line, fmt.Sprintf("%s: expected text, found %s", name, found(n)), quoteHint)
 		return false
 	}
 	*at = n.Value
 	return true
 }
 
-func (f *file) list(name, way string, n *yaml.Node, each func(name string, item *yaml.Node)) {
+func (f *file) list(name, hint string, n *yaml.Node, each func(name string, item *yaml.Node)) {
 	if n.Kind != yaml.SequenceNode {
-		f.fail(n.Line, fmt.Sprintf("%s: expected a list, found %s", name, found(n)), way)
+		f.fail(n.Line, fmt.Sprintf("%s: expected a list, found %s", name, found(n)), hint)
 		return
 	}
 	if len(n.Content) == 0 {
@@ -98,8 +98,8 @@ func (f *file) pairs(name string, n *yaml.Node) map[string]string {
 
 func (f *file) tables(name string, n *yaml.Node) []Table {
 	var tables []Table
-	way := "write a list: tables: [public.outbox_events]"
-	f.list(name, way, n, func(name string, item *yaml.Node) {
+	hint := "write a list: tables: [public.outbox_events]"
+	f.list(name, hint, n, func(name string, item *yaml.Node) {
 		var t Table
 		if item.Kind == yaml.MappingNode {
 			t = f.table(name, item)
@@ -118,7 +118,7 @@ func (f *file) tableName(name string, n *yaml.Node) Table {
 	}
 	t, bad := parseTable(text)
 	if bad != nil {
-		f.fail(n.Line, name+": "+bad.what, bad.way)
+		f.fail(n.Line, name+": "+bad.what, bad.hint)
 	}
 	return t
 }
@@ -135,8 +135,8 @@ func (f *file) table(name string, n *yaml.Node) Table {
 		case "columns":
 			f.columns(at, value, &t.Columns)
 		case "headers":
-			way := "write a list: headers: [tenant, trace_id]"
-			f.list(at, way, value, func(name string, item *yaml.Node) {
+			hint := "write a list: headers: [tenant, trace_id]"
+			f.list(at, hint, value, func(name string, item *yaml.Node) {
 				t.Headers = append(t.Headers, f.header(name, item))
 			})
 		default:
@@ -218,16 +218,16 @@ func (f *file) column(name string, n *yaml.Node, at *string) {
 		return
 	}
 	if bad := checkName(*at); bad != nil {
-		f.fail(n.Line, name+": "+bad.what, bad.way)
+		f.fail(n.Line, name+": "+bad.what, bad.hint)
 	}
 }
 
 func (f *file) unknownOf(name string, key *yaml.Node, known ...string) {
-	way := "keys here: " + strings.Join(known, ", ")
+	hint := "keys here: " + strings.Join(known, ", ")
 	if s, ok := Closest(key.Value, known); ok {
-		way = fmt.Sprintf("did you mean %q?", s)
+		hint = fmt.Sprintf("did you mean %q?", s)
 	}
-	f.fail(key.Line, fmt.Sprintf("unknown key %q", name), way)
+	f.fail(key.Line, fmt.Sprintf("unknown key %q", name), hint)
 }
 
 func hasKey(n *yaml.Node, key string) bool {

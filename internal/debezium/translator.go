@@ -219,11 +219,11 @@ func (t *Translator) Unasked() bool {
 
 // leftOut says that topics.allow leaves out what is no event and need not be there. Delivery
 // goes on without.
-func (t *Translator) leftOut(rec *sink.Record, what, way string) bool {
+func (t *Translator) leftOut(rec *sink.Record, what, hint string) bool {
 	err := t.refused(rec, what, nil)
 	if err != nil && !t.silent[what] {
 		t.silent[what] = true
-		t.opt.Log.Warn(what+" are not published", zap.Error(err), zap.String("hint", way))
+		t.opt.Log.Warn(what+" are not published", zap.Error(err), zap.String("hint", hint))
 	}
 	return err != nil
 }

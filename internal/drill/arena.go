@@ -81,12 +81,12 @@ func (a *arena) make(ctx context.Context) error {
 }
 
 func (a *arena) denied(doing string, err error) error {
-	way := "look at the server's log"
+	hint := "look at the server's log"
 	if pg.SQLState(err) == "42501" {
-		way = fmt.Sprintf("the role needs CREATE on the database: grant create on database %s to %s; and the attribute REPLICATION",
+		hint = fmt.Sprintf("the role needs CREATE on the database: grant create on database %s to %s; and the attribute REPLICATION",
 			pg.QuoteIdent(a.opt.Conn.Database), pg.QuoteIdent(a.opt.Conn.User))
 	}
-	return &Error{Text: doing, Way: way, Err: err}
+	return &Error{Text: doing, HintText: hint, Err: err}
 }
 
 // close removes everything, in whatever state it is.
@@ -109,7 +109,7 @@ func (a *arena) close(ctx context.Context) error {
 		errs = append(errs, dropDatabase(ctx, a.opt.Conn, a.name))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return &Error{Text: "clean up after the drill", Way: fmt.Sprintf(`drop slot, publication and schema %s and topic %s, or run "walpost drill clean"`, a.name, a.topic), Err: err}
+		return &Error{Text: "clean up after the drill", HintText: fmt.Sprintf(`drop slot, publication and schema %s and topic %s, or run "walpost drill clean"`, a.name, a.topic), Err: err}
 	}
 	return nil
 }
@@ -241,7 +241,7 @@ func (a *arena) await(ctx context.Context, limit time.Duration, so func() (bool,
 		if a.child != nil {
 			select {
 			case <-a.child.done:
-				return false, &Error{Text: "the relay child ended: " + lastLine(a.child.log.String()), Way: "check rights on slot and topic", Err: a.child.err}
+				return false, &Error{Text: "the relay child ended: " + lastLine(a.child.log.String()), HintText: "check rights on slot and topic", Err: a.child.err}
 			default:
 			}
 		}

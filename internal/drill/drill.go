@@ -107,9 +107,9 @@ const (
 
 // Error is one that says what to do.
 type Error struct {
-	Text string
-	Way  string
-	Err  error
+	Text     string
+	HintText string
+	Err      error
 }
 
 func (e *Error) Error() string {
@@ -120,7 +120,7 @@ func (e *Error) Error() string {
 }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
@@ -133,10 +133,10 @@ func index(name string) int {
 // Validate says what is wrong with a name or a number of events.
 func Validate(name string, events int) error {
 	if index(name) < 0 {
-		return &Error{Text: fmt.Sprintf("unknown drill %q", name), Way: `see "walpost drill list" for the names`}
+		return &Error{Text: fmt.Sprintf("unknown drill %q", name), HintText: `see "walpost drill list" for the names`}
 	}
 	if events < 4 {
-		return &Error{Text: "a drill needs at least 4 events", Way: "raise --events"}
+		return &Error{Text: "a drill needs at least 4 events", HintText: "raise --events"}
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func stopService(ctx context.Context, a *arena, r *Report) error {
 		undone[parsed] = true
 	}
 	if len(undone) < a.opt.Events {
-		return &Error{Text: "the service did not get to its end: " + lastLine(service.log.String()), Way: "check the role's rights", Err: service.err}
+		return &Error{Text: "the service did not get to its end: " + lastLine(service.log.String()), HintText: "check the role's rights", Err: service.err}
 	}
 	committed, err := a.committed(ctx)
 	if err != nil {

@@ -36,8 +36,8 @@ func (a *arena) makeSource(ctx context.Context) error {
 	}
 	if !usable { // the drill could not remove what it makes
 		return &Error{
-			Text: "a drill that polls needs the table walpost.poll_cursor, and the right to delete its row there",
-			Way:  `"walpost init --source poll" makes it; run the drill with the role that has run init`,
+			Text:     "a drill that polls needs the table walpost.poll_cursor, and the right to delete its row there",
+			HintText: `"walpost init --source poll" makes it; run the drill with the role that has run init`,
 		}
 	}
 	_, err = setup.Poll(ctx, a.opt.Conn, opt)

@@ -16,13 +16,13 @@ import (
 const (
 	binaryForm = 1          // its first byte; no JSON begins so
 	binaryHead = 1 + 16 + 8 // with the id and the time
-	binaryWay  = "write the byte 1, the id, the time, nine texts that each end with a zero byte, and the payload, as docs/contract.md says"
+	binaryHint = "write the byte 1, the id, the time, nine texts that each end with a zero byte, and the payload, as docs/contract.md says"
 )
 
 // readBinary makes the row of a message in the binary form. Of one that has a fault it reads what it can.
 func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 	if len(b) < binaryHead {
-		return &Reject{Text: "too short for an event", Way: binaryWay}
+		return &Reject{Text: "too short for an event", HintText: binaryHint}
 	}
 	id, at, rest := uuid.UUID(b[1:17]), time.UnixMicro(int64(binary.BigEndian.Uint64(b[17:]))), b[binaryHead:]
 	for i := range members[:memberBytes] {
@@ -38,7 +38,7 @@ func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 		default:
 			var ended bool
 			if text, rest, ended = bytes.Cut(rest, []byte{0}); !ended {
-				return &Reject{Column: m.name, Text: "has no zero byte at its end", Way: binaryWay}
+				return &Reject{Column: m.name, Text: "has no zero byte at its end", HintText: binaryHint}
 			}
 		}
 		if len(text) == 0 {
@@ -47,7 +47,7 @@ func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 		if data, fault := m.binaryColumn(text); fault == "" {
 			e.row.New[i] = decoder.Value{Kind: decoder.Text, Data: data}
 		} else if wrong == nil {
-			wrong = &Reject{Column: m.name, Text: fault, Way: binaryWay}
+			wrong = &Reject{Column: m.name, Text: fault, HintText: binaryHint}
 		}
 	}
 	e.row.New[memberPayload] = decoder.Value{Kind: decoder.Text, Data: rest}

@@ -119,7 +119,7 @@ func (e *Envelope) Aggregate(c *decoder.Change, ev *Event) {
 	e.plan.Aggregate(&e.row, ev)
 }
 
-const envelopeWay = `write {"event_id": …, "aggregate_type": …, "aggregate_id": …, "event_type": …, "payload": …, "occurred_at": …} as docs/contract.md says`
+const envelopeHint = `write {"event_id": …, "aggregate_type": …, "aggregate_id": …, "event_type": …, "payload": …, "occurred_at": …} as docs/contract.md says`
 
 // read makes the row of a message. Of one that has a fault it reads what it can.
 func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
@@ -138,13 +138,13 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 		return wrong
 	case c.Transaction == nil:
 		return &Reject{
-			Text: "written outside of its transaction: it would be there after a rollback, too",
-			Way:  "call pg_logical_emit_message with true as its first argument, and discard this one",
+			Text:     "written outside of its transaction: it would be there after a rollback, too",
+			HintText: "call pg_logical_emit_message with true as its first argument, and discard this one",
 		}
 	}
 	for i := range members {
 		if members[i].needed && e.row.New[i].Kind == decoder.Null {
-			return &Reject{Column: members[i].name, Text: "missing, but an event needs it", Way: envelopeWay}
+			return &Reject{Column: members[i].name, Text: "missing, but an event needs it", HintText: envelopeHint}
 		}
 	}
 	if e.row.New[memberSchema].Kind == decoder.Null {
@@ -156,13 +156,13 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 	switch {
 	case !utf8.Valid(b):
-		return &Reject{Text: "not UTF-8", Way: "in a database of another encoding write convert_to(…, 'UTF8')"}
+		return &Reject{Text: "not UTF-8", HintText: "in a database of another encoding write convert_to(…, 'UTF8')"}
 	case !json.Valid(b):
-		return &Reject{Text: "not JSON", Way: envelopeWay}
+		return &Reject{Text: "not JSON", HintText: envelopeHint}
 	}
 	b = bytes.TrimLeft(b, space)
 	if b[0] != '{' {
-		return &Reject{Text: "not a JSON object", Way: envelopeWay}
+		return &Reject{Text: "not a JSON object", HintText: envelopeHint}
 	}
 	eachMember(b, func(name, value []byte) {
 		if bad := e.member(name, value); wrong == nil {
@@ -175,10 +175,10 @@ func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 func (e *Envelope) member(name, value []byte) *Reject {
 	i := slices.IndexFunc(members[:], func(m member) bool { return m.name == string(name) })
 	if i < 0 {
-		return &Reject{Column: strconv.Quote(string(name[:min(len(name), 100)])), Text: "no member of an event", Way: envelopeWay + "; what else there is to say goes into headers or payload"}
+		return &Reject{Column: strconv.Quote(string(name[:min(len(name), 100)])), Text: "no member of an event", HintText: envelopeHint + "; what else there is to say goes into headers or payload"}
 	}
 	m := &members[i]
-	refuse := func(text string) *Reject { return &Reject{Column: m.name, Text: text, Way: envelopeWay} }
+	refuse := func(text string) *Reject { return &Reject{Column: m.name, Text: text, HintText: envelopeHint} }
 	if e.seen[i] {
 		return refuse("there twice")
 	}

@@ -43,14 +43,14 @@ type qualified struct{ schema, table string }
 
 // OptionError is a fault in the configuration, here of the tables.
 type OptionError struct {
-	Text string
-	Way  string
+	Text     string
+	HintText string
 }
 
 func (e *OptionError) Error() string { return e.Text }
 
 // Hint says what to do about it.
-func (e *OptionError) Hint() string { return e.Way }
+func (e *OptionError) Hint() string { return e.HintText }
 
 // NewMapper checks the tables, of which there must be at least one, and keeps a
 // copy of them. An index of the Mapper is an index of tables.

@@ -26,32 +26,32 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	if err != nil || v == nil {
 		return err
 	}
-	const way = `write a JSON object such as {"name": "value"}, without the names of other headers, or names that begin with walpost-`
+	const hint = `write a JSON object such as {"name": "value"}, without the names of other headers, or names that begin with walpost-`
 	if bytes.Equal(v, emptyObject) {
 		return nil
 	}
 	dec := json.NewDecoder(bytes.NewReader(v))
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
-		return p.reject(c, ev, p.members, "not a JSON object", way)
+		return p.reject(c, ev, p.members, "not a JSON object", hint)
 	}
 	for n := 1; dec.More(); n++ {
 		if n > mostMembers {
-			return p.reject(c, ev, p.members, tooManyMembers, way)
+			return p.reject(c, ev, p.members, tooManyMembers, hint)
 		}
 		t, err := dec.Token()
 		name, isName := t.(string)
 		if err != nil || !isName {
-			return p.reject(c, ev, p.members, "not a JSON object", way)
+			return p.reject(c, ev, p.members, "not a JSON object", hint)
 		}
 		if p.taken(name) {
-			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q, which is the name of another header", name), way)
+			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q, which is the name of another header", name), hint)
 		}
 		if strings.IndexByte(name, 0) >= 0 { // only the type json has such names
-			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q: PostgreSQL cannot store that name as text, nor can consumers", name), way)
+			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q: PostgreSQL cannot store that name as text, nor can consumers", name), hint)
 		}
 		var raw json.RawMessage
 		if err := dec.Decode(&raw); err != nil {
-			return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", way)
+			return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", hint)
 		}
 		value := []byte(raw)
 		switch raw[0] {
@@ -60,14 +60,14 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 		case '"':
 			var s string
 			if err := json.Unmarshal(raw, &s); err != nil {
-				return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", way)
+				return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", hint)
 			}
 			value = []byte(s)
 		}
 		ev.Headers = append(ev.Headers, Header{Name: name, Value: value})
 	}
 	if _, err := dec.Token(); err != nil {
-		return p.reject(c, ev, p.members, "not a JSON object", way)
+		return p.reject(c, ev, p.members, "not a JSON object", hint)
 	}
 	return nil
 }

@@ -76,8 +76,8 @@ func compile(rel *decoder.Relation, t *Table, source uint32) (*Plan, error) {
 		default:
 			return nil, &Reject{
 				Table: t.Name, Column: s.columns.Timestamp,
-				Text: fmt.Sprintf("a column of type %d cannot give the record's timestamp", p.timestampType),
-				Way:  "map a column of type timestamptz, timestamp, date, or bigint with milliseconds since 1970, or none: then it is the commit time",
+				Text:     fmt.Sprintf("a column of type %d cannot give the record's timestamp", p.timestampType),
+				HintText: "map a column of type timestamptz, timestamp, date, or bigint with milliseconds since 1970, or none: then it is the commit time",
 			}
 		}
 	}
@@ -328,9 +328,9 @@ func (p *Plan) readTime(c *decoder.Change, ev *Event) error {
 	return nil
 }
 
-func (p *Plan) reject(c *decoder.Change, ev *Event, column int, text, way string) *Reject {
+func (p *Plan) reject(c *decoder.Change, ev *Event, column int, text, hint string) *Reject {
 	return &Reject{
 		Table: p.table.Name, Column: p.rel.Columns[column].Name, EventID: string(ev.ID),
-		LSN: c.Transaction.CommitLSN, Text: text, Way: way,
+		LSN: c.Transaction.CommitLSN, Text: text, HintText: hint,
 	}
 }

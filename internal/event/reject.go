@@ -10,12 +10,12 @@ import (
 // Reject says why a row, or a whole table, does not make events. It names the
 // event but holds no value of any other column.
 type Reject struct {
-	Table   string
-	Column  string // empty when no single one is at fault
-	EventID string // as the row has it; empty when there is none to name
-	LSN     pglogrepl.LSN
-	Text    string
-	Way     string // the hint
+	Table    string
+	Column   string // empty when no single one is at fault
+	EventID  string // as the row has it; empty when there is none to name
+	LSN      pglogrepl.LSN
+	Text     string
+	HintText string
 	// Passing says that something outside did not answer, so that the row may do later.
 	Passing bool
 	// TooLarge says that the row is larger than an event may be.
@@ -45,7 +45,7 @@ func (e *Reject) Error() string {
 }
 
 // Hint says what to do about it.
-func (e *Reject) Hint() string { return e.Way }
+func (e *Reject) Hint() string { return e.HintText }
 
 // printable keeps an id fit for a line of text: a long one is cut, and one that
 // holds anything odd is quoted.

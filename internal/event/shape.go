@@ -133,7 +133,7 @@ func has(at map[string]int, names ...string) bool {
 func missing(t *Table, column string) *Reject {
 	return &Reject{
 		Table: t.Name, Column: column, Text: "mapped in the configuration, but the table has no such column",
-		Way: fmt.Sprintf("correct the columns or headers of %s in the configuration, or add the column to the table and its publication; "+
+		HintText: fmt.Sprintf("correct the columns or headers of %s in the configuration, or add the column to the table and its publication; "+
 			"if it was renamed, give both names, since old rows have the old one: [new, old]", t.Name),
 	}
 }
@@ -156,7 +156,7 @@ func unrecognised(at map[string]int, t *Table) *Reject {
 	}
 	return &Reject{
 		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "),
-		Way: fmt.Sprintf("map the columns in the configuration: {name: %s, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; "+
+		HintText: fmt.Sprintf("map the columns in the configuration: {name: %s, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; "+
 			"where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction", t.Name),
 	}
 }

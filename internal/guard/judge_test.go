@@ -93,8 +93,8 @@ func TestOtherSlotHolds(t *testing.T) {
 	i := info(1*gb, 0, 0)
 	i.OtherSlot, i.OtherSlotsMax = "old", new(40*gb)
 	v := Judge(Input{Slot: i, Budget: 10 * gb})
-	if way := v.Hint(i); v.Fault != OtherSlot || !strings.Contains(way, "One of walpost: walpost slot drop --slot old --reason WHY") {
-		t.Errorf("fault %q: %s", v.Fault, way)
+	if hint := v.Hint(i); v.Fault != OtherSlot || !strings.Contains(hint, "One of walpost: walpost slot drop --slot old --reason WHY") {
+		t.Errorf("fault %q: %s", v.Fault, hint)
 	}
 }
 
@@ -108,8 +108,8 @@ func TestPreparedTransaction(t *testing.T) {
 		v := Judge(Input{Slot: i, Budget: retained})
 		const want = `the relay is up to date; the prepared transaction "it's" holds the WAL: ` +
 			`ask the application's transaction manager: if it has committed the other parts, commit prepared 'it''s', else rollback prepared 'it''s', in database shop`
-		if way := v.Hint(i); v.Stage != Release || v.Fault != Transaction || way != want {
-			t.Errorf("%d bytes: %s, fault %q: %s", retained, v.Stage, v.Fault, way)
+		if hint := v.Hint(i); v.Stage != Release || v.Fault != Transaction || hint != want {
+			t.Errorf("%d bytes: %s, fault %q: %s", retained, v.Stage, v.Fault, hint)
 		}
 	}
 }

@@ -25,8 +25,8 @@ type Options struct {
 	Level    string    // debug, info, warn, error; empty is info
 	Format   string    // Auto, Console, JSON; empty is Auto
 	Terminal bool      // Writer is a terminal
-	// Way completes the commands in fields with the name HintKey; nil: they stay. It is used by many goroutines.
-	Way func(hint string) string
+	// CompleteHint completes the commands in fields with the name HintKey; nil: they stay. It is used by many goroutines.
+	CompleteHint func(hint string) string
 }
 
 // New builds a logger.
@@ -54,7 +54,7 @@ func New(o Options) (*zap.Logger, error) {
 		}
 		return text.Bytes()
 	}}
-	return zap.New(&scrubbed{zapcore.NewCore(encoder, w, level), o.Way}, zap.ErrorOutput(w)), nil
+	return zap.New(&scrubbed{zapcore.NewCore(encoder, w, level), o.CompleteHint}, zap.ErrorOutput(w)), nil
 }
 
 func newEncoder(format string, terminal bool) (zapcore.Encoder, error) {
@@ -91,11 +91,11 @@ func padded(l zapcore.Level, e zapcore.PrimitiveArrayEncoder) {
 // scrubbed is a core that scrubs the message and every text in the fields.
 type scrubbed struct {
 	zapcore.Core
-	way func(string) string
+	complete func(string) string
 }
 
 func (s *scrubbed) With(fields []zapcore.Field) zapcore.Core {
-	return &scrubbed{s.Core.With(s.fields(fields)), s.way}
+	return &scrubbed{s.Core.With(s.fields(fields)), s.complete}
 }
 
 func (s *scrubbed) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
@@ -113,8 +113,8 @@ func (s *scrubbed) Write(e zapcore.Entry, fields []zapcore.Field) error {
 func (s *scrubbed) fields(fields []zapcore.Field) []zapcore.Field {
 	out := make([]zapcore.Field, len(fields))
 	for i, f := range fields {
-		if f.Key == HintKey && f.Type == zapcore.StringType && s.way != nil {
-			f.String = s.way(f.String)
+		if f.Key == HintKey && f.Type == zapcore.StringType && s.complete != nil {
+			f.String = s.complete(f.String)
 		}
 		out[i] = scrubField(f)
 	}

@@ -57,9 +57,9 @@ func away(list []found, slot string) error {
 		names[i] = f.target.address
 	}
 	return &Error{
-		Err:  ErrSlotAway,
-		Text: fmt.Sprintf("no server that answers has slot %q: it may be on %s, which does not answer", slot, strings.Join(names, ", ")),
-		Way:  "start that server; if it does not come back, take it out of --dsn",
+		Err:      ErrSlotAway,
+		Text:     fmt.Sprintf("no server that answers has slot %q: it may be on %s, which does not answer", slot, strings.Join(names, ", ")),
+		HintText: "start that server; if it does not come back, take it out of --dsn",
 	}
 }
 

@@ -25,82 +25,82 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		code, message string
-		text, way     string
+		text, hint    string
 		passing       bool
 		pooled        bool
 	}{
 		"wrong password": {
 			code: "28P01", message: `password authentication failed for user "relay"`,
 			text: `password authentication failed for user "relay" (SQLSTATE 28P01)`,
-			way:  `check the password of role "relay" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file`,
+			hint: `check the password of role "relay" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file`,
 		},
 		"password in the message": {
 			code: "28P01", message: "no such secret: " + secret,
 			text: "no such secret: ******** (SQLSTATE 28P01)",
-			way:  `check the password of role "relay" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file`,
+			hint: `check the password of role "relay" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file`,
 		},
 		"pg_hba": {
 			code: "28000", message: `no pg_hba.conf entry for host "10.0.0.9", user "relay", database "app", SSL encryption`,
 			text: `no pg_hba.conf entry for host "10.0.0.9", user "relay", database "app", SSL encryption (SQLSTATE 28000)`,
-			way:  `add to the server's pg_hba.conf, and reload it: hostssl "app" "relay" <client address>/32 scram-sha-256`,
+			hint: `add to the server's pg_hba.conf, and reload it: hostssl "app" "relay" <client address>/32 scram-sha-256`,
 		},
 		"pg_hba without TLS": {
 			code: "28000", message: `no pg_hba.conf entry for host "10.0.0.9", user "relay", database "app", no encryption`,
 			text: `no pg_hba.conf entry for host "10.0.0.9", user "relay", database "app", no encryption (SQLSTATE 28000)`,
-			way:  `the server may take TLS connections only: set sslmode=require; or add to the server's pg_hba.conf, and reload it: hostssl "app" "relay" <client address>/32 scram-sha-256`,
+			hint: `the server may take TLS connections only: set sslmode=require; or add to the server's pg_hba.conf, and reload it: hostssl "app" "relay" <client address>/32 scram-sha-256`,
 		},
 		"no login": {
 			code: "28000", message: `role "relay" is not permitted to log in`,
 			text: `role "relay" is not permitted to log in (SQLSTATE 28000)`,
-			way:  `alter role "relay" login`,
+			hint: `alter role "relay" login`,
 		},
 		"no database": {
 			code: "3D000", message: `database "app" does not exist`,
 			text: `database "app" does not exist (SQLSTATE 3D000)`,
-			way:  `name an existing database in --dsn, or create it: create database "app"`,
+			hint: `name an existing database in --dsn, or create it: create database "app"`,
 		},
 		"no replication right": {
 			code: "42501", message: "must be superuser or replication role to start walsender",
 			text: "must be superuser or replication role to start walsender (SQLSTATE 42501)",
-			way:  `alter role "relay" replication; on a managed service grant the provider's replication role instead`,
+			hint: `alter role "relay" replication; on a managed service grant the provider's replication role instead`,
 		},
 		"no connect right": {
 			code: "42501", message: `permission denied for database "app"`,
 			text: `permission denied for database "app" (SQLSTATE 42501)`,
-			way:  `grant connect on database "app" to "relay"`,
+			hint: `grant connect on database "app" to "relay"`,
 		},
 		"too many connections": {
 			code: "53300", message: "sorry, too many clients already",
 			text:    "sorry, too many clients already (SQLSTATE 53300)",
-			way:     "raise max_connections, or the connection limit of the role or database, or close connections that are not needed",
+			hint:    "raise max_connections, or the connection limit of the role or database, or close connections that are not needed",
 			passing: true,
 		},
 		"too many walsenders": {
 			code: "53300", message: "number of requested standby connections exceeds max_wal_senders (currently 10)",
 			text:    "number of requested standby connections exceeds max_wal_senders (currently 10) (SQLSTATE 53300)",
-			way:     "raise max_wal_senders and restart the server, or end a replication client that is not needed",
+			hint:    "raise max_wal_senders and restart the server, or end a replication client that is not needed",
 			passing: true,
 		},
 		"starting": {
 			code: "57P03", message: "the database system is starting up",
 			text:    "the database system is starting up (SQLSTATE 57P03)",
-			way:     "wait until the server has started, or until it accepts connections again",
+			hint:    "wait until the server has started, or until it accepts connections again",
 			passing: true,
 		},
 		"parameter": {
 			code: "42704", message: `unrecognized configuration parameter "foo"`,
 			text: `unrecognized configuration parameter "foo" (SQLSTATE 42704)`,
-			way:  "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'",
+			hint: "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'",
 		},
 		"PgBouncer": {
 			code: "08P01", message: "unsupported startup parameter: replication",
 			text: "a connection pooler answers instead of the server: unsupported startup parameter: replication",
-			way:  "use the direct endpoint of the server in --dsn: poolers do not pass replication on",
+			hint: "use the direct endpoint of the server in --dsn: poolers do not pass replication on",
 		},
 		"PgBouncer is full": {
 			code: "08P01", message: "no more connections allowed (max_client_conn)",
 			text: "a connection pooler answers instead of the server: no more connections allowed (max_client_conn)",
-			way:  "use the direct endpoint of the server in --dsn: poolers do not pass replication on",
+			hint: "use the direct endpoint of the server in --dsn: poolers do not pass replication on",
 		},
 		"PgBouncer is full, and may be there": {
 			code: "08P01", message: "no more connections allowed (max_client_conn)", pooled: true,
@@ -115,7 +115,7 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 		"parameter that PgBouncer refuses": {
 			code: "08P01", message: "unsupported startup parameter: geqo", pooled: true,
 			text: "unsupported startup parameter: geqo (SQLSTATE 08P01)",
-			way:  "take that parameter out of --dsn, or add it to ignore_startup_parameters of PgBouncer",
+			hint: "take that parameter out of --dsn, or add it to ignore_startup_parameters of PgBouncer",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -135,8 +135,8 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 			if want := "connect to PostgreSQL at " + at + ": " + tc.text; e.Error() != want {
 				t.Errorf("got  %s\nwant %s", e.Error(), want)
 			}
-			if e.Hint() != tc.way {
-				t.Errorf("got  %s\nwant %s", e.Hint(), tc.way)
+			if e.Hint() != tc.hint {
+				t.Errorf("got  %s\nwant %s", e.Hint(), tc.hint)
 			}
 			if SQLState(err) != tc.code {
 				t.Errorf("SQLSTATE %s", SQLState(err))
@@ -163,7 +163,7 @@ func TestPasswordWithASpace(t *testing.T) {
 		if !ok || !strings.Contains(e.Text, "parameter") {
 			t.Fatalf("got %v", err)
 		}
-		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.Way); strings.Contains(text, secret) {
+		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.HintText); strings.Contains(text, secret) {
 			t.Errorf("a part of the password is in %s", text)
 		}
 	}
@@ -199,7 +199,7 @@ func TestPasswordInTheUser(t *testing.T) {
 		must.OK(t, err)
 		_, err = Connect(t.Context(), cfg, "walpost/x/test")
 		e := Describe(err)
-		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.Way); strings.Contains(text, secret) || !strings.Contains(text, "does not exist") {
+		if text := fmt.Sprintf("%v %+v %s", e, e.Err, e.HintText); strings.Contains(text, secret) || !strings.Contains(text, "does not exist") {
 			t.Errorf("%s", text)
 		}
 	}

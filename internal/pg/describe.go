@@ -28,11 +28,11 @@ func Describe(err error) *Error {
 		return describeConnect(err, ce.Config, false)
 	}
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
-		text, way := describeServer(pe, nil)
-		return &Error{Text: "PostgreSQL: " + text, Way: way, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
+		text, hint := describeServer(pe, nil)
+		return &Error{Text: "PostgreSQL: " + text, HintText: hint, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
 	}
-	text, way := describeNetwork(err)
-	return &Error{Text: "the connection to PostgreSQL broke: " + text, Way: way, Err: err}
+	text, hint := describeNetwork(err)
+	return &Error{Text: "the connection to PostgreSQL broke: " + text, HintText: hint, Err: err}
 }
 
 // describeConnect leaves the driver's own error out of the chain, because that
@@ -54,17 +54,17 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 		if ok {
 			what += ": " + pe.Message
 		}
-		e.Way = "use the direct endpoint of the server in --dsn: poolers do not pass replication on"
+		e.HintText = "use the direct endpoint of the server in --dsn: poolers do not pass replication on"
 	case ok:
-		what, e.Way = describeServer(pe, cfg)
+		what, e.HintText = describeServer(pe, cfg)
 		if refusedByPooler(err) {
-			e.Way = "take that parameter out of --dsn, or add it to ignore_startup_parameters of PgBouncer"
+			e.HintText = "take that parameter out of --dsn, or add it to ignore_startup_parameters of PgBouncer"
 		}
 	default:
-		what, e.Way = describeNetwork(err)
+		what, e.HintText = describeNetwork(err)
 	}
 	tails := userTails(cfg.User)
-	e.Way = scrub(e.Way, tails...)
+	e.HintText = scrub(e.HintText, tails...)
 	names := append(tails, unknown(cfg)...)
 	e.Text = scrub("connect to PostgreSQL at "+addresses(cfg)+": "+scrub(what, names...), cfg.Password)
 	e.Err = &scrubbed{err: err, secrets: append(names, cfg.Password)}
@@ -97,7 +97,7 @@ func unknown(cfg *pgconn.Config) (names []string) {
 
 var ownSequence = regexp.MustCompile(`\b(gap|quarantine|operator_log)_id_seq\b`)
 
-func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, way string) {
+func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) {
 	what = fmt.Sprintf("%s (SQLSTATE %s)", pe.Message, pe.Code)
 	user, database := "the role", "the database"
 	if cfg != nil {
@@ -105,44 +105,44 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, way string) {
 	}
 	switch pe.Code {
 	case "28P01":
-		way = "check the password of role " + user + " in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file"
+		hint = "check the password of role " + user + " in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file"
 	case "28000":
-		way = describeRefusal(pe.Message, user, database)
+		hint = describeRefusal(pe.Message, user, database)
 	case "3D000":
-		way = "name an existing database in --dsn, or create it: create database " + database
+		hint = "name an existing database in --dsn, or create it: create database " + database
 	case "42501":
 		switch {
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
-			way = "alter role " + user + " replication; on a managed service grant the provider's replication role instead"
+			hint = "alter role " + user + " replication; on a managed service grant the provider's replication role instead"
 		case strings.Contains(pe.Message, "row-level security"):
-			way = "the role of --dsn has to see all rows: alter role ... bypassrls, or let the table's owner relay"
+			hint = "the role of --dsn has to see all rows: alter role ... bypassrls, or let the table's owner relay"
 		case cfg == nil: // it could connect
-			way = `"walpost init --print" shows what has to be granted to the relay's role`
+			hint = `"walpost init --print" shows what has to be granted to the relay's role`
 		default:
-			way = "grant connect on database " + database + " to " + user
+			hint = "grant connect on database " + database + " to " + user
 		}
 	case "53300":
 		if strings.Contains(pe.Message, "max_wal_senders") || strings.Contains(pe.Message, "standby connections") {
-			way = "raise max_wal_senders and restart the server, or end a replication client that is not needed"
+			hint = "raise max_wal_senders and restart the server, or end a replication client that is not needed"
 		} else {
-			way = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed"
+			hint = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed"
 		}
 	case "2200H":
 		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {
-			way = "a role has set the sequence to its end. Set it back as the owner of the schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
+			hint = "a role has set the sequence to its end. Set it back as the owner of the schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
 		}
 	case lockNotAvailable:
-		way = pe.Hint
+		hint = pe.Hint
 	case "57P03":
-		way = "wait until the server has started, or until it accepts connections again"
+		hint = "wait until the server has started, or until it accepts connections again"
 	case "57P01", "57P02":
-		way = "the server stopped or an administrator ended the connection; it can be opened again once the server is up"
+		hint = "the server stopped or an administrator ended the connection; it can be opened again once the server is up"
 	case "42704", "22023":
 		if strings.Contains(pe.Message, "parameter") {
-			way = "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'"
+			hint = "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'"
 		}
 	}
-	return what, way
+	return what, hint
 }
 
 func describeRefusal(message, user, database string) string {
@@ -159,9 +159,9 @@ func describeRefusal(message, user, database string) string {
 	return line
 }
 
-func describeNetwork(err error) (what, way string) {
-	if what, way, ok := wantsSecret(err); ok {
-		return what, way
+func describeNetwork(err error) (what, hint string) {
+	if what, hint, ok := wantsSecret(err); ok {
+		return what, hint
 	}
 	if weak, ok := errors.AsType[*weakError](err); ok {
 		return weak.Error(), "if it is the right server, set scram_iterations there to 4096 or more, and set the role's password again"
@@ -169,8 +169,8 @@ func describeNetwork(err error) (what, way string) {
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
 		return fmt.Sprintf("a message of %d bytes came, and %d are read at once", long.ActualBodyLen, long.MaxExpectedBodyLen), "look for a row of that size"
 	}
-	if what, way, ok := refusedLogin(err); ok {
-		return what, way
+	if what, hint, ok := refusedLogin(err); ok {
+		return what, hint
 	}
 	// sslmode=prefer tries twice, and the second error is the one that counts.
 	if what := tlsFault(err); what != "" && !isNetwork(err) {
@@ -211,17 +211,17 @@ func isTimeout(err error) bool {
 
 // refusedLogin recognises a login that the driver has ended, because the server did not prove enough. The error
 // may have a line for another attempt as well, as for TLS with sslmode=prefer. That one is not the reason.
-func refusedLogin(err error) (what, way string, ok bool) {
+func refusedLogin(err error) (what, hint string, ok bool) {
 	const check = "check that host and port in --dsn lead to the right server"
 	for line := range strings.Lines(err.Error()) {
-		for _, refusal := range []struct{ mark, way string }{
+		for _, refusal := range []struct{ mark, hint string }{
 			{"require_auth check failed", check + "; if they do, let its pg_hba.conf ask for a method that require_auth names"},
 			{"channel binding required", check + "; if they do, turn TLS on there (ssl=on), and let its pg_hba.conf ask for scram-sha-256"},
 			{"SCRAM iteration count from server too high", check + "; if they do, lower scram_iterations there, and set the role's password again"},
 			{"invalid SCRAM", check},
 		} {
 			if i := strings.Index(line, refusal.mark); i >= 0 {
-				return "walpost refuses this login: " + oneLine(strings.TrimSpace(line[i:])), refusal.way, true
+				return "walpost refuses this login: " + oneLine(strings.TrimSpace(line[i:])), refusal.hint, true
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-const dsnWay = `write it as "postgres://user@host:5432/database?sslmode=verify-full" or "host=… dbname=… user=…"; ` +
+const dsnHint = `write it as "postgres://user@host:5432/database?sslmode=verify-full" or "host=… dbname=… user=…"; ` +
 	`in a URL, escape : / ? # @ of a password as %3A %2F %3F %23 %40`
 
 // dsnFaults are the driver's words for what is wrong with a DSN. Only these are
@@ -88,14 +88,14 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	return cfg, nil
 }
 
-const fileWay = "put the file where walpost can read it, or correct its path: in the DSN, or in a connector's settings database.ssl*"
+const fileHint = "put the file where walpost can read it, or correct its path: in the DSN, or in a connector's settings database.ssl*"
 
 func badDSN(reason string) error {
-	way := dsnWay
+	hint := dsnHint
 	if strings.HasPrefix(reason, "the file") {
-		way = fileWay
+		hint = fileHint
 	}
-	return &Error{Text: "the DSN cannot be read: " + reason, Way: way, permanent: true}
+	return &Error{Text: "the DSN cannot be read: " + reason, HintText: hint, permanent: true}
 }
 
 func dsnFault(err error) string {

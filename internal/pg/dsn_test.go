@@ -45,11 +45,11 @@ func TestParseDSNRefusesWithoutQuoting(t *testing.T) {
 			if e.Error() != tc.want {
 				t.Errorf("got  %s\nwant %s", e.Error(), tc.want)
 			}
-			way := dsnWay
+			hint := dsnHint
 			if strings.Contains(tc.want, "sslrootcert") {
-				way = fileWay
+				hint = fileHint
 			}
-			if e.Hint() != way {
+			if e.Hint() != hint {
 				t.Errorf("hint %q", e.Hint())
 			}
 			if errors.Unwrap(err) != nil {

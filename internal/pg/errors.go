@@ -16,7 +16,7 @@ import (
 // another what to do about it. Neither holds a password.
 type Error struct {
 	Text     string
-	Way      string // the hint; may be empty
+	HintText string // may be empty
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
 
@@ -26,7 +26,7 @@ type Error struct {
 func (e *Error) Error() string { return e.Text }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
@@ -43,8 +43,8 @@ func Hint(err error, otherwise string) string {
 // WrongAnswer is the error for an answer that does not have the form that its query gives.
 func WrongAnswer() error {
 	return &Error{
-		Text: "the server's answer does not fit the query",
-		Way:  "check that --dsn leads to PostgreSQL itself; sslmode=verify-full and sslrootcert keep other programs out",
+		Text:     "the server's answer does not fit the query",
+		HintText: "check that --dsn leads to PostgreSQL itself; sslmode=verify-full and sslrootcert keep other programs out",
 	}
 }
 

@@ -80,6 +80,6 @@ func notFollowed(newest, ours *Server, follows int32) error {
 		Err: ErrTwoPrimaries,
 		Text: fmt.Sprintf("%s is a newer primary (timeline %d), and the standby at %s, which the relay reads, follows timeline %d: events that are committed on the newer primary do not arrive",
 			newest.Address, newest.Timeline, ours.Address, follows),
-		Way: "on the standby, let primary_conninfo lead to " + newest.Address + "; where it cannot follow, make it anew from there; if that server was promoted for a test, stop it",
+		HintText: "on the standby, let primary_conninfo lead to " + newest.Address + "; where it cannot follow, make it anew from there; if that server was promoted for a test, stop it",
 	}
 }

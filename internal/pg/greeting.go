@@ -152,7 +152,7 @@ func HasPassword(dsn string) bool {
 var passwordKey = regexp.MustCompile(`(?i)(^|[\s?&])password\s*=`)
 
 // wantsSecret recognises a server that asked for what keepSecret does not let go.
-func wantsSecret(err error) (what, way string, ok bool) {
+func wantsSecret(err error) (what, hint string, ok bool) {
 	text := err.Error()
 	if !strings.Contains(text, fmt.Sprintf("%q", secretKept)) {
 		return "", "", false

@@ -99,8 +99,8 @@ func TestPasswordGoesToNobody(t *testing.T) {
 			if err == nil || given.Load() != test.given {
 				t.Fatalf("the password was given: %v, want %v; error %v", given.Load(), test.given, err)
 			}
-			if e := Describe(err); !test.given && (!strings.Contains(e.Text, "the server wants the password") || !strings.Contains(e.Way, "verify-full") || IsPassing(err)) {
-				t.Errorf("error %q, hint %q, passing %v", e.Text, e.Way, IsPassing(err))
+			if e := Describe(err); !test.given && (!strings.Contains(e.Text, "the server wants the password") || !strings.Contains(e.HintText, "verify-full") || IsPassing(err)) {
+				t.Errorf("error %q, hint %q, passing %v", e.Text, e.HintText, IsPassing(err))
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func TestPublicAuthorityProvesNothing(t *testing.T) {
 // TestRefusedLoginIsNamed: the server has no TLS, which sslmode=prefer accepts. So that is not the reason.
 func TestRefusedLoginIsNamed(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct{ options, iterations, text, way string }{
+	for _, test := range []struct{ options, iterations, text, hint string }{
 		{"require_auth=scram-sha-256", "", "require_auth", "pg_hba.conf"},
 		{"channel_binding=require", "", "channel binding", "ssl=on"},
 		{"channel_binding=require", "4096", "channel binding", "ssl=on"},
@@ -146,7 +146,7 @@ func TestRefusedLoginIsNamed(t *testing.T) {
 		cfg, err := ParseDSN("postgres://relay:" + secret + "@127.0.0.1:" + port + "/app?" + test.options)
 		must.OK(t, err)
 		_, err = Connect(t.Context(), cfg, "test")
-		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.Way, test.way) || strings.Contains(e.Text+e.Way, "refused TLS") || strings.Contains(e.Way, "disable") {
+		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.HintText, test.hint) || strings.Contains(e.Text+e.HintText, "refused TLS") || strings.Contains(e.HintText, "disable") {
 			t.Errorf("%+v: %v; hint %q", test, err, Hint(err, ""))
 		}
 	}
@@ -220,8 +220,8 @@ func TestFewIterations(t *testing.T) {
 		_, err = Connect(t.Context(), cfg, "test")
 		if enough := iterations == "4096"; err == nil || given.Load() != enough {
 			t.Errorf("%s iterations: a proof was given: %t; error %v", iterations, given.Load(), err)
-		} else if e := Describe(err); !enough && (!strings.Contains(e.Way, "scram_iterations") || IsPassing(err)) {
-			t.Errorf("%s iterations: error %q, hint %q, passing %t", iterations, e.Text, e.Way, IsPassing(err))
+		} else if e := Describe(err); !enough && (!strings.Contains(e.HintText, "scram_iterations") || IsPassing(err)) {
+			t.Errorf("%s iterations: error %q, hint %q, passing %t", iterations, e.Text, e.HintText, IsPassing(err))
 		}
 	}
 }

@@ -25,7 +25,7 @@ select coalesce(l.pid, 0), coalesce(a.usename::text, ''), coalesce(a.application
 // where no session has it, or where that is not to be found out.
 func Holder(ctx context.Context, db interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-}, name string) (who, way string) {
+}, name string) (who, hint string) {
 	var pid int32
 	var role, application string
 	if err := db.QueryRow(ctx, holderSQL, name).Scan(&pid, &role, &application); err != nil {

@@ -42,8 +42,8 @@ func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQu
 	if !ok || pe.Code != lockNotAvailable {
 		return
 	}
-	if who, way := locked(ctx, &conn.Config().Config); who != "" {
-		pe.Message, pe.Hint = who, way
+	if who, hint := locked(ctx, &conn.Config().Config); who != "" {
+		pe.Message, pe.Hint = who, hint
 	}
 }
 
@@ -51,7 +51,7 @@ func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQu
 const endPrepared = "ask the application's transaction manager: if it has committed the other parts, commit prepared, else rollback prepared; pg_prepared_xacts has the name"
 
 // locked asks on a connection of its own: the other one may be in a transaction that failed.
-func locked(ctx context.Context, cfg *pgconn.Config) (who, way string) {
+func locked(ctx context.Context, cfg *pgconn.Config) (who, hint string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	conn, err := pgconn.ConnectConfig(ctx, cfg)

@@ -47,7 +47,7 @@ func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 			return err
 		}
 		if len(r.Rows) > 0 {
-			return &Error{Text: string(r.Rows[0][0]), Way: string(r.Rows[0][1]), permanent: true}
+			return &Error{Text: string(r.Rows[0][0]), HintText: string(r.Rows[0][1]), permanent: true}
 		}
 	}
 	return nil

@@ -116,9 +116,9 @@ func ask(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) ([][
 
 func stale(old *Server, newest int32, why string) error {
 	return &Error{
-		Err:  ErrStalePrimary,
-		Text: fmt.Sprintf("the primary at %s is on timeline %d, and %s timeline %d: it is an old primary that came back", old.Address, old.Timeline, why, newest),
-		Way:  "stop it, or let the DSN lead to the newest primary; before you rewind it, save what applications have written there; if an older state was restored on purpose, restart walpost",
+		Err:      ErrStalePrimary,
+		Text:     fmt.Sprintf("the primary at %s is on timeline %d, and %s timeline %d: it is an old primary that came back", old.Address, old.Timeline, why, newest),
+		HintText: "stop it, or let the DSN lead to the newest primary; before you rewind it, save what applications have written there; if an older state was restored on purpose, restart walpost",
 	}
 }
 
@@ -128,9 +128,9 @@ func twoPrimaries(a, b *Server) error {
 		text = fmt.Sprintf("%s and %s are primaries of two database clusters (system identifiers %s and %s)", a.Address, b.Address, a.SystemID, b.SystemID)
 	}
 	return &Error{
-		Err:  ErrTwoPrimaries,
-		Text: text + ": nothing tells which of them is meant",
-		Way:  "stop the one that is not in use, or take it out of --dsn; keep its data until you know that no application has written there",
+		Err:      ErrTwoPrimaries,
+		Text:     text + ": nothing tells which of them is meant",
+		HintText: "stop the one that is not in use, or take it out of --dsn; keep its data until you know that no application has written there",
 	}
 }
 
@@ -139,22 +139,22 @@ func twoWritten(ours, old *Server) error {
 		Err: ErrTwoPrimaries,
 		Text: fmt.Sprintf("%s (timeline %d) is a primary too, and transactions are committed there: walpost streams from %s (timeline %d), and publishes none of them",
 			old.Address, old.Timeline, ours.Address, ours.Timeline),
-		Way: "stop " + old.Address + ", and save the rows that only it has before you rewind it; if that is the one in use, as when a standby was promoted for a test, stop " + ours.Address + " and restart walpost: it goes on there where it was",
+		HintText: "stop " + old.Address + ", and save the rows that only it has before you rewind it; if that is the one in use, as when a standby was promoted for a test, stop " + ours.Address + " and restart walpost: it goes on there where it was",
 	}
 }
 
 func isStandby(s *Server) error {
 	return &Error{
-		Err:  ErrStandby,
-		Text: s.Address + " is a standby",
-		Way:  "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to decode on the standby, add target_session_attrs=standby",
+		Err:      ErrStandby,
+		Text:     s.Address + " is a standby",
+		HintText: "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to decode on the standby, add target_session_attrs=standby",
 	}
 }
 
 func anotherServer(was, is *Server) error {
 	return &Error{
-		Err:  ErrAnotherServer,
-		Text: fmt.Sprintf("%s leads to another server than a moment ago: that one started at %s, this one at %s (seconds since 1970)", is.Address, was.Started, is.Started),
-		Way:  "the server was restarted, or two servers are behind one name or proxy; if this does not end, give the address of the primary in --dsn",
+		Err:      ErrAnotherServer,
+		Text:     fmt.Sprintf("%s leads to another server than a moment ago: that one started at %s, this one at %s (seconds since 1970)", is.Address, was.Started, is.Started),
+		HintText: "the server was restarted, or two servers are behind one name or proxy; if this does not end, give the address of the primary in --dsn",
 	}
 }

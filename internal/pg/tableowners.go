@@ -67,12 +67,12 @@ type Work struct {
 	Partitions bool   // it reads them, too
 	Deletes    bool
 	Policies   bool   // row_security may be on
-	Way        string // names the role that can do it in place of a powerful one
+	HintText   string // names the role that can do it in place of a powerful one
 }
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
 func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
-	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.Way), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain)
+	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
 }

@@ -31,7 +31,7 @@ func (s *Stream) ask(query question, behind int64, most int) error {
 	if err == nil && s.page.refused && len(s.page.list) == 0 {
 		return &slot.Error{ // to go on would pass over the row
 			Kind: slot.ErrTable, Text: fmt.Sprintf("the server cannot read the next row of %s, not even without its values: a generated column of it may get too large", s.opt.Table),
-			Way: "select all columns of the newest rows, which shows the server's error; then shorten the row, or drop the generated column",
+			HintText: "select all columns of the newest rows, which shows the server's error; then shorten the row, or drop the generated column",
 		}
 	}
 	s.page.unread = true

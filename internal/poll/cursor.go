@@ -109,17 +109,17 @@ func SystemID(ctx context.Context, conn *pgx.Conn) (id string, err error) {
 func missing(name string, cause error) error {
 	return &slot.Error{
 		Kind: slot.ErrTable, Err: cause, SQLState: pg.SQLState(cause),
-		Text: fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
-		Way:  `run "walpost init --source poll", which makes it`,
+		Text:     fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
+		HintText: `run "walpost init --source poll", which makes it`,
 	}
 }
 
 // stranger says that a cursor's transaction ids are those of another server.
 func stranger(name string, at time.Time) error {
 	return &slot.Error{
-		Kind: slot.ErrForeign,
-		Text: fmt.Sprintf("cursor %q has transaction ids of another server, as after logical replication: it does not tell what is published here", name),
-		Way:  fmt.Sprintf(`publish again what was written since %s: "Another database" in docs/polling.md has the statements`, at.UTC().Format(time.RFC3339)),
+		Kind:     slot.ErrForeign,
+		Text:     fmt.Sprintf("cursor %q has transaction ids of another server, as after logical replication: it does not tell what is published here", name),
+		HintText: fmt.Sprintf(`publish again what was written since %s: "Another database" in docs/polling.md has the statements`, at.UTC().Format(time.RFC3339)),
 	}
 }
 
@@ -147,7 +147,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 	if marks != c.outbox.marks {
 		return &slot.Error{
 			Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was made with --mark-column %q, and not %q", c.name, marks, c.outbox.marks),
-			Way: "give what it was made with; or make it anew: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(c.name) + "; then \"walpost init --source poll\", which notes what may be missing",
+			HintText: "give what it was made with; or make it anew: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(c.name) + "; then \"walpost init --source poll\", which notes what may be missing",
 		}
 	}
 	if owner == "" { // "init --print" cannot look for other cursors
@@ -162,7 +162,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 		return &slot.Error{
 			Kind: slot.ErrForeign,
 			Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", c.name, systemID, c.systemID),
-			Way: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
+			HintText: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
 				"update walpost.checkpoint set system_identifier = %[1]s, publication = '', written_by = pg_current_xact_id() where slot = %[2]s; "+
 				"after a dump they do not: see \"Another database\" in docs/polling.md", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(c.name)),
 		}
@@ -211,7 +211,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slo
 	}
 	return &slot.Error{
 		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
-		Way: fmt.Sprintf(`--table %s; if that table has the name %s now: %s; for another table choose another name, and run "walpost init --source poll --slot NAME"`,
+		HintText: fmt.Sprintf(`--table %s; if that table has the name %s now: %s; for another table choose another name, and run "walpost init --source poll --slot NAME"`,
 			shell.Quote(outbox), table, RenameSQL(name, table)),
 	}
 }
@@ -224,7 +224,7 @@ func RenameSQL(name string, table slot.Table) string {
 func (c *cursor) taken(owner string) error {
 	return &slot.Error{
 		Kind: slot.ErrInUse, Text: fmt.Sprintf("instance %s has the lease of cursor %q", owner, c.name),
-		Way: "another instance is relaying; this one takes over when it stops, or within " + c.lease.String() + " after it was killed",
+		HintText: "another instance is relaying; this one takes over when it stops, or within " + c.lease.String() + " after it was killed",
 	}
 }
 
@@ -340,7 +340,7 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 		if err := slot.Moved(ctx, conn, table); err != nil {
 			return nil, nil, err
 		}
-		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " does not exist", Way: `name it with --table, or run "walpost init --source poll --create-table"`}
+		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " does not exist", HintText: `name it with --table, or run "walpost init --source poll --create-table"`}
 	}
 	if err := def.Check(fits); err != nil {
 		return nil, nil, err
@@ -359,7 +359,7 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 		problem = o.lacks()
 	}
 	if problem != "" {
-		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + problem, Way: `run "walpost init --source poll", which makes what can be made`}
+		return nil, nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: " + problem, HintText: `run "walpost init --source poll", which makes what can be made`}
 	}
 	if marks != "" {
 		o.txAt = 0
@@ -376,7 +376,7 @@ func withoutTx(table slot.Table) error {
 	}
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: "table " + table.String() + " cannot be polled: its column tx may be null, and such rows are never published",
-		Way: "to publish them: " + fill("pg_current_xact_id()") + "; if they are published: " + fill("'"+beforeAll+"'"),
+		HintText: "to publish them: " + fill("pg_current_xact_id()") + "; if they are published: " + fill("'"+beforeAll+"'"),
 	}
 }
 

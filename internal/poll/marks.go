@@ -155,7 +155,7 @@ func (c *cursor) mark(ctx context.Context) {
 	first := fmt.Sprintf("%s = %d", pg.QuoteIdent(c.outbox.number), published[n])
 	c.marked(n, &pg.Error{
 		Text: fmt.Sprintf("published rows of %s get no mark, the first with %s: %s", name, first, what), Err: err,
-		Way: fmt.Sprintf("see what keeps this from working, with the role of the relay: update %s set %s = now() where %s; new rows are published until %d have no mark", name, column, first, mostMarked),
+		HintText: fmt.Sprintf("see what keeps this from working, with the role of the relay: update %s set %s = now() where %s; new rows are published until %d have no mark", name, column, first, mostMarked),
 	}, err != nil)
 }
 
@@ -296,7 +296,7 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Tab
 		default:
 			return &slot.Error{
 				Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q has the marks in column %s of table %s: with a second one, each relay would publish only a part of the rows", other.Source, column, table),
-				Way: "if this relay takes the place of the other one, it goes on with that cursor, and what is in quarantine there: " + checkpoint.RelayFlags(other.Source) +
+				HintText: "if this relay takes the place of the other one, it goes on with that cursor, and what is in quarantine there: " + checkpoint.RelayFlags(other.Source) +
 					"; for a second relay that publishes all rows, add another column of that kind to the table, and name it with --mark-column",
 			}
 		}

@@ -177,7 +177,7 @@ func (p *page) read() error {
 		if r.number == p.last {
 			return &slot.Error{
 				Kind: slot.ErrTable, Text: fmt.Sprintf("two rows of %s have the number %d: nothing tells which of them comes first", p.table, r.number),
-				Way: "only its sequence may give the numbers: delete one of the two, and insert it again without a number",
+				HintText: "only its sequence may give the numbers: delete one of the two, and insert it again without a number",
 			}
 		}
 		p.last = r.number
@@ -226,7 +226,7 @@ func (p *page) read() error {
 func strayNumber(table slot.Table, number int64) error {
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: fmt.Sprintf("a row of %s has the number %d, which its sequence cannot have given: the relay does not read past it", table, number),
-		Way: "only the sequence may give the numbers: delete this row, and insert it again without a number",
+		HintText: "only the sequence may give the numbers: delete this row, and insert it again without a number",
 	}
 }
 
@@ -234,7 +234,7 @@ func strayNumber(table slot.Table, number int64) error {
 func apart(table slot.Table, one, other int64) error {
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: fmt.Sprintf("new rows of %s have the numbers %d and %d, which its sequence cannot have given so soon: the relay does not read past them", table, one, other),
-		Way: "only the sequence may give the numbers: find the row whose number is not near the sequence's last_value, delete it, and insert it again without a number",
+		HintText: "only the sequence may give the numbers: find the row whose number is not near the sequence's last_value, delete it, and insert it again without a number",
 	}
 }
 

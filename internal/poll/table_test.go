@@ -254,7 +254,7 @@ func TestRowsOfADump(t *testing.T) {
 		testkit.ExecOn(t, db, insertSQL, "dumped", 1)
 		testkit.ExecOn(t, db, "alter table outbox_events alter tx type xid8 using (tx::text::bigint + 1000000)::text::xid8")
 	}
-	way := func(err error, i int) string {
+	hint := func(err error, i int) string {
 		t.Helper()
 		if !errors.Is(err, slot.ErrTable) {
 			t.Fatalf("got %v", err)
@@ -264,7 +264,7 @@ func TestRowsOfADump(t *testing.T) {
 	}
 	load()
 	testkit.ExecOn(t, db, "delete from walpost.poll_cursor")
-	testkit.ExecOn(t, db, way(initAgain(t, dsn), 1))
+	testkit.ExecOn(t, db, hint(initAgain(t, dsn), 1))
 	must.OK(t, initAgain(t, dsn))
 	s := open(t, options(t, dsn, "one"))
 	if e, ok, err := read(s).next(); ok || err != nil {
@@ -278,9 +278,9 @@ func TestRowsOfADump(t *testing.T) {
 			t.Fatal("it is called new")
 		}
 	}
-	way(err, 0)
+	hint(err, 0)
 	_, err = poll.Open(t.Context(), options(t, dsn, "one"))
-	testkit.ExecOn(t, db, way(err, 0))
+	testkit.ExecOn(t, db, hint(err, 0))
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	r := read(open(t, options(t, dsn, "one")))
 	for _, want := range []string{"dumped", "a"} {

@@ -160,7 +160,7 @@ func fromAhead(table slot.Table) error {
 	return &slot.Error{
 		Kind: slot.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: nothing tells whether they are published",
-		Way: "to publish them: " + change + "least(tx, pg_current_xact_id()); " +
+		HintText: "to publish them: " + change + "least(tx, pg_current_xact_id()); " +
 			"if they are published: " + change + "case when tx > pg_current_xact_id() then '" + beforeAll + "' else tx end" +
 			"; if a writer has chosen the ids: delete these rows, and insert them again without tx",
 	}

@@ -113,8 +113,8 @@ func (r *recovery) countDeleted(ctx context.Context) {
 func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missing, kept slot.Kept, older bool) (proof string, doubt *slot.Error, err error) {
 	missing := func(format string, args ...any) (string, *slot.Error, error) {
 		return "", &slot.Error{
-			Text: fmt.Sprintf(format, args...),
-			Way:  `nothing tells whether rows were deleted before they were published: compare with what the application knows, then "walpost recover --give-up REASON"`,
+			Text:     fmt.Sprintf(format, args...),
+			HintText: `nothing tells whether rows were deleted before they were published: compare with what the application knows, then "walpost recover --give-up REASON"`,
 		}, nil
 	}
 	if doubt := from.Emptied(); doubt != nil {
@@ -129,8 +129,8 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 			inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
 		}
 		return "", &slot.Error{
-			Text: "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
-			Way:  "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+			Text:     "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
+			HintText: "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
 		}, nil
 	}
 	switch waited, unpublished := droppedTables(gaps); {
@@ -192,8 +192,8 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 	if lacking, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrTable) {
 		if n.known {
 			lacking = &slot.Error{
-				Text: "the session with PID " + n.busy + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
-				Way:  `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + n.busy + `)`,
+				Text:     "the session with PID " + n.busy + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
+				HintText: `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + n.busy + `)`,
 			}
 		}
 		return "", lacking, nil
@@ -241,22 +241,22 @@ func (r *Relay) unconfigured(ctx context.Context, gaps []checkpoint.Gap, from Mi
 				continue
 			}
 			doubt := &slot.Error{
-				Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it",
-				Way:  "name it there (--table " + shell.Quote(name) + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`,
+				Text:     "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it",
+				HintText: "name it there (--table " + shell.Quote(name) + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`,
 			}
 			if !known { // all its events may be old, and gone from Kafka: named, it would publish them again
 				doubt.Text += "; the relay could not look at its rows in time, or has no right to"
-				doubt.Way = `"walpost recover" looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read ` + name +
+				doubt.HintText = `"walpost recover" looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read ` + name +
 					`. If all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`
 			}
 			if !known && gap.Asked { // it would take as long again
-				doubt.Way = "look yourself whether it has rows from since the gap began, which stops no events: " + newRowsSQL(name, checkpoint.OldestOf(gaps)) +
+				doubt.HintText = "look yourself whether it has rows from since the gap began, which stops no events: " + newRowsSQL(name, checkpoint.OldestOf(gaps)) +
 					`; if it has none, or all of these were published, or nobody wants them: "walpost recover --give-up REASON"; if some are missing, name the table in the configuration (--table ` + shell.Quote(name) +
 					`), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first)`
 			}
 			if len(others) > 0 { // naming it here, too, would publish all its events twice
 				doubt.Text += "; the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
-				doubt.Way = `if that relay has published all its rows from since the gap began, or nobody wants them: "walpost recover --give-up REASON"`
+				doubt.HintText = `if that relay has published all its rows from since the gap began, or nobody wants them: "walpost recover --give-up REASON"`
 			}
 			return doubt, nil
 		}
@@ -290,8 +290,8 @@ func unread(ctx context.Context, name, why string, from Missing) (*slot.Error, e
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from "+t.String())
 	}
 	return &slot.Error{
-		Text: name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
-		Way:  "if nobody has published its rows, do it: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+		Text:     name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
+		HintText: "if nobody has published its rows, do it: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
 	}, nil
 }
 
@@ -319,11 +319,11 @@ func (r *Relay) partitionsGone(ctx context.Context, gaps []checkpoint.Gap, table
 			dropped = append(dropped, g.Name)
 		}
 	}
-	doubt := &slot.Error{Way: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
+	doubt := &slot.Error{HintText: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
 	switch {
 	case len(attach) > 0:
 		doubt.Text = "partitions were detached, and their rows are not among them"
-		doubt.Way = "attach them again, with the bounds that they had: " + strings.Join(unique(attach), "; ") + `; then "walpost recover". If all their rows were published: "walpost recover --give-up REASON"`
+		doubt.HintText = "attach them again, with the bounds that they had: " + strings.Join(unique(attach), "; ") + `; then "walpost recover". If all their rows were published: "walpost recover --give-up REASON"`
 	case len(dropped) > 0:
 		doubt.Text = "partitions were dropped, and rows may be missing with them: " + strings.Join(unique(dropped), ", ")
 	case len(emptied) > 0:

@@ -38,7 +38,7 @@ func TestI9TableThatIsNotConfigured(t *testing.T) {
 func TestTableThatMovedToAnotherSlot(t *testing.T) {
 	t.Parallel()
 	gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Entries: []string{"17000 public.other"}}
-	for way, other := range map[string]checkpoint.OtherSlot{
+	for hint, other := range map[string]checkpoint.OtherSlot{
 		"":                                     {Slot: "b", Reads: true, Since: 50},
 		"if that relay has published all":      {Slot: "b", Reads: true, Since: 51},
 		"name it there (--table public.other)": {Slot: "b", Since: 50}, // it is gone
@@ -49,7 +49,7 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
 		must.OK(t, err)
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")
-		if named != (way != "") || named && (!strings.HasPrefix(doubt.Way, way) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
+		if named != (hint != "") || named && (!strings.HasPrefix(doubt.HintText, hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
 			t.Errorf("%+v: doubt %+v", other, doubt)
 		}
 	}
@@ -62,7 +62,7 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 	for _, test := range []struct {
 		table string
 		asked bool
-		way   string // how it begins; empty: the table holds nothing
+		hint  string // how it begins; empty: the table holds nothing
 	}{
 		{"public.large", false, `"walpost recover" looks`},
 		{"public.large", true, ""},
@@ -74,7 +74,7 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
 		must.OK(t, err)
 		named := doubt != nil && strings.Contains(doubt.Text, test.table)
-		if named != (test.way != "") || named && !strings.HasPrefix(doubt.Way, test.way) {
+		if named != (test.hint != "") || named && !strings.HasPrefix(doubt.HintText, test.hint) {
 			t.Errorf("%+v: doubt %+v", test, doubt)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/route"
 )
 
-const headersWay = "if a column was renamed, give both names in the headers of the table: {column: [new, old], name: HEADER}; with required: true, no event is published without it. " +
+const headersHint = "if a column was renamed, give both names in the headers of the table: {column: [new, old], name: HEADER}; with required: true, no event is published without it. " +
 	"If a header is not wanted any more, take it out of the configuration. Then restart the relay"
 
 // headers knows of each table which headers its events lack: those that are configured, and those that it gave earlier.
@@ -35,7 +35,7 @@ func (h *headers) note(log *zap.Logger, table string, plan route.Plan) {
 	h.wanted[table] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.wanted[table], given, configured))))
 	absent := slices.DeleteFunc(slices.Clone(h.wanted[table]), func(name string) bool { return slices.Contains(given, name) })
 	if len(absent) > 0 && !slices.Equal(absent, h.absent[table]) {
-		log.Warn("events come without headers whose columns the table lacks", zap.String("table", table), zap.Strings("headers", absent), zap.String("hint", headersWay))
+		log.Warn("events come without headers whose columns the table lacks", zap.String("table", table), zap.Strings("headers", absent), zap.String("hint", headersHint))
 	}
 	h.absent[table] = absent
 }
@@ -53,5 +53,5 @@ func (h *headers) err() error {
 	if len(texts) == 0 {
 		return nil
 	}
-	return &pg.Error{Text: strings.Join(texts, "; "), Way: headersWay}
+	return &pg.Error{Text: strings.Join(texts, "; "), HintText: headersHint}
 }

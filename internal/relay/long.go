@@ -154,11 +154,11 @@ func TooLarge(c *decoder.Change, plan route.Plan) error {
 	r := &event.Reject{
 		TooLarge: true, LSN: c.LSN,
 		Text: fmt.Sprintf("%d bytes are more than an event may have (relay.max_event_bytes)", c.Long),
-		Way: fmt.Sprintf(`set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and then "walpost quarantine retry"; or replace or discard the event`,
+		HintText: fmt.Sprintf(`set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and then "walpost quarantine retry"; or replace or discard the event`,
 			size, memoryFor(size)),
 	}
 	if c.Long > mostEver {
-		r.Text, r.Way = fmt.Sprintf("%d bytes are more than any event may have", c.Long), `replace or discard the event with "walpost quarantine"`
+		r.Text, r.HintText = fmt.Sprintf("%d bytes are more than any event may have", c.Long), `replace or discard the event with "walpost quarantine"`
 	}
 	if found, ok := plan.(route.LookupPlan); ok {
 		column := found.Columns().ID

@@ -300,14 +300,14 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case s.PublicationOK != nil && !*s.PublicationOK:
 		s.tell("publication", "the publication does not publish the outbox tables", `"walpost status" says what is wrong with it, and what mends it`)
 	case s.Slot != nil && s.Slot.Standstill != nil && now.Sub(s.Slot.Standstill.Since) > standstill:
-		s.tell("standby_behind", s.Slot.Standstill.String(), s.Slot.Standstill.Way())
+		s.tell("standby_behind", s.Slot.Standstill.String(), s.Slot.Standstill.Hint())
 	case s.Sink.Moved != nil: // before a gap: "walpost recover" would publish to the cluster of before
 		s.tell(sink.Moved, s.Sink.Moved.Error(), hint(s.Sink.Moved))
 	case len(s.Gaps) > 0:
 		// Events flow, and some that were committed before may not have: I9.
 		s.tell("gap", s.Gaps[0].String(), s.Gaps[0].Hint())
 	case s.Slot != nil && s.Slot.SyncStandby && s.SlotStreaming:
-		s.tell("synchronous_standby", slot.SyncStandbyText, slot.SyncStandbyWay)
+		s.tell("synchronous_standby", slot.SyncStandbyText, slot.SyncStandbyHint)
 	default:
 		s.Ready = true
 	}

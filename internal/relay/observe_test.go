@@ -40,7 +40,7 @@ func TestReadiness(t *testing.T) {
 			s := Snapshot{State: Streaming, Since: now, SlotStreaming: true, LastServerMessage: now, AgeKnown: true, AgeExact: true}
 			s.Sink.LastContact = now
 			if h := test.hold; h != nil {
-				h.Since, h.Err = now.Add(-test.held), &sink.DeliveryError{Reason: h.Reason, Way: "mend it"}
+				h.Since, h.Err = now.Add(-test.held), &sink.DeliveryError{Reason: h.Reason, HintText: "mend it"}
 				s.Sink.Holds = []sink.Hold{*h}
 			}
 			if test.pending > 0 {
@@ -72,7 +72,7 @@ func TestEveryReasonHasAHint(t *testing.T) {
 		"publication":    func(s *Snapshot) { s.PublicationOK = &no },
 		"standby_behind": func(s *Snapshot) { s.Slot = &slot.Info{Standstill: &slot.Standstill{Since: now.Add(-time.Minute)}} },
 		"kafka_moved": func(s *Snapshot) {
-			s.Sink.Moved = &sink.DeliveryError{Reason: sink.Moved, Way: "restart"}
+			s.Sink.Moved = &sink.DeliveryError{Reason: sink.Moved, HintText: "restart"}
 			s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}}
 		},
 		"gap":                 func(s *Snapshot) { s.Gaps = []checkpoint.Gap{{Reason: checkpoint.SlotMoved}} },

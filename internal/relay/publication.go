@@ -85,10 +85,10 @@ func (p *publication) current() *slot.Published {
 func (p *publication) expect(now *slot.Published, session *resume) {
 	p.set(now)
 	if server := session.found.Info; server.PassesOver() && !p.opt.Messages {
-		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverWay()))
+		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
 	}
 	if risk := session.found.Info.IdleRisk(); risk != nil && !p.opt.Polls {
-		p.log.Warn(risk.Text, zap.String("hint", risk.Way))
+		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
 	}
 	p.monitor.Expect(now, session.found.Info)
 	stored := session.stored

@@ -182,7 +182,7 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	found := fmt.Sprintf("%d events are published from the table, of %d that it has", published, n)
 	if doubt != nil {
 		r.log.Warn("gap refilled in part", zap.Int("rows", n), zap.Uint64("published", published), zap.String("missing", doubt.Text))
-		return r.refillFailed(intake, gaps, &slot.Error{Text: found + "; " + doubt.Text, Way: doubt.Way})
+		return r.refillFailed(intake, gaps, &slot.Error{Text: found + "; " + doubt.Text, HintText: doubt.HintText})
 	}
 	r.log.Info("gap refilled", zap.Int("rows", n), zap.Uint64("published", published), zap.String("complete", proof))
 	return r.refilled(intake, gaps, rows, found+": those that were missing, and later ones of their aggregates; "+proof)
@@ -212,7 +212,7 @@ func (r *Relay) narrow(ctx context.Context, rows Missing, gaps []checkpoint.Gap,
 			return known, true, r.refillFailed(ctx, gaps, &slot.Error{
 				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
 					strings.Join(unknown, ", "), offset, p.Topic, p.Number),
-				Way: `"walpost recover --plan" counts what Kafka lacks; "walpost recover --from TIME" publishes what of it was written since, and "--from all" all of it`,
+				HintText: `"walpost recover --plan" counts what Kafka lacks; "walpost recover --from TIME" publishes what of it was written since, and "--from all" all of it`,
 			})
 		}
 	}
@@ -332,17 +332,17 @@ func (r *Relay) publishRows(intake, delivery context.Context, rows Missing) (n i
 
 // notRefilled tells the operator why, and the stream goes on without.
 func (r *Relay) notRefilled(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	way := pg.Hint(err, "mend that")
-	if !strings.Contains(way, "walpost recover") { // the relay does not try again by itself
-		way += `; then "walpost recover"`
+	hint := pg.Hint(err, "mend that")
+	if !strings.Contains(hint, "walpost recover") { // the relay does not try again by itself
+		hint += `; then "walpost recover"`
 	}
-	r.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", way))
-	return r.refillFailed(ctx, gaps, &slot.Error{Text: "what is missing cannot be published: " + err.Error(), Way: way})
+	r.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", hint))
+	return r.refillFailed(ctx, gaps, &slot.Error{Text: "what is missing cannot be published: " + err.Error(), HintText: hint})
 }
 
 // notCompared is for partitions that do not tell what they have: all their events would be published again.
 func (r *Relay) notCompared(ctx context.Context, gaps []checkpoint.Gap, silent *sink.UnreadError) error {
-	return r.notRefilled(ctx, gaps, &slot.Error{Text: silent.Error(), Way: `then "walpost recover"`})
+	return r.notRefilled(ctx, gaps, &slot.Error{Text: silent.Error(), HintText: `then "walpost recover"`})
 }
 
 // tellProgress notes every second how many rows were looked at, for the operator who waits.

@@ -127,7 +127,7 @@ func TestI6LostSlotEndsTheRelay(t *testing.T) {
 		t.Run(kind.Error(), func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			b.openErr = &slot.Error{Kind: kind, Text: "gone", Way: "the way out"}
+			b.openErr = &slot.Error{Kind: kind, Text: "gone", HintText: "the way out"}
 			b.start()
 			err := b.result()
 			if !errors.Is(err, kind) || !NeedsDecision(err) {
@@ -229,7 +229,7 @@ func TestBrokenPublicationStopsConfirming(t *testing.T) {
 	b.start()
 	b.commit(row{"1", "a", "one"})
 	b.awaitRecords(1)
-	b.monitor.Broken(&slot.Error{Kind: slot.ErrPublication, Text: "publication gone", Way: "decide"})
+	b.monitor.Broken(&slot.Error{Kind: slot.ErrPublication, Text: "publication gone", HintText: "decide"})
 	b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
 	b.kafka.ack(0)
 	s := b.relay.Snapshot()

@@ -170,9 +170,9 @@ func (b *priorState) continueProcess(found slot.Found) (sessionStart, error) {
 	switch {
 	case b.systemID != found.SystemID:
 		return sessionStart{}, &slot.Error{
-			Kind: slot.ErrForeign,
-			Text: fmt.Sprintf("the server is another database cluster: system identifier %s, was %s", found.SystemID, b.systemID),
-			Way:  "if the database was moved or upgraded on purpose, restart walpost",
+			Kind:     slot.ErrForeign,
+			Text:     fmt.Sprintf("the server is another database cluster: system identifier %s, was %s", found.SystemID, b.systemID),
+			HintText: "if the database was moved or upgraded on purpose, restart walpost",
 		}
 	case b.stored != nil && !b.ours() && b.instance != "":
 		return sessionStart{}, &startOverError{moved: b.stored.Epoch > b.epoch, back: b.stored.Epoch < b.epoch, why: fmt.Sprintf(

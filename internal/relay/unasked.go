@@ -25,12 +25,12 @@ func (p *pump) leaveOut(publish bool, err error) (bool, error) {
 	}
 	if !p.saidUnasked {
 		p.saidUnasked = true
-		p.log.Warn("a logical message is left out, and so are later ones like it", zap.Error(err), zap.String("hint", unaskedWay))
+		p.log.Warn("a logical message is left out, and so are later ones like it", zap.Error(err), zap.String("hint", unaskedHint))
 	}
 	return false, nil
 }
 
-const unaskedWay = "if a consumer needs these messages, name their prefixes in message.prefix.include.list; else set message.prefix.exclude.list to .*"
+const unaskedHint = "if a consumer needs these messages, name their prefixes in message.prefix.include.list; else set message.prefix.exclude.list to .*"
 
 // withoutUnasked leaves out records that the configuration does not ask for. Any role that may connect can write them. Those
 // that wait for their topic or partition have a tenth of the quarantine.

@@ -125,7 +125,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 	}
 	sel, err := s.Selection.rows(plan)
 	if err != nil {
-		return &slot.Error{Kind: slot.ErrTable, Text: def.String() + ": " + err.Error(), Way: "select by topic or time"}
+		return &slot.Error{Kind: slot.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
 	}
 	sel.Others = len(s.Tables) > 1
 	cursor, err := slot.OpenCursor(ctx, s.Conn, def, sel)

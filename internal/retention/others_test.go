@@ -114,8 +114,8 @@ func TestRelaysThatHaveLeft(t *testing.T) {
 			if diff := cmp.Diff(test.want, counts(r)); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
 			}
-			if way := r.Way + r.Idle; r.Deleted.Rows == 0 && !strings.Contains(way, "delete from walpost.checkpoint where slot = 'second'") {
-				t.Errorf("%s: %s", r.Blocked, way)
+			if hint := r.HintText + r.Idle; r.Deleted.Rows == 0 && !strings.Contains(hint, "delete from walpost.checkpoint where slot = 'second'") {
+				t.Errorf("%s: %s", r.Blocked, hint)
 			}
 		})
 	}
@@ -128,8 +128,8 @@ func TestGapsOfRelaysThatHaveLeft(t *testing.T) {
 	p.old("order", 5)
 	p.published()
 	must.OK(t, checkpoint.NoteGap(t.Context(), p.conn, "second", checkpoint.Gap{From: 1, Reason: checkpoint.SlotMissing, PublishedBefore: "3"}))
-	const way = `"walpost recover --slot second --give-up REASON --gap 1"`
-	if r := p.sweep(false); r.Kept[InGap] == nil || !strings.Contains(r.Gap, way) {
+	const hint = `"walpost recover --slot second --give-up REASON --gap 1"`
+	if r := p.sweep(false); r.Kept[InGap] == nil || !strings.Contains(r.Gap, hint) {
 		t.Errorf("%+v", r)
 	}
 	p.exec("update walpost.gap set slot = 'second.poll'") // a cursor
@@ -137,7 +137,7 @@ func TestGapsOfRelaysThatHaveLeft(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	p.exec("update walpost.gap set slot = 'second', requested_at = now()") // its relay was to begin
-	if r := p.sweep(false); !strings.Contains(r.Blocked, "slot second") || !strings.Contains(r.Way, way) {
+	if r := p.sweep(false); !strings.Contains(r.Blocked, "slot second") || !strings.Contains(r.HintText, hint) {
 		t.Errorf("%+v", r)
 	}
 }

@@ -174,7 +174,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil // partitioned by something else
 	}
-	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), Way: "make the partitions as an owner of the table who is no administrator, or leave retention.partitions_ahead away"}
+	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), HintText: "make the partitions as an owner of the table who is no administrator, or leave retention.partitions_ahead away"}
 	for n := 1; err == nil; n++ {
 		var first, last, label string
 		var enough bool
@@ -208,12 +208,12 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	case "55P03":
 		return made, &slot.Error{
 			Kind: slot.ErrTable, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: "55P03", Err: err,
-			Way: "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(pg.QuoteQualified(def.Schema, def.Name)) + "::regclass",
+			HintText: "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(pg.QuoteQualified(def.Schema, def.Name)) + "::regclass",
 		}
 	case "42501":
 		return made, &slot.Error{
 			Kind: slot.ErrDenied, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: "42501", Err: err,
-			Way: "the role needs the ownership of the table, and CREATE in its schema: alter table " + pg.QuoteQualified(def.Schema, def.Name) + " owner to " + pg.QuoteIdent(s.Conn.Config().User) +
+			HintText: "the role needs the ownership of the table, and CREATE in its schema: alter table " + pg.QuoteQualified(def.Schema, def.Name) + " owner to " + pg.QuoteIdent(s.Conn.Config().User) +
 				"; grant create on schema " + pg.QuoteIdent(def.Schema) + " to " + pg.QuoteIdent(s.Conn.Config().User) + "; or leave retention.partitions_ahead away",
 		}
 	}

@@ -33,10 +33,10 @@ const (
 // Reasons lists them.
 var Reasons = []Kept{Undated, Young, InGap, Unpublished, Last, Quarantined, Held}
 
-// NoTime is the reason of Undated rows in words, and NoTimeWay what mends it.
+// NoTime is the reason of Undated rows in words, and NoTimeHint what mends it.
 const (
-	NoTime    = "nothing tells when they were written"
-	NoTimeWay = "give them a time in that column, or name another column with retention.time_column"
+	NoTime     = "nothing tells when they were written"
+	NoTimeHint = "give them a time in that column, or name another column with retention.time_column"
 )
 
 const deletable = "deletable"
@@ -47,7 +47,7 @@ type rule struct {
 	published, gaps, last []string
 	// blocked says why nothing is known to be published; empty: something is.
 	blocked string
-	way     string
+	hint    string
 	// slow is the slot that has published or confirmed the least; empty: it is the relay's own. before is its
 	// transaction id, and idle what to do if that slot is not needed any more.
 	slow, idle string
@@ -94,9 +94,9 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	}
 	for _, p := range pollers {
 		gone := "if nobody polls with cursor " + p.Source + " any more: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(p.Source)
-		if r.blocked, r.way = unpolled(&p); r.blocked != "" {
+		if r.blocked, r.hint = unpolled(&p); r.blocked != "" {
 			if p.Source != s.Slot {
-				r.way += "; " + gone
+				r.hint += "; " + gone
 			}
 			return r, nil
 		}
@@ -114,19 +114,19 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 			}
 			continue
 		}
-		why, way := s.unproven(p)
+		why, hint := s.unproven(p)
 		left := false
 		if why == "" {
 			if left, err = s.publishes(ctx, p, t.Def); err != nil {
 				if _, definite := errors.AsType[*slot.Error](err); !definite {
 					return r, err
 				}
-				why, way = err.Error(), "the relay of slot "+p.Slot+" looks at it; this passes, or is shown by its status"
+				why, hint = err.Error(), "the relay of slot "+p.Slot+" looks at it; this passes, or is shown by its status"
 			}
 		}
 		if why != "" {
-			if r.blocked, r.way = why, way; p.Slot != s.Slot {
-				r.way += "; " + idle(p)
+			if r.blocked, r.hint = why, hint; p.Slot != s.Slot {
+				r.hint += "; " + idle(p)
 			}
 			return r, nil
 		}
@@ -141,7 +141,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 			r.gap += "; " + giveUp(g)
 		}
 		if g.PublishedBefore == "" {
-			r.blocked, r.way = "all rows may be missing in Kafka", r.gap
+			r.blocked, r.hint = "all rows may be missing in Kafka", r.gap
 			return r, nil
 		}
 		r.gaps = append(r.gaps, full(g.PublishedBefore))
@@ -174,7 +174,7 @@ func giveUp(g checkpoint.Gap) string {
 }
 
 // unpolled says why a cursor does not tell what is published.
-func unpolled(p *checkpoint.Polled) (why, way string) {
+func unpolled(p *checkpoint.Polled) (why, hint string) {
 	switch {
 	case p.PublishedBefore == "":
 		return "cursor " + p.Source + " was made in another database", `see "Another database" in docs/polling.md`
@@ -186,7 +186,7 @@ func unpolled(p *checkpoint.Polled) (why, way string) {
 }
 
 // unproven says why a relay's checkpoint does not tell what is published.
-func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, way string) {
+func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, hint string) {
 	of := ""
 	if p.Slot != s.Slot {
 		of = " " + checkpoint.RelayFlags(p.Slot)
@@ -239,13 +239,13 @@ func (s *Sweeper) otherReaders(ctx context.Context, r *rule) error {
 	if err != nil || slow == "" {
 		return err
 	}
-	const way = "let its reader catch up, or drop the slot if nobody reads from it"
+	const hint = "let its reader catch up, or drop the slot if nobody reads from it"
 	if before == "" {
-		r.slow, r.idle = slow, way
-		r.blocked, r.way = "slot "+slow+", which may read this table too, has not confirmed it", way
+		r.slow, r.idle = slow, hint
+		r.blocked, r.hint = "slot "+slow+", which may read this table too, has not confirmed it", hint
 		return nil
 	}
-	r.waits(slow, before, way)
+	r.waits(slow, before, hint)
 	return nil
 }
 

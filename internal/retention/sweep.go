@@ -59,7 +59,7 @@ func (t *Table) work(deletes bool) pg.Work {
 	name, only := strings.CutPrefix(t.from(), "only ")
 	return pg.Work{
 		Table: name, Partitions: !only, Deletes: deletes,
-		Way: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --print" shows the grants`,
+		HintText: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --print" shows the grants`,
 	}
 }
 
@@ -91,8 +91,8 @@ type Result struct {
 	// Deleted are gone; or would be, where nothing was to be changed.
 	Deleted Count
 	Kept    map[Kept]*Count
-	// Blocked says why nothing is known to be published; Way what to do about it.
-	Blocked, Way string
+	// Blocked says why nothing is known to be published; HintText what to do about it.
+	Blocked, HintText string
 	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
 	Gap, Slow, Idle string
 	// Dropped are partitions that went as a whole, Made those that are ahead of time.
@@ -182,11 +182,11 @@ func (s *Sweeper) AwaitTurn(ctx context.Context, within time.Duration) error {
 
 // busy is ErrBusy, with the session that has the lock.
 func busy(ctx context.Context, conn *pgx.Conn) error {
-	who, way := pg.Holder(ctx, conn, cleanupLock)
+	who, hint := pg.Holder(ctx, conn, cleanupLock)
 	if who == "" {
 		return ErrBusy
 	}
-	return &pg.Error{Text: ErrBusy.Error() + ": " + who, Way: way, Err: ErrBusy}
+	return &pg.Error{Text: ErrBusy.Error() + ": " + who, HintText: hint, Err: ErrBusy}
 }
 
 func (s *Sweeper) begin(ctx context.Context) error {
@@ -260,13 +260,13 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 		err = s.lastOf(ctx, t, &rule)
 	}
 	if pg.SQLState(err) == "55P03" {
-		r.Blocked, r.Way = "another session has a lock on the table", `the next cleanup tries again. An administrator's role also waits for a vacuum of another role's table, and the relay's role does not`
+		r.Blocked, r.HintText = "another session has a lock on the table", `the next cleanup tries again. An administrator's role also waits for a vacuum of another role's table, and the relay's role does not`
 		return r, nil
 	}
 	if err != nil {
 		return r, s.refused(ctx, t, err)
 	}
-	r.Blocked, r.Way, r.Gap, r.Slow, r.Idle = rule.blocked, rule.way, rule.gap, rule.slow, rule.idle
+	r.Blocked, r.HintText, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
 	// One time for all rows, by the server's clock.
 	var since time.Time
 	if err := s.Conn.QueryRow(ctx, "select now() - make_interval(secs => $1)", s.Keep.Seconds()).Scan(&since); err != nil {
@@ -318,14 +318,14 @@ func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool
 	err = s.Conn.QueryRow(ctx, readingSQL, gaps).Scan(&run, &refills.Slot, &refills.ID, &begun, &waits)
 	switch {
 	case run != "":
-		r.Blocked, r.Way = `"walpost replay" publishes events from the table: run `+run, "wait until it has ended, or stop it: it can be resumed"
+		r.Blocked, r.HintText = `"walpost replay" publishes events from the table: run `+run, "wait until it has ended, or stop it: it can be resumed"
 	case refills.Slot != "":
 		r.Blocked = "the relay of slot " + refills.Slot + " publishes from the table what a gap lacks"
-		r.Way = `wait until the gap is closed: "walpost status --slot ` + shell.Quote(refills.Slot) + `" shows it; ` + giveUp(refills)
+		r.HintText = `wait until the gap is closed: "walpost status --slot ` + shell.Quote(refills.Slot) + `" shows it; ` + giveUp(refills)
 	case begun != "":
-		r.Blocked, r.Way = begun+" has begun meanwhile", "the next cleanup keeps only the rows that it needs"
+		r.Blocked, r.HintText = begun+" has begun meanwhile", "the next cleanup keeps only the rows that it needs"
 	case waits != 0:
-		r.Blocked, r.Way = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
+		r.Blocked, r.HintText = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
 	}
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }
@@ -361,9 +361,9 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 		if len(ways) == 0 {
 			ways = checkpoint.Grants(role) // its own tables are read in the same statement
 		}
-		e.Way = strings.Join(ways, "; ")
+		e.HintText = strings.Join(ways, "; ")
 	case e.SQLState == "55000":
-		e.Kind, e.Way = slot.ErrPublication, "a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')"
+		e.Kind, e.HintText = slot.ErrPublication, "a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')"
 	default:
 		return err
 	}
@@ -439,7 +439,7 @@ func (w *walk) undeletable(ctx context.Context) error {
 	}
 	return &slot.Error{
 		Kind: slot.ErrTable, Text: "rows of " + w.result.Table + " cannot be deleted: a trigger of " + name + " keeps them: " + triggers,
-		Way: "let it return OLD for published rows; or turn it off: alter table " + name + " disable trigger NAME",
+		HintText: "let it return OLD for published rows; or turn it off: alter table " + name + " disable trigger NAME",
 	}
 }
 

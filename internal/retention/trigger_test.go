@@ -24,7 +24,7 @@ func TestStrangeTrigger(t *testing.T) {
 	role := testkit.Unique("owner")
 	testkit.Exec(t, p.dsn, "create role "+role)
 	defer testkit.Exec(t, p.dsn, "reassign owned by "+role+" to current_user", "drop owned by "+role, "drop role "+role)
-	const way = "has no more rights"
+	const hint = "has no more rights"
 	for _, test := range []struct{ make, want, drop string }{
 		{`create function own() returns trigger language plpgsql as $$ begin return old; end $$; create trigger own before delete on outbox_events for each row execute function own()`, "", ""},
 		{"alter function own() owner to " + role, "own() belongs to role " + role, "drop function own() cascade"},
@@ -32,7 +32,7 @@ func TestStrangeTrigger(t *testing.T) {
 	} {
 		p.exec(test.make)
 		_, err := p.sweeper(false).Sweep(t.Context(), p.tables())
-		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want) || !strings.Contains(pg.Hint(err, ""), way)) {
+		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want) || !strings.Contains(pg.Hint(err, ""), hint)) {
 			t.Errorf("%s: %v", test.make, err)
 		}
 		if test.drop != "" {
@@ -117,7 +117,7 @@ func TestTriggerKeepsRows(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := p.sweeper(false).Sweep(ctx, p.tables())
-	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Way == "" {
+	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.HintText == "" {
 		t.Errorf("%v", err)
 	}
 }

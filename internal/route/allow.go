@@ -16,7 +16,7 @@ type Allow struct{ patterns []string }
 func NewAllow(patterns []string) (Allow, error) {
 	for _, p := range patterns {
 		if _, err := path.Match(p, ""); err != nil || p == "" {
-			return Allow{}, &OptionError{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), Way: "use a topic's name, or a pattern with *, ? and [a-z]"}
+			return Allow{}, &OptionError{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), HintText: "use a topic's name, or a pattern with *, ? and [a-z]"}
 		}
 	}
 	return Allow{slices.Clone(patterns)}, nil
@@ -36,8 +36,8 @@ func (a Allow) Has(topic string) bool {
 // event yet.
 func (a Allow) Reject(topic string) *event.Reject {
 	return &event.Reject{
-		Text: fmt.Sprintf("topic %q is not among the allowed ones", topic),
-		Way:  "add it to the allowed topics, or correct what the application writes",
+		Text:     fmt.Sprintf("topic %q is not among the allowed ones", topic),
+		HintText: "add it to the allowed topics, or correct what the application writes",
 	}
 }
 
@@ -49,10 +49,10 @@ func Refused(allow []string, topic string) *OptionError {
 		reserved = fmt.Sprintf("topic name %q is reserved for Kafka itself", topic)
 	}
 	if text := TopicFault(topic, reserved); text != "" {
-		return &OptionError{Text: text, Way: TopicForm + "; those of Kafka, Kafka Connect and a schema registry are refused"}
+		return &OptionError{Text: text, HintText: TopicForm + "; those of Kafka, Kafka Connect and a schema registry are refused"}
 	}
 	if a := (Allow{allow}); !a.Has(topic) {
-		return &OptionError{Text: a.Reject(topic).Text, Way: "add it to topics.allow, also of the relay, which has to be restarted then; or name another topic with --to-topic"}
+		return &OptionError{Text: a.Reject(topic).Text, HintText: "add it to topics.allow, also of the relay, which has to be restarted then; or name another topic with --to-topic"}
 	}
 	return nil
 }

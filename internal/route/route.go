@@ -46,10 +46,10 @@ func New(o Options) (*Router, error) {
 	r := &Router{parts: parts, allow: allow, topics: make(map[string]string)}
 	if name, fixed := r.fixed(); fixed {
 		if text, _ := checkTopic(string(name), true); text != "" {
-			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: %s", o.Topic, text), Way: "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -, and does not begin with __"}
+			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: %s", o.Topic, text), HintText: "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -, and does not begin with __"}
 		}
 		if !r.allow.Has(string(name)) {
-			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: the topic is not among the allowed ones", o.Topic), Way: "add it to the allowed topics: " + strings.Join(o.Allow, ", ")}
+			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: the topic is not among the allowed ones", o.Topic), HintText: "add it to the allowed topics: " + strings.Join(o.Allow, ", ")}
 		}
 	}
 	return r, nil
@@ -113,8 +113,8 @@ func (r *Router) topic(ev *event.Event) (string, error) {
 		return name, nil
 	}
 	name := string(r.name)
-	if text, way := checkTopic(name, strings.HasPrefix(r.parts[0].literal, "_")); text != "" {
-		return "", reject(ev, text, way)
+	if text, hint := checkTopic(name, strings.HasPrefix(r.parts[0].literal, "_")); text != "" {
+		return "", reject(ev, text, hint)
 	}
 	if !r.allow.Has(name) {
 		bad := r.allow.Reject(name)
@@ -158,8 +158,8 @@ func parsePartition(text []byte) (int32, bool) {
 	return int32(n), len(text) > 0
 }
 
-func reject(ev *event.Event, text, way string) *event.Reject {
-	return &event.Reject{Table: ev.Table, EventID: string(ev.ID), Text: text, Way: way}
+func reject(ev *event.Event, text, hint string) *event.Reject {
+	return &event.Reject{Table: ev.Table, EventID: string(ev.ID), Text: text, HintText: hint}
 }
 
 func quote(b []byte) string { return strconv.Quote(string(b[:min(len(b), 40)])) }

@@ -36,10 +36,10 @@ const placeholders = "placeholders are <aggregate_type>, <event_type>, <table> a
 // of a topic's name.
 func parseTemplate(s string) ([]part, error) {
 	bad := func(format string, args ...any) error {
-		return &OptionError{Text: fmt.Sprintf("topic template %q: ", s) + fmt.Sprintf(format, args...), Way: placeholders}
+		return &OptionError{Text: fmt.Sprintf("topic template %q: ", s) + fmt.Sprintf(format, args...), HintText: placeholders}
 	}
 	if strings.HasPrefix(s, "__") {
-		return nil, &OptionError{Text: fmt.Sprintf("topic template %q: names that begin with __ are reserved for Kafka itself", s), Way: "choose another prefix"}
+		return nil, &OptionError{Text: fmt.Sprintf("topic template %q: names that begin with __ are reserved for Kafka itself", s), HintText: "choose another prefix"}
 	}
 	var parts []part
 	length := 0

@@ -52,7 +52,7 @@ const TopicForm = "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _
 // used. Names that begin with an underscore belong to Kafka (__consumer_offsets,
 // __transaction_state) and to programs around it (_schemas). An application that may write outbox
 // rows must not be able to write there. own says that the template begins so.
-func checkTopic(name string, own bool) (text, way string) {
+func checkTopic(name string, own bool) (text, hint string) {
 	reserved := ""
 	if strings.HasPrefix(name, "__") || strings.HasPrefix(name, "_") && !own || Internal(name) {
 		reserved = fmt.Sprintf("topic name %q is reserved for Kafka itself", name)

@@ -69,13 +69,13 @@ func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, ex
 		case other.Events == 0:
 		case there && other.Polls():
 			e := left(opt.Slot, other)
-			notes = append(notes, e.Text+"; "+e.Way)
+			notes = append(notes, e.Text+"; "+e.HintText)
 		case there:
 			notes = append(notes, fmt.Sprintf(`%s in quarantine of slot %q, which has published these tables, too: only a relay of that slot publishes them; `+
 				`if this slot takes its place, drop that one ("walpost slot drop --slot %s"), and run this again before the relay starts`, staying(other.Events), other.Slot, shell.Quote(other.Slot)))
 		default:
 			e := stranded(opt.Slot, other)
-			notes = append(notes, e.Text+"; "+e.Way)
+			notes = append(notes, e.Text+"; "+e.HintText)
 		}
 	}
 	return notes, nil
@@ -130,7 +130,7 @@ func checkNothingToTake(ctx context.Context, conn *pgx.Conn, opt Options) error 
 	for _, other := range list {
 		if err == nil && other.Dropped && other.Events > 0 && !slices.Contains(there, other.Slot) {
 			e := stranded(opt.Slot, other)
-			e.Way = `shares cannot take them over: run "walpost init --shares 1" and "walpost run --shares 1", and empty the quarantine before you change the number`
+			e.HintText = `shares cannot take them over: run "walpost init --shares 1" and "walpost run --shares 1", and empty the quarantine before you change the number`
 			return e
 		}
 	}
@@ -156,7 +156,7 @@ func left(name string, other checkpoint.Neighbour) *slot.Error {
 	return &slot.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("%s in quarantine of cursor %q, which has published these tables, too: only a relay that polls with that cursor publishes them", staying(other.Events), other.Slot),
-		Way: fmt.Sprintf(`if %s %q takes its place, stop both relays, delete from walpost.poll_cursor where source = %s, run "walpost init", and start the relay of that %[1]s`,
+		HintText: fmt.Sprintf(`if %s %q takes its place, stop both relays, delete from walpost.poll_cursor where source = %s, run "walpost init", and start the relay of that %[1]s`,
 			kind(name), name, pg.QuoteLiteral(other.Slot)),
 	}
 }
@@ -166,15 +166,15 @@ func left(name string, other checkpoint.Neighbour) *slot.Error {
 func stranded(name string, other checkpoint.Neighbour) *slot.Error {
 	if other.Dropped {
 		return &slot.Error{
-			Kind: slot.ErrNotFound,
-			Text: fmt.Sprintf("%s in quarantine of %s %q, which was dropped: no relay publishes what is there", staying(other.Events), kind(other.Slot), other.Slot),
-			Way:  fmt.Sprintf(`stop the relay of %s %q, run "walpost init", and start it again`, kind(name), name),
+			Kind:     slot.ErrNotFound,
+			Text:     fmt.Sprintf("%s in quarantine of %s %q, which was dropped: no relay publishes what is there", staying(other.Events), kind(other.Slot), other.Slot),
+			HintText: fmt.Sprintf(`stop the relay of %s %q, run "walpost init", and start it again`, kind(name), name),
 		}
 	}
 	return &slot.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("%s in quarantine of slot %q, which does not exist any more: no relay publishes what is there", staying(other.Events), other.Slot),
-		Way: fmt.Sprintf(`if %s %q has taken its place, stop the relay, run "walpost slot drop --slot %s --reason WHY" and "walpost init", and start it again; `+
+		HintText: fmt.Sprintf(`if %s %q has taken its place, stop the relay, run "walpost slot drop --slot %s --reason WHY" and "walpost init", and start it again; `+
 			`if that slot was lost, "walpost recover --slot %[3]s" makes it anew`, kind(name), name, shell.Quote(other.Slot)),
 	}
 }
@@ -231,6 +231,6 @@ func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.
 	}
 	return &slot.Error{
 		Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q never existed; walpost has published these tables from slot %s", name, strings.Join(others, ", ")),
-		Way: fmt.Sprintf(`name the one that is meant: %s; "walpost init" makes one of a new name`, checkpoint.RelayFlags(list[0].Slot)),
+		HintText: fmt.Sprintf(`name the one that is meant: %s; "walpost init" makes one of a new name`, checkpoint.RelayFlags(list[0].Slot)),
 	}
 }

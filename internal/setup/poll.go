@@ -51,16 +51,16 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 	}
 	switch {
 	case version < oldestPolled:
-		return nil, &slot.Error{Kind: slot.ErrServer, Text: "PostgreSQL 13 or later is needed", Way: "upgrade the server"}
+		return nil, &slot.Error{Kind: slot.ErrServer, Text: "PostgreSQL 13 or later is needed", HintText: "upgrade the server"}
 	case standby:
-		return nil, &slot.Error{Kind: slot.ErrServer, Text: "this server is a standby, where nothing can be written", Way: "name the primary in postgres.dsn"}
+		return nil, &slot.Error{Kind: slot.ErrServer, Text: "this server is a standby, where nothing can be written", HintText: "name the primary in postgres.dsn"}
 	}
 	steps, missing, err := planTables(ctx, conn, opt)
 	if err != nil {
 		return nil, err
 	}
 	if opt.Marks != "" && missing != nil {
-		return nil, &slot.Error{Kind: slot.ErrTable, Text: "the table that --create-table makes needs no marks", Way: "leave --mark-column away"}
+		return nil, &slot.Error{Kind: slot.ErrTable, Text: "the table that --create-table makes needs no marks", HintText: "leave --mark-column away"}
 	}
 	polled := make([]bool, len(opt.Tables)) // they have the column tx
 	for i, t := range opt.Tables {
@@ -179,7 +179,7 @@ func lacking(ctx context.Context, conn *pgx.Conn, t slot.Table, marks string) (*
 	if problem != "" {
 		return nil, &slot.Error{
 			Kind: slot.ErrTable, Text: "table " + t.String() + " cannot be polled: " + problem,
-			Way: "see \"The table\" in docs/polling.md",
+			HintText: "see \"The table\" in docs/polling.md",
 		}
 	}
 	return has, nil

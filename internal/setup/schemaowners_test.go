@@ -79,8 +79,8 @@ func TestStrangers(t *testing.T) {
 				_ = conn.Close(t.Context())
 			}
 			// Both ways out.
-			_, way, _ := strings.Cut(got, "if nobody needs it: ")
-			drop, trust, _ := strings.Cut(way, "; if you trust that role with these rights: ")
+			_, hint, _ := strings.Cut(got, "if nobody needs it: ")
+			drop, trust, _ := strings.Cut(hint, "; if you trust that role with these rights: ")
 			if name == "a_superuser" {
 				drop = trust
 			}

@@ -103,19 +103,19 @@ func (o *Options) check() error {
 	}
 	if !slices.Contains(Payloads[:], o.Payload) {
 		return &pg.Error{
-			Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload),
-			Way:  "choose one of " + strings.Join(Payloads[:], ", "),
+			Text:     fmt.Sprintf("%q cannot be the type of the payload", o.Payload),
+			HintText: "choose one of " + strings.Join(Payloads[:], ", "),
 		}
 	}
 	if o.Publication == "" || len(o.Publication) > 63 {
 		return &slot.Error{
-			Kind: slot.ErrPublication,
-			Text: fmt.Sprintf("%q cannot be the name of a publication", o.Publication),
-			Way:  "use a name of 1 to 63 bytes",
+			Kind:     slot.ErrPublication,
+			Text:     fmt.Sprintf("%q cannot be the name of a publication", o.Publication),
+			HintText: "use a name of 1 to 63 bytes",
 		}
 	}
 	if len(o.Tables) == 0 && !o.Messages {
-		return &slot.Error{Kind: slot.ErrTable, Text: "no outbox table is named", Way: "name one with --table"}
+		return &slot.Error{Kind: slot.ErrTable, Text: "no outbox table is named", HintText: "name one with --table"}
 	}
 	return slot.CheckName(o.Slot)
 }
@@ -235,7 +235,7 @@ func mayReplicate(ctx context.Context, cfg *pgx.ConnConfig, application string) 
 	d := pg.Describe(err)
 	return &slot.Error{
 		Kind: slot.ErrDenied, Text: d.Text, SQLState: d.SQLState, Err: d,
-		Way: d.Way + `; or let an administrator run what "walpost init --print" shows`,
+		HintText: d.HintText + `; or let an administrator run what "walpost init --print" shows`,
 	}
 }
 
@@ -266,7 +266,7 @@ func plan(ctx context.Context, conn *pgx.Conn, opt Options, there, known bool) (
 			Kind: slot.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, which walpost has not made, and publication %q does not: made now, it would not be there for the WAL that the slot holds",
 				opt.Slot, opt.Publication),
-			Way: `name the slot's publication with --publication, or choose another name with --slot; if nobody needs the slot, "walpost slot drop", and run this again`,
+			HintText: `name the slot's publication with --publication, or choose another name with --slot; if nobody needs the slot, "walpost slot drop", and run this again`,
 		}
 	default:
 		s.State = Created
@@ -303,12 +303,12 @@ func addTables(ctx context.Context, conn *pgx.Conn, opt Options, known bool) (st
 		return statements, err
 	}
 	e := &slot.Error{
-		Kind: slot.ErrPublication,
-		Text: fmt.Sprintf("publication %q exists, and table %s does not, so it is not in it", opt.Publication, missing[0]),
-		Way:  "choose another name with --publication",
+		Kind:     slot.ErrPublication,
+		Text:     fmt.Sprintf("publication %q exists, and table %s does not, so it is not in it", opt.Publication, missing[0]),
+		HintText: "choose another name with --publication",
 	}
 	if len(others) > 0 {
-		e.Way = "if " + others[0].String() + ", which it publishes, is the outbox: --table " + shell.Quote(others[0].String()) + "; if not, " + e.Way
+		e.HintText = "if " + others[0].String() + ", which it publishes, is the outbox: --table " + shell.Quote(others[0].String()) + "; if not, " + e.HintText
 	}
 	return nil, e
 }
@@ -343,9 +343,9 @@ func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step,
 			}
 		case !opt.CreateTables:
 			return nil, nil, &slot.Error{
-				Kind: slot.ErrTable,
-				Text: "table " + t.String() + " does not exist",
-				Way:  "add --create-table, or name the outbox table with --table; names are case sensitive",
+				Kind:     slot.ErrTable,
+				Text:     "table " + t.String() + " does not exist",
+				HintText: "add --create-table, or name the outbox table with --table; names are case sensitive",
 			}
 		default:
 			if err := checkCreated(opt, t); err != nil {
@@ -405,8 +405,8 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return err
 	}
-	misfit := func(text, way string) error {
-		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, Way: way}
+	misfit := func(text, hint string) error {
+		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, HintText: hint}
 	}
 	if opt.Wider && !opt.Messages {
 		return nil
@@ -608,17 +608,17 @@ func failed(doing string, err error) error {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		d := pg.Describe(err)
-		return &pg.Error{Text: doing + ": " + d.Text, Way: d.Way, Err: err}
+		return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
 	}
-	e := &slot.Error{Kind: slot.ErrServer, Text: doing, SQLState: pe.Code, Err: err, Way: pe.Hint}
+	e := &slot.Error{Kind: slot.ErrServer, Text: doing, SQLState: pe.Code, Err: err, HintText: pe.Hint}
 	switch pe.Code {
 	case "42501":
 		e.Kind = slot.ErrDenied
-		e.Way = `nothing was changed; let the owner of the tables, with the right to create in the database, run what "walpost init --print" shows`
+		e.HintText = `nothing was changed; let the owner of the tables, with the right to create in the database, run what "walpost init --print" shows`
 	case "55P03":
-		e.Way = "nothing was changed; another session holds a lock on the table: run it again when that has ended"
+		e.HintText = "nothing was changed; another session holds a lock on the table: run it again when that has ended"
 		if pe.Hint != "" { // the hint names that session
-			e.Way = "nothing was changed; " + pe.Hint
+			e.HintText = "nothing was changed; " + pe.Hint
 		}
 	}
 	return e

@@ -94,7 +94,7 @@ func needsPayload(def *slot.Definition) error {
 	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == "payload" }) {
 		return nil
 	}
-	return &pg.Error{Text: "table " + def.String() + ": no column payload", Way: "map the columns"}
+	return &pg.Error{Text: "table " + def.String() + ": no column payload", HintText: "map the columns"}
 }
 
 func options(name string) Options {

@@ -82,7 +82,7 @@ func readOnly(err error) error {
 func onlyPrimary(why string, cause error) error {
 	return &slot.Error{
 		Kind: slot.ErrServer, SQLState: "25006", Err: cause,
-		Text: "the server is a standby, and " + why,
-		Way:  "name the primary in --dsn, beside the standby",
+		Text:     "the server is a standby, and " + why,
+		HintText: "name the primary in --dsn, beside the standby",
 	}
 }

@@ -78,13 +78,13 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 	}
 	for _, name := range opt.Topics {
 		if spans[sink.Partition{Topic: name}] == nil {
-			return nil, &Error{Text: "topic " + name + " does not exist, or this principal may not see it", Way: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
+			return nil, &Error{Text: "topic " + name + " does not exist, or this principal may not see it", HintText: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
 		}
 	}
 	for p, span := range spans {
 		report.Cut = report.Cut || span.Cut
 		if span.Larger > 0 {
-			return nil, &Error{Text: "topic " + p.Topic + " has records that become too large when they are unpacked", Way: "compare a later time with --from"}
+			return nil, &Error{Text: "topic " + p.Topic + " has records that become too large when they are unpacked", HintText: "compare a later time with --from"}
 		}
 	}
 	return report, nil
@@ -139,7 +139,7 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		return nil
 	})
 	if err == nil && opt.ByVersion && byID > 0 {
-		return &Error{Text: "consumer " + opt.Name + " keeps ids: --by-version would hide the events that it has passed over", Way: "leave --by-version out"}
+		return &Error{Text: "consumer " + opt.Name + " keeps ids: --by-version would hide the events that it has passed over", HintText: "leave --by-version out"}
 	}
 	if err == nil {
 		return nil
@@ -148,7 +148,7 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		return pg.Describe(err)
 	}
 	return &Error{
-		Text: "read the consumer's tables: " + pg.Describe(err).Error(),
-		Way:  "let --dsn lead to the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors",
+		Text:     "read the consumer's tables: " + pg.Describe(err).Error(),
+		HintText: "let --dsn lead to the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors",
 	}
 }

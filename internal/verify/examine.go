@@ -255,9 +255,9 @@ func (r *comparison) expired(f *Finding) (bool, error) {
 	before := !span.First.IsZero() && f.stamp.Before(span.First)
 	if info.Unknown != nil && (before || span.First.IsZero()) {
 		return false, &Error{
-			Text: fmt.Sprintf("it cannot be told how long topic %s keeps its records, and whether it had those that are missing: %s", f.Topic, info.Unknown),
-			Way:  "grant DESCRIBE_CONFIGS on the topic to walpost's principal; or compare only what the topic still has: --from",
-			Err:  info.Unknown,
+			Text:     fmt.Sprintf("it cannot be told how long topic %s keeps its records, and whether it had those that are missing: %s", f.Topic, info.Unknown),
+			HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal; or compare only what the topic still has: --from",
+			Err:      info.Unknown,
 		}
 	}
 	return info.Keeps > 0 && time.Since(f.stamp) > info.Keeps || info.Bounded && before, nil

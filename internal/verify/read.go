@@ -164,7 +164,7 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		if pg.SQLState(err) == "42501" {
 			return &slot.Error{
 				Kind: slot.ErrDenied, Text: "read " + t.def.String(), SQLState: "42501", Err: err,
-				Way: "grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls",
+				HintText: "grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls",
 			}
 		}
 		return pg.Describe(err)

@@ -94,7 +94,7 @@ const (
 	readEntries  = 1 << 16 // a reader has about so many in memory, of all runs together
 )
 
-const roomWay = "name a folder with the variable TMPDIR, or with --temp-dir of walpost verify; in a container, mount a volume at /tmp. 100 million events take some 15 GB"
+const roomHint = "name a folder with the variable TMPDIR, or with --temp-dir of walpost verify; in a container, mount a volume at /tmp. 100 million events take some 15 GB"
 
 func newSorter(dir string, by order) *sorter {
 	return &sorter{dir: dir, by: by, most: chunkEntries}
@@ -157,7 +157,7 @@ func (s *sorter) spill() error {
 	if s.file == nil {
 		f, err := os.CreateTemp(s.dir, "walpost-verify-")
 		if err != nil {
-			return &Error{Text: "no room for what is compared: " + err.Error(), Way: roomWay}
+			return &Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
 		}
 		s.file = f
 		_ = os.Remove(f.Name()) // it is there until it is closed
@@ -170,7 +170,7 @@ func (s *sorter) spill() error {
 			block = append(block, s.chunk[h.i])
 		}
 		if _, err := s.file.Write(raw(block)); err != nil {
-			return &Error{Text: "no room for what is compared: " + err.Error(), Way: roomWay}
+			return &Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
 		}
 	}
 	s.chunk = s.chunk[:0]

@@ -74,14 +74,14 @@ type Options struct {
 
 // Error says what to do.
 type Error struct {
-	Text, Way string
-	Err       error // the cause; may be nil
+	Text, HintText string
+	Err            error // the cause; may be nil
 }
 
 func (e *Error) Error() string { return e.Text }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }

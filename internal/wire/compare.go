@@ -22,8 +22,8 @@ import (
 func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error), conn *pgx.Conn, t *Translation, opt verify.Options) (*verify.Report, error) {
 	if t.NoID {
 		return nil, &verify.Error{
-			Text: "the tables cannot be compared with Kafka: a transform of the connector takes away the header id, by which events are found there",
-			Way:  "leave id out of the headers of DropHeaders; events from before that stay without it",
+			Text:     "the tables cannot be compared with Kafka: a transform of the connector takes away the header id, by which events are found there",
+			HintText: "leave id out of the headers of DropHeaders; events from before that stay without it",
 		}
 	}
 	var err error

@@ -156,8 +156,8 @@ func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 	h.said = h.said || first
 	h.mu.Unlock()
 	if first {
-		reason, way, _ := strings.Cut(why, "; ")
-		h.opt.Log.Warn("relays of copies of this database do not see each other", zap.String("reason", reason), zap.String("hint", way))
+		reason, hint, _ := strings.Cut(why, "; ")
+		h.opt.Log.Warn("relays of copies of this database do not see each other", zap.String("reason", reason), zap.String("hint", hint))
 	}
 }
 

@@ -97,7 +97,7 @@ func (w *wiring) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 			return &slot.Error{
 				Kind: slot.ErrUnfit,
 				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which has no reader now", name, other.Slot),
-				Way: fmt.Sprintf("--slot %s goes on with that one. If a new slot is wanted, --snapshot initial makes it and publishes all rows of the table that Kafka lacks, "+
+				HintText: fmt.Sprintf("--slot %s goes on with that one. If a new slot is wanted, --snapshot initial makes it and publishes all rows of the table that Kafka lacks, "+
 					"and --snapshot none makes it and begins with the next row", shell.Quote(other.Slot)),
 			}
 		}
@@ -182,7 +182,7 @@ func (w *wiring) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 	return 0, &slot.Error{
 		Kind: slot.ErrUnfit,
 		Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode),
-		Way: "--snapshot initial publishes first all rows of the table that Kafka lacks, and then streams; " +
+		HintText: "--snapshot initial publishes first all rows of the table that Kafka lacks, and then streams; " +
 			"--snapshot none takes them to be published, and only streams",
 	}
 }
@@ -195,9 +195,9 @@ func forgetSnapshot(name string) string {
 // missed says what a slot that is gone means.
 func missed(name string, left *checkpoint.Checkpoint) error {
 	return &slot.Error{
-		Kind: slot.ErrNotFound,
-		Text: fmt.Sprintf("slot %q does not exist, and walpost has published from it up to %s: what was committed since is not in Kafka", name, max(left.LSN, left.Began)),
-		Way:  `"walpost recover" makes it anew and publishes what is missing from the table; --plan shows it first`,
+		Kind:     slot.ErrNotFound,
+		Text:     fmt.Sprintf("slot %q does not exist, and walpost has published from it up to %s: what was committed since is not in Kafka", name, max(left.LSN, left.Began)),
+		HintText: `"walpost recover" makes it anew and publishes what is missing from the table; --plan shows it first`,
 	}
 }
 
@@ -229,8 +229,8 @@ func fromDump(c *checkpoint.Checkpoint, systemID string) bool {
 
 func (w *wiring) inUse() error {
 	return &slot.Error{
-		Kind: slot.ErrInUse,
-		Text: fmt.Sprintf("slot %q is in use, or was a moment ago", w.opt.Config.Postgres.Slot),
-		Way:  "this one waits for it",
+		Kind:     slot.ErrInUse,
+		Text:     fmt.Sprintf("slot %q is in use, or was a moment ago", w.opt.Config.Postgres.Slot),
+		HintText: "this one waits for it",
 	}
 }

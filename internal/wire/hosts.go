@@ -99,7 +99,7 @@ func (w *wiring) watch(ctx context.Context) {
 			w.compareOldPrimaries(ctx)
 		}
 		if two, ok := errors.AsType[*pg.Error](w.commitsElsewhere()); ok && !known {
-			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.Way))
+			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.HintText))
 		}
 		w.lookAtPrimary(ctx)
 		if err == nil || ctx.Err() != nil || at != w.hosts.Config() {

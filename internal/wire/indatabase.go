@@ -162,9 +162,9 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 		}
 		if sequence != "" && last < lost {
 			return &slot.Error{
-				Kind: slot.ErrTable,
-				Text: fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that remember ids drop the new ones", sequence, t, lost),
-				Way:  goOnBehind(sequence, lost),
+				Kind:     slot.ErrTable,
+				Text:     fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that remember ids drop the new ones", sequence, t, lost),
+				HintText: goOnBehind(sequence, lost),
 			}
 		}
 		if sequence == "" {
@@ -179,9 +179,9 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(o.Schema, o.Name)).Scan(&given)
 			if err == nil && last < given {
 				return &slot.Error{
-					Kind: slot.ErrTable,
-					Text: fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that remember ids drop the new ones", sequence, t, o, given),
-					Way:  goOnBehind(sequence, given),
+					Kind:     slot.ErrTable,
+					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that remember ids drop the new ones", sequence, t, o, given),
+					HintText: goOnBehind(sequence, given),
 				}
 			}
 		}

@@ -58,9 +58,9 @@ func planOf(cfg *config.Config, def *slot.Definition) *event.Plan {
 // idIsKey is the error for a table whose events have the id of their aggregate.
 func idIsKey(def *slot.Definition, id string) *slot.Error {
 	return &slot.Error{
-		Kind: slot.ErrTable,
-		Text: fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
-		Way:  "map id to a column that is different for each event; if this column is, give it a unique index",
+		Kind:     slot.ErrTable,
+		Text:     fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
+		HintText: "map id to a column that is different for each event; if this column is, give it a unique index",
 	}
 }
 
@@ -93,7 +93,9 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	if plan == nil {
 		return nil
 	}
-	warn := func(text, way string) { list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, Way: way}) }
+	warn := func(text, hint string) {
+		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
+	}
 	id, _, key := plan.LookupColumns()
 	var proven, indexed bool
 	switch err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); {

@@ -119,7 +119,7 @@ func (m *missing) Emptied() *slot.Error {
 	if len(m.emptied) == 0 {
 		return nil
 	}
-	all := &slot.Error{Way: m.emptied[0].Way + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	all := &slot.Error{HintText: m.emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
 	for _, e := range m.emptied {
 		all.Text += e.Text + "; "
 	}

@@ -34,7 +34,7 @@ func RetentionTables(ctx context.Context, conn *pgx.Conn, t *Translation, timeCo
 		}
 		found, ok := plan.(route.LookupPlan)
 		if !ok || found.Columns().ID == "" {
-			return nil, &slot.Error{Kind: slot.ErrTable, Text: "nothing tells which column of " + def.String() + " has the id of the event", Way: "name it in postgres.tables"}
+			return nil, &slot.Error{Kind: slot.ErrTable, Text: "nothing tells which column of " + def.String() + " has the id of the event", HintText: "name it in postgres.tables"}
 		}
 		c := found.Columns()
 		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: t.NoID}
@@ -45,7 +45,7 @@ func RetentionTables(ctx context.Context, conn *pgx.Conn, t *Translation, timeCo
 		}
 		if tables[i].Written, err = slot.WrittenAt(ctx, conn, def, timeColumn); err != nil {
 			if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable {
-				e.Way = "alter table " + pg.QuoteQualified(def.Schema, def.Name) + " add column created_at timestamptz not null default now(): it is quick, and the rows that are there count from then on; or name a column with retention.time_column"
+				e.HintText = "alter table " + pg.QuoteQualified(def.Schema, def.Name) + " add column created_at timestamptz not null default now(): it is quick, and the rows that are there count from then on; or name a column with retention.time_column"
 			}
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (w *wiring) uncleaned() error {
 		k    *kept
 	}{{"partitions for times to come have not been made", w.partitionsBlocked.Load()}, {"published rows have not been deleted", w.cleanupBlocked.Load()}} {
 		if of.k != nil && !w.bearable(of.k.since, of.k.err) {
-			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), Way: pg.Hint(of.k.err, "it is tried again")}
+			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: pg.Hint(of.k.err, "it is tried again")}
 		}
 	}
 	if stays := w.stays.Load(); stays != nil {
@@ -104,13 +104,13 @@ func (w *wiring) uncleaned() error {
 func staying(results []*retention.Result, since time.Time) *pg.Error {
 	for _, r := range results {
 		if c := r.Kept[retention.Undated]; c != nil {
-			return &pg.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), Way: retention.NoTimeWay}
+			return &pg.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
 		}
 		if c := r.Kept[retention.InGap]; c != nil && c.Oldest.Before(since) {
-			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), Way: r.Gap}
+			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), HintText: r.Gap}
 		}
 		if c := r.Kept[retention.Unpublished]; c != nil && r.Slow != "" && c.Oldest.Before(since) {
-			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), Way: r.Idle}
+			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
 		}
 	}
 	return nil
@@ -247,7 +247,7 @@ func (w *wiring) sweep(ctx context.Context, hurry bool) (slow bool, err error) {
 				zap.Strings("dropped", r.Dropped))
 		}
 		if r.Blocked != "" && err == nil {
-			err = &slot.Error{Text: r.Table + ": " + r.Blocked, Way: r.Way}
+			err = &slot.Error{Text: r.Table + ": " + r.Blocked, HintText: r.HintText}
 		}
 	}
 	if err == nil {

@@ -35,7 +35,7 @@ func (w *wiring) lookAtStandbys(ctx context.Context) {
 					first = s.Address + ": " + s.Text
 				}
 				if first != told {
-					w.opt.Log.Warn("the slot is not right on a standby", zap.String("standby", s.Address), zap.String("detail", s.Text), zap.String("hint", s.Way))
+					w.opt.Log.Warn("the slot is not right on a standby", zap.String("standby", s.Address), zap.String("detail", s.Text), zap.String("hint", s.HintText))
 				}
 			}
 		}

@@ -47,8 +47,8 @@ type Options struct {
 	// Dial takes the place of the dialer to the brokers; nil: it does not.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log  *zap.Logger
-	// Way completes the commands in the hints of the admin listener; nil: they stay.
-	Way func(hint string) string
+	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
+	CompleteHint func(hint string) string
 }
 
 // Translation says what makes records, and how the relay begins.
@@ -119,7 +119,7 @@ func New(opt Options) (*Instance, error) {
 	i := &Instance{run: w.run, snapshot: w.relay.Snapshot}
 	if cfg.Admin.Listen != "" {
 		if i.admin, err = admin.New(admin.Options{
-			Listen: cfg.Admin.Listen, Snapshot: w.relay.Snapshot, Live: w.relay.Live, Metrics: w.metrics, Log: log, Way: opt.Way, WALGuard: w.guarded.Load,
+			Listen: cfg.Admin.Listen, Snapshot: w.relay.Snapshot, Live: w.relay.Live, Metrics: w.metrics, Log: log, CompleteHint: opt.CompleteHint, WALGuard: w.guarded.Load,
 		}); err != nil {
 			return nil, err
 		}

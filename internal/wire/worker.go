@@ -86,7 +86,7 @@ func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 		return i, nil
 	}
 	var err error
-	i.admin, err = admin.New(admin.Options{Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, Way: opt.Way})
+	i.admin, err = admin.New(admin.Options{Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, CompleteHint: opt.CompleteHint})
 	return i, err
 }
 
@@ -174,14 +174,14 @@ func (w *worker) attend(ctx context.Context) {
 			s.wanted, s.free = true, time.Time{}
 		}
 		if !w.warned {
-			way := "nothing is to be done here: the relay of each share says what it needs"
+			hint := "nothing is to be done here: the relay of each share says what it needs"
 			switch pg.SQLState(err) {
 			case "42501":
-				way = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
+				hint = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
 			case "42P01", "3F000":
-				way = `run "walpost init", which makes walpost.poll_worker`
+				hint = `run "walpost init", which makes walpost.poll_worker`
 			}
-			w.opt.Log.Warn("the other instances are not known: this one takes each share that is free", zap.Error(pg.Describe(err)), zap.String("hint", way))
+			w.opt.Log.Warn("the other instances are not known: this one takes each share that is free", zap.Error(pg.Describe(err)), zap.String("hint", hint))
 		}
 		w.warned = true
 	}

@@ -77,7 +77,7 @@ func (r *Runner) Consumer() *outbox.Consumer { return r.outbox }
 // that waiting does not mend, such as a refused password.
 func (r *Runner) Run(ctx context.Context) error {
 	if !r.running.CompareAndSwap(false, true) {
-		return &outbox.Error{Text: fmt.Sprintf("runner of group %q: it runs already", r.opt.Group), Way: "make another one with New for another member"}
+		return &outbox.Error{Text: fmt.Sprintf("runner of group %q: it runs already", r.opt.Group), HintText: "make another one with New for another member"}
 	}
 	defer r.running.Store(false)
 	if err := r.prepare(ctx); err != nil || ctx.Err() != nil {
@@ -307,24 +307,24 @@ func explained(err error) error {
 		if text, cut := strings.CutSuffix(err.Error(), ": %!w(<nil>)"); cut { // kafka-go wraps the wrong error
 			err = errors.New(text)
 		}
-		return &outbox.Error{Text: "another member of the group has another Kafka client", Way: oneClient, Err: err}
+		return &outbox.Error{Text: "another member of the group has another Kafka client", HintText: oneClient, Err: err}
 	}
 	return err
 }
 
 func (r *Runner) refused(doing string, err error) error {
-	way := "see the broker's log"
+	hint := "see the broker's log"
 	switch {
 	case errors.Is(err, kafka.SASLAuthenticationFailed), errors.Is(err, kafka.UnsupportedSASLMechanism), errors.Is(err, kafka.IllegalSASLState):
-		way = "check mechanism, user and password of the dialer"
+		hint = "check mechanism, user and password of the dialer"
 	case errors.Is(err, kafka.GroupAuthorizationFailed):
-		way = "allow the user READ on the group"
+		hint = "allow the user READ on the group"
 	case errors.Is(err, kafka.TopicAuthorizationFailed):
-		way = "allow the user READ and DESCRIBE on the topics"
+		hint = "allow the user READ and DESCRIBE on the topics"
 	case errors.Is(err, kafka.InvalidSessionTimeout):
-		way = "keep the session timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms"
+		hint = "keep the session timeout between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms"
 	case errors.Is(err, kafka.InconsistentGroupProtocol):
-		way = "give all members of the group a balancer in common; " + oneClient
+		hint = "give all members of the group a balancer in common; " + oneClient
 	}
-	return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, doing), Way: way, Err: err}
+	return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, doing), HintText: hint, Err: err}
 }

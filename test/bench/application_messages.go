@@ -35,9 +35,9 @@ func compareMessages(ctx context.Context, conn *pgx.Conn, rounds int) (*Emitted,
 	for round := range rounds + 1 {
 		var single, together, grown [2]float64
 		for i := range writers {
-			way := (i + round) % len(writers)
+			hint := (i + round) % len(writers)
 			write := func(events []*outbox.Event) error {
-				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return writers[way].Write(ctx, tx, events...) })
+				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return writers[hint].Write(ctx, tx, events...) })
 			}
 			events := outgoing(perRound + many)
 			began := time.Now()
@@ -46,7 +46,7 @@ func compareMessages(ctx context.Context, conn *pgx.Conn, rounds int) (*Emitted,
 					return nil, err
 				}
 			}
-			single[way] = time.Since(began).Seconds()
+			single[hint] = time.Since(began).Seconds()
 			var before string
 			if err := conn.QueryRow(ctx, `select pg_current_wal_insert_lsn()::text`).Scan(&before); err != nil {
 				return nil, err
@@ -55,8 +55,8 @@ func compareMessages(ctx context.Context, conn *pgx.Conn, rounds int) (*Emitted,
 			if err := write(events[perRound:]); err != nil {
 				return nil, err
 			}
-			together[way] = time.Since(began).Seconds()
-			if err := conn.QueryRow(ctx, `select (pg_current_wal_insert_lsn() - $1::pg_lsn)::float8`, before).Scan(&grown[way]); err != nil {
+			together[hint] = time.Since(began).Seconds()
+			if err := conn.QueryRow(ctx, `select (pg_current_wal_insert_lsn() - $1::pg_lsn)::float8`, before).Scan(&grown[hint]); err != nil {
 				return nil, err
 			}
 		}

@@ -113,13 +113,13 @@ func compareCopy(ctx context.Context, conn *pgx.Conn, rounds int) (*Stat, error)
 		ways := []func(pgx.Tx, []*outbox.Event) error{single, whole}
 		var took [2]time.Duration
 		for i := range ways {
-			way := (i + round) % len(ways)
+			hint := (i + round) % len(ways)
 			events := outgoing(copied)
 			began := time.Now()
-			if err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return ways[way](tx, events) }); err != nil {
+			if err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return ways[hint](tx, events) }); err != nil {
 				return nil, err
 			}
-			took[way] = time.Since(began)
+			took[hint] = time.Since(began)
 		}
 		if round > 0 { // the first one warms up
 			ratios = append(ratios, took[0].Seconds()/took[1].Seconds())

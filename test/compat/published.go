@@ -80,7 +80,7 @@ func (p *published) explain(dir string) (*explained, error) {
 		return nil, err
 	}
 	for _, fault := range many {
-		if fault.Way == "" {
+		if fault.HintText == "" {
 			return nil, fmt.Errorf("%s: %s: no hint", p.file, fault.Text)
 		}
 		e.refusals = append(e.refusals, strings.TrimPrefix(fault.Text, dir+string(filepath.Separator)))

@@ -33,12 +33,12 @@ func TestI9SwapTakenBack(t *testing.T) {
 			}
 			o.wantGap(r, "publication_changed")
 			_, stderr, code := o.run("recover", "--wait", "1m")
-			_, way, _ := strings.Cut(stderr, "publish its rows: ")
-			way, _, found := strings.Cut(way, "; then")
+			_, hint, _ := strings.Cut(stderr, "publish its rows: ")
+			hint, _, found := strings.Cut(hint, "; then")
 			if code != 3 || !found {
 				t.Fatalf("recover: exit %d\n%s", code, stderr)
 			}
-			o.exec(strings.Replace(way, "THAT_TABLE", "o2", 1))
+			o.exec(strings.Replace(hint, "THAT_TABLE", "o2", 1))
 			o.awaitCount("order", 15)
 			o.must("recover", "--give-up", "its rows are copied")
 			r.awaitReady()

@@ -162,13 +162,13 @@ func TestI9UnloggedPartition(t *testing.T) {
 					}
 					o.exec(tc.sql)
 					o.exec(insert, 2, tc.day)
-					way := `alter table "public"."` + tc.partition + `" set logged`
+					hint := `alter table "public"."` + tc.partition + `" set logged`
 					if !away {
-						if s := r.awaitReason("table"); !strings.Contains(string(text(s.Hint)), way) {
+						if s := r.awaitReason("table"); !strings.Contains(string(text(s.Hint)), hint) {
 							t.Errorf("hint %q", text(s.Hint))
 						}
 					}
-					o.exec(way)
+					o.exec(hint)
 					o.exec(insert, 3, tc.day)
 					if away {
 						r = o.start("--poll-interval", "1s")

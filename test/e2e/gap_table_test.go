@@ -125,15 +125,15 @@ func TestI9SwappedTwiceThenLost(t *testing.T) {
 	r := o.start()
 	r.awaitReason("gap")
 	_, stderr, code := o.run("recover", "--wait", "1m")
-	_, way, _ := strings.Cut(stderr, "do it: ")
-	way, _, found := strings.Cut(way, "; then")
+	_, hint, _ := strings.Cut(stderr, "do it: ")
+	hint, _, found := strings.Cut(hint, "; then")
 	if code != 3 || !found || !strings.Contains(stderr, "public.o2 may have had its name") {
 		t.Fatalf("recover: exit %d\n%s", code, stderr)
 	}
 	if v := o.verify(3); !strings.Contains(v.Text, "it cannot be proven") || len(v.Gaps) != 1 {
 		t.Errorf("%+v", v)
 	}
-	o.exec(way)
+	o.exec(hint)
 	o.awaitCount("order", 25)
 	o.must("recover", "--give-up", "its rows are copied")
 	r.awaitReady()

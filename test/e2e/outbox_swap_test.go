@@ -94,14 +94,14 @@ func TestSwapGivesIDsAgain(t *testing.T) {
 		o.statements(`begin; alter table outbox_events rename to outbox_events_archive; create table outbox_events (like outbox_events_archive including all); alter publication PUB add table outbox_events; commit`)
 		for _, command := range []string{"status", "init"} {
 			_, stderr, _ := o.run(command)
-			_, way, found := strings.Cut(stderr, "the ids of events of public.outbox_events_archive, up to 10")
-			_, way, _ = strings.Cut(way, "hint: ")
-			way, _, _ = strings.Cut(way, "\n")
-			if !found || !strings.HasPrefix(way, "select setval(") {
+			_, hint, found := strings.Cut(stderr, "the ids of events of public.outbox_events_archive, up to 10")
+			_, hint, _ = strings.Cut(hint, "hint: ")
+			hint, _, _ = strings.Cut(hint, "\n")
+			if !found || !strings.HasPrefix(hint, "select setval(") {
 				t.Fatalf("%s:\n%s", command, stderr)
 			}
 			if command == "init" {
-				o.exec(way)
+				o.exec(hint)
 			}
 		}
 		write()

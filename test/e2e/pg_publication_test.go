@@ -253,13 +253,13 @@ func TestColumnList(t *testing.T) {
 			r.awaitReady()
 			o.exec(`alter publication ` + o.slot + ` set table ` + o.table + ` (` + columns + `)`)
 			o.insertMany("order", 6, 5, 1)
-			var way string
+			var hint string
 			r.await("the way out", func(s admin.Status) bool {
-				_, way, _ = strings.Cut(value(s.Hint), "publish all of it: ")
-				return way != ""
+				_, hint, _ = strings.Cut(value(s.Hint), "publish all of it: ")
+				return hint != ""
 			})
-			way, _, _ = strings.Cut(way, "; rows written")
-			o.exec(way)
+			hint, _, _ = strings.Cut(hint, "; rows written")
+			o.exec(hint)
 			o.insertMany("order", 11, 5, 1)
 			o.awaitConfirmed()
 			r.awaitReady()

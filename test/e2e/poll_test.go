@@ -471,8 +471,8 @@ func TestPollUpgraded(t *testing.T) {
 	o.exec("update walpost.checkpoint set system_identifier = '7', written_by = pg_current_xact_id()")
 	o.insertMany("order", 11, 5, 3)
 	_, stderr, code := o.run("run")
-	_, way, _ := strings.Cut(stderr, "after pg_upgrade they still do: ")
-	sql, _, ok := strings.Cut(way, "; after a dump")
+	_, hint, _ := strings.Cut(stderr, "after pg_upgrade they still do: ")
+	sql, _, ok := strings.Cut(hint, "; after a dump")
 	if code != 4 || !ok {
 		t.Fatalf("exit %d: %s", code, stderr)
 	}

@@ -83,8 +83,8 @@ func TestRecoverNamesTheGrant(t *testing.T) {
 	if code != 2 || !strings.Contains(stderr, grant) {
 		t.Fatalf("recover: exit %d\n%s", code, stderr)
 	}
-	_, way, _ := strings.Cut(stderr, "hint: ")
-	for _, statement := range strings.Split(strings.TrimSpace(way), "; ") {
+	_, hint, _ := strings.Cut(stderr, "hint: ")
+	for _, statement := range strings.Split(strings.TrimSpace(hint), "; ") {
 		o.exec(statement)
 	}
 	_, _, _ = o.run("recover", "--wait", "1ms") // makes the slot

@@ -13,7 +13,7 @@ import (
 func TestI9AnotherPublication(t *testing.T) {
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
-		for name, way := range map[string]struct{ before, after string }{
+		for name, order := range map[string]struct{ before, after string }{
 			"without the table": {before: `create publication NEW with (publish = 'insert')`},
 			"shared":            {`create table shared (id int); create publication NEW for table shared`, `alter publication NEW add table outbox_events`},
 			"renamed":           {after: `alter publication PUB rename to NEW`},
@@ -32,7 +32,7 @@ func TestI9AnotherPublication(t *testing.T) {
 						r.stop()
 					}
 					other := *o
-					if strings.Contains(way.before+way.after, "NEW") {
+					if strings.Contains(order.before+order.after, "NEW") {
 						other.publication = testkit.Unique("other")
 					}
 					run := func(sql string) {
@@ -40,11 +40,11 @@ func TestI9AnotherPublication(t *testing.T) {
 							o.statements(strings.ReplaceAll(sql, "NEW", other.publication))
 						}
 					}
-					run(way.before)
+					run(order.before)
 					o.insertMany("order", published+1, 5, 1)
-					run(way.after)
+					run(order.after)
 					var r *relay
-					if way.after == "" {
+					if order.after == "" {
 						r = other.followsHint(published > 0)
 					} else {
 						r = other.start()
@@ -83,10 +83,10 @@ func TestHintPastAMissingPublication(t *testing.T) {
 		return value(s.Reason) == "publication" && hint != ""
 	})
 	o.must("init")
-	_, way, _ := strings.Cut(hint, "if this stays")
+	_, rest, _ := strings.Cut(hint, "if this stays")
 	for _, step := range []string{"stop walpost", `"walpost slot advance --leave-gap"`, "start it again", `"walpost recover"`} {
 		var found bool
-		if _, way, found = strings.Cut(way, step); !found {
+		if _, rest, found = strings.Cut(rest, step); !found {
 			t.Fatalf("no %s in its place: %s", step, hint)
 		}
 		if step == "stop walpost" {

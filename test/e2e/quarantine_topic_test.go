@@ -86,11 +86,11 @@ func TestQuarantineOlderThanItsTopicKeeps(t *testing.T) {
 		t.Errorf("before there is a topic: exit %d\n%s", code, stderr)
 	}
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("late"), Partitions: 3, Config: map[string]string{"retention.ms": "1"}})
-	var way []string
+	var hint []string
 	testkit.Await(t, "a status that says what Kafka would do", func() bool {
 		_, stderr, _ := o.run("status")
-		way = setting.FindStringSubmatch(stderr)
-		return strings.Contains(stderr, "Kafka would delete them at once") && len(way) > 0
+		hint = setting.FindStringSubmatch(stderr)
+		return strings.Contains(stderr, "Kafka would delete them at once") && len(hint) > 0
 	})
 	if _, stderr, code := o.run("quarantine", "retry", "--all"); code != 3 || !strings.Contains(stderr, "cannot be sent now: topic "+o.topic("late")+" keeps records for 1ms") {
 		t.Errorf("retry: exit %d\n%s", code, stderr)
@@ -98,7 +98,7 @@ func TestQuarantineOlderThanItsTopicKeeps(t *testing.T) {
 	if n := len(o.read("late")); n > 0 || o.quarantined("topic") != 10 {
 		t.Errorf("%d events are published, %d wait", n, o.quarantined("topic"))
 	}
-	alterTopic(t, o.brokers, o.topic("late"), "retention.ms", way[1])
+	alterTopic(t, o.brokers, o.topic("late"), "retention.ms", hint[1])
 	o.awaitCount("late", 10)
 	testkit.Await(t, "status without a problem", func() bool {
 		_, _, code := o.run("status")

@@ -9,8 +9,8 @@ import (
 // ${DB_HOST}, ${DB_HOST:-db}, $DB_HOST alone, $(DB_HOST) of make, $(cat file), {{ .Values.host }}.
 var blank = regexp.MustCompile(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
 
-// wayOfTemplate is for what no variable can fill in.
-const wayOfTemplate = "name the file that the template makes, or the connector's address in Kafka Connect"
+// hintOfTemplate is for what no variable can fill in.
+const hintOfTemplate = "name the file that the template makes, or the connector's address in Kafka Connect"
 
 // fill does so from the environment. A transform has names of its own, such as groups of a
 // regular expression: there it is a name in capitals that is no group.
@@ -34,7 +34,7 @@ func (r *reading) fill(s *setting) (text string, err error) {
 			return strings.TrimPrefix(m[3], ":")[1:]
 		case err != nil:
 		case name != "":
-			err = &Error{Text: "${" + name + "} is not filled in", Way: "set " + name + " where walpost runs"}
+			err = &Error{Text: "${" + name + "} is not filled in", HintText: "set " + name + " where walpost runs"}
 		default:
 			masked, what := "{{ … }}", " is a template's, which nobody has filled in"
 			if found[0] == '$' {
@@ -43,15 +43,15 @@ func (r *reading) fill(s *setting) (text string, err error) {
 			if s.secret {
 				found = masked
 			}
-			err = &Error{Text: found + what, Way: wayOfTemplate}
+			err = &Error{Text: found + what, HintText: hintOfTemplate}
 		}
 		return found
 	})
 	for _, m := range filled.FindAllStringSubmatch(text, -1) {
 		if _, set := r.env[m[1]]; !set && err == nil && r.owns(s, m[1]) {
 			err = &Error{
-				Text: "${" + m[1] + "} is a name that the transform has itself, and a shell, Docker Compose or Terraform puts a variable in its place",
-				Way:  "write $${" + m[1] + "} for Docker Compose and Terraform, and \\${" + m[1] + "} where a shell replaces variables",
+				Text:     "${" + m[1] + "} is a name that the transform has itself, and a shell, Docker Compose or Terraform puts a variable in its place",
+				HintText: "write $${" + m[1] + "} for Docker Compose and Terraform, and \\${" + m[1] + "} where a shell replaces variables",
 			}
 		}
 	}
@@ -91,7 +91,7 @@ var named = regexp.MustCompile(`\.table\.field\.|\.route\.by\.field$|\.include\.
 
 // explained finds the one cause of many faults: a comment that became a part of the value.
 func explained(s *setting, v verdict) verdict {
-	const why, way = "the comment behind the value is a part of it, for Java too", "put the comment on a line of its own"
+	const why, hint = "the comment behind the value is a part of it, for Java too", "put the comment on a line of its own"
 	at := remark.FindStringIndex(s.raw)
 	if s.secret || at == nil {
 		return v
@@ -101,9 +101,9 @@ func explained(s *setting, v verdict) verdict {
 	runs := strings.HasSuffix(s.key, ".exclude.list") || strings.HasSuffix(s.key, ".include.list") && len(splitPatterns(s.raw[:at[0]]+"#")) > 1
 	switch {
 	case v.severity == SeverityRefused, v.decision == Honoured && named.MatchString(s.key) && !runs:
-		return refused(why, way)
+		return refused(why, hint)
 	case v.decision == Honoured && v.severity == SeveritySame && runs:
-		return advised(v.does, why, way)
+		return advised(v.does, why, hint)
 	}
 	return v
 }

@@ -62,8 +62,8 @@ func (s *Spec) unreadable() Errors {
 	for _, k := range s.unread {
 		if !k.secret {
 			errs = append(errs, &Error{
-				Text: fmt.Sprintf("%s: %s: its reference cannot be resolved here, and the value has to be written", k.origin, k.key),
-				Way:  "run this where the variable or the file is, or set the variable by hand",
+				Text:     fmt.Sprintf("%s: %s: its reference cannot be resolved here, and the value has to be written", k.origin, k.key),
+				HintText: "run this where the variable or the file is, or set the variable by hand",
 			})
 		}
 	}
@@ -119,19 +119,19 @@ func (s *Spec) secretComment(option string) string {
 		}
 		return "The password is not written here: set PGPASSWORD, or put the whole DSN into a file and name it with dsn_file."
 	case "kafka.tls.key_file":
-		const way = ": put it into a file and name it with key_file."
+		const hint = ": put it into a file and name it with key_file."
 		for _, k := range s.unread {
 			if strings.HasSuffix(k.key, "ssl.keystore.key") {
-				return "The client's key is " + referenceText(k.raw) + way
+				return "The client's key is " + referenceText(k.raw) + hint
 			}
 		}
 		for i := range s.overlay {
 			if o := &s.overlay[i]; o.Name == option && o.Secret {
-				return "The client's key from " + o.Origin + " is not written here" + way
+				return "The client's key from " + o.Origin + " is not written here" + hint
 			}
 		}
 	case "kafka.sasl.password":
-		const way = " is not written here: put it into a file and name it with password_file, or set WALPOST_KAFKA_SASL_PASSWORD."
+		const hint = " is not written here: put it into a file and name it with password_file, or set WALPOST_KAFKA_SASL_PASSWORD."
 		for _, k := range s.unread {
 			if strings.HasSuffix(k.key, "sasl.jaas.config") {
 				return "The user name and password stand in " + referenceText(k.raw) + ": write username, put the password into a file and name it with password_file."
@@ -139,7 +139,7 @@ func (s *Spec) secretComment(option string) string {
 		}
 		for i := range s.overlay {
 			if s.overlay[i].Name == option {
-				return "The password from " + s.overlay[i].Origin + way
+				return "The password from " + s.overlay[i].Origin + hint
 			}
 		}
 	}

@@ -21,7 +21,7 @@ const (
 
 const (
 	delegateOption = "delegate.converter.type"
-	converterWay   = "use StringConverter, JsonConverter, ByteArrayConverter, BinaryDataConverter, or a registry's AvroConverter, JsonSchemaConverter or ProtobufConverter, whose bytes consumers must then expect; else go on with Debezium"
+	converterHint  = "use StringConverter, JsonConverter, ByteArrayConverter, BinaryDataConverter, or a registry's AvroConverter, JsonSchemaConverter or ProtobufConverter, whose bytes consumers must then expect; else go on with Debezium"
 )
 
 // converterNames are the names that Connect takes for a class.
@@ -212,24 +212,24 @@ func (r *reading) decideConverter(name string, header bool) (class string, v ver
 	case ok && (class != classSimple || header):
 		return class, same("the bytes are those of " + short(class))
 	case ok:
-		return "", refused("SimpleHeaderConverter converts headers alone", converterWay)
+		return "", refused("SimpleHeaderConverter converts headers alone", converterHint)
 	case name == "ByteArrayConverter", name == "ByteArray":
 		return "", refused("Kafka and Debezium each have a class of this name", "write "+classBytes)
 	case name == classArray:
 		return "", refused("without "+delegateOption+" it does not take the bytes of the PostgreSQL connector, so that Debezium's task fails",
 			"use "+classBinary)
 	case name == "":
-		return "", refused("no class is named", converterWay)
+		return "", refused("no class is named", converterHint)
 	}
 	if why := foreign(name); why != "" {
-		return "", refused(why, converterWay)
+		return "", refused(why, converterHint)
 	}
 	for known := range converterNames {
 		if strings.Contains(known, ".") && strings.EqualFold(short(known), short(name)) {
 			return "", refused("no version that walpost knows has this class, so that Kafka Connect does not take it", "did you mean "+known+"?")
 		}
 	}
-	return "", refused("walpost does not have this converter", converterWay)
+	return "", refused("walpost does not have this converter", converterHint)
 }
 
 // decideConverterOption knows the options by the converter's class.
@@ -263,8 +263,8 @@ func (r *reading) decideJSONOption(option string, s *setting) verdict {
 	value := strings.ToLower(strings.TrimSpace(s.value))
 	switch option {
 	case "schemas.enable", "replace.null.with.default":
-		if _, way := parseBool(s); way != "" {
-			return malformed(s, way)
+		if _, hint := parseBool(s); hint != "" {
+			return malformed(s, hint)
 		}
 		return same("an option of JsonConverter")
 	case "decimal.format":
@@ -332,10 +332,10 @@ func missingConverter(kind string) decide {
 			s.value = classSimple
 			return same("the bytes are those of SimpleHeaderConverter")
 		}
-		way := "name the worker's file, or add " + name + " as the worker has it"
+		hint := "name the worker's file, or add " + name + " as the worker has it"
 		if r.worker.order != nil {
-			way = "add " + name + " to one of the files, with all its options; for a connector that is read from Kafka Connect, name the worker's file with --worker"
+			hint = "add " + name + " to one of the files, with all its options; for a connector that is read from Kafka Connect, name the worker's file with --worker"
 		}
-		return refused("in neither file, and it decides about bytes and partitions, so it is not guessed", way)
+		return refused("in neither file, and it decides about bytes and partitions, so it is not guessed", hint)
 	}
 }

@@ -61,7 +61,7 @@ func (r *reading) writtenAs(key string) string {
 func (r *reading) enter(s *setting, rule *rule, v verdict) {
 	r.report.Entries = append(r.report.Entries, Entry{
 		Key: s.written, Value: s.show(), Origin: s.origin, Set: s.set,
-		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, Way: v.way, near: v.near,
+		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, HintText: v.hint, near: v.near,
 	})
 	if s.unresolved != nil && (s.worker || rule != nil && rule.own) {
 		r.spec.unread = append(r.spec.unread, keptKey{s.written, s.raw, s.origin, s.secret})
@@ -78,7 +78,7 @@ func (r *reading) enter(s *setting, rule *rule, v verdict) {
 func (r *reading) revise(s *setting, v verdict) {
 	for i := range r.report.Entries {
 		if e := &r.report.Entries[i]; e.Key == s.written && e.Origin == s.origin {
-			e.Decision, e.Severity, e.Does, e.Difference, e.Way, e.near = v.decision, v.severity, v.does, v.difference, v.way, v.near
+			e.Decision, e.Severity, e.Does, e.Difference, e.HintText, e.near = v.decision, v.severity, v.does, v.difference, v.hint, v.near
 		}
 	}
 }
@@ -169,8 +169,8 @@ func (r *reading) unknown(s *setting) verdict {
 	if comment.MatchString(strings.TrimPrefix(s.key, prefix)) {
 		return ignored("a comment")
 	}
-	if way, ok := r.near(s, prefix); ok {
-		return misspelt(who, way)
+	if hint, ok := r.near(s, prefix); ok {
+		return misspelt(who, hint)
 	}
 	return ignored(who)
 }
@@ -190,7 +190,7 @@ func (r *reading) closest(key string, names []string) (string, bool) {
 
 // near suggests a known key. A key that is meant to hold a secret is masked,
 // whatever it is called.
-func (r *reading) near(s *setting, prefix string) (way string, ok bool) {
+func (r *reading) near(s *setting, prefix string) (hint string, ok bool) {
 	var names []string
 	for _, group := range r.tables {
 		if prefix != "" && group.prefix != prefix {
@@ -222,14 +222,14 @@ func (r *reading) near(s *setting, prefix string) (way string, ok bool) {
 
 // required refuses where a key is missing; what Convert keeps lacks those that
 // walpost has itself.
-func required(does, way string, put func(r *reading, v string)) decide {
+func required(does, hint string, put func(r *reading, v string)) decide {
 	return func(r *reading, s *setting) verdict {
 		v := strings.TrimSpace(s.value)
 		if v == "" {
 			if !s.set {
-				return refused("not set, and Debezium has no default", way)
+				return refused("not set, and Debezium has no default", hint)
 			}
-			return malformed(s, way)
+			return malformed(s, hint)
 		}
 		put(r, v)
 		return same(does)

@@ -36,7 +36,7 @@ func (x *expander) expand(value string) (string, error) {
 // text reads up to one of the characters of stop, which it leaves in rest.
 func (x *expander) text(s, stop string, depth int) (text, rest string, err error) {
 	if x.steps++; depth > maxExpansion || x.steps > maxSteps {
-		return "", "", &Error{Text: "its expressions go round in a circle", Way: "write the value out"}
+		return "", "", &Error{Text: "its expressions go round in a circle", HintText: "write the value out"}
 	}
 	var b strings.Builder
 	for s != "" {
@@ -61,7 +61,7 @@ func (x *expander) text(s, stop string, depth int) (text, rest string, err error
 			s = s[1:]
 		}
 		if b.Len() > maxExpanded {
-			return "", "", &Error{Text: "it expands to more than 64 KiB", Way: "write the value out"}
+			return "", "", &Error{Text: "it expands to more than 64 KiB", HintText: "write the value out"}
 		}
 	}
 	return b.String(), "", nil
@@ -91,11 +91,11 @@ func (x *expander) reference(s string, depth int) (value, rest string, err error
 		rest = after
 	}
 	if !strings.HasPrefix(rest, "}") {
-		return "", "", &Error{Text: "a ${ has no }", Way: "close it, or write $${ where the text itself is meant"}
+		return "", "", &Error{Text: "a ${ has no }", HintText: "close it, or write $${ where the text itself is meant"}
 	}
 	rest = rest[1:]
 	if strings.Contains(name, "::") {
-		return "", "", &Error{Text: "its expression needs a secret key handler, which walpost does not have", Way: "write ${NAME} and set the variable"}
+		return "", "", &Error{Text: "its expression needs a secret key handler, which walpost does not have", HintText: "write ${NAME} and set the variable"}
 	}
 	if v, ok := x.lookup(name); ok {
 		x.secret = x.secret || isSecretName(name)
@@ -103,11 +103,11 @@ func (x *expander) reference(s string, depth int) (value, rest string, err error
 		return value, rest, err
 	}
 	if !hasDefault {
-		way := "set " + environmentName(name) + " where walpost runs"
+		hint := "set " + environmentName(name) + " where walpost runs"
 		if x.named {
-			way += "; if the transform has this name, write $${" + name + "}"
+			hint += "; if the transform has this name, write $${" + name + "}"
 		}
-		return "", "", &Error{Text: fmt.Sprintf("${%s}: neither a variable nor a key of that name is set", name), Way: way}
+		return "", "", &Error{Text: fmt.Sprintf("${%s}: neither a variable nor a key of that name is set", name), HintText: hint}
 	}
 	return otherwise, rest, nil
 }
@@ -126,7 +126,7 @@ func skipBraces(s string) (string, error) {
 			depth--
 		}
 	}
-	return "", &Error{Text: "a ${ has no }", Way: "close it"}
+	return "", &Error{Text: "a ${ has no }", HintText: "close it"}
 }
 
 // plainName has nothing but letters, digits and _.

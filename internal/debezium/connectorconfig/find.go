@@ -55,8 +55,8 @@ func (f *finder) content() (content, error) {
 	return content{pairs, f.worker, f.parameters}, err
 }
 
-func (f *finder) fail(line int, what, way string) {
-	f.errs = append(f.errs, &Error{Text: place(f.name, pair{line: line}) + ": " + what, Way: way})
+func (f *finder) fail(line int, what, hint string) {
+	f.errs = append(f.errs, &Error{Text: place(f.name, pair{line: line}) + ": " + what, HintText: hint})
 }
 
 // document finds the connectors in a document. If it is the only document of its
@@ -68,7 +68,7 @@ func (f *finder) document(n *node, only bool) {
 			f.document(item, len(n.list) == 1)
 		}
 	case n.kind != objectNode:
-		f.fail(0, "expected an object, and it is "+n.what(), jsonWay)
+		f.fail(0, "expected an object, and it is "+n.what(), jsonHint)
 	case n.scalar("apiVersion") != "" && n.scalar("kind") != "":
 		f.resource(n)
 	case n.get("services") != nil: // Docker Compose, which has $$ for a dollar

@@ -294,12 +294,12 @@ func TestBlanks(t *testing.T) {
 	if err != nil {
 		t.Fatal(texts(err))
 	}
-	for key, way := range map[string]string{
+	for key, hint := range map[string]string{
 		"database.port": "set DB_PORT where walpost runs", replacement: "set SERVICE", "database.dbname": "the template makes, or the connector's address",
 		"database.user": "set DB_USER", "database.hostname": "the connector's address",
 	} {
-		if e := entry(t, report, key); e.Severity != SeverityNote || !strings.Contains(e.Way, way) {
-			t.Errorf("%s: got %+v, want %q", key, e, way)
+		if e := entry(t, report, key); e.Severity != SeverityNote || !strings.Contains(e.HintText, hint) {
+			t.Errorf("%s: got %+v, want %q", key, e, hint)
 		}
 	}
 	if e := entry(t, report, "database.dbname"); strings.Contains(e.Does, "read when walpost runs") {
@@ -315,7 +315,7 @@ func TestRemarks(t *testing.T) {
 	t.Parallel()
 	_, report, _ := readMap(t, map[string]string{"connector.class": base["connector.class"] + "  # of Debezium", "database.port": "5432 # usual", "database.password": "a # b"})
 	for _, key := range []string{"connector.class", "database.port"} {
-		if e := entry(t, report, key); e.Severity != SeverityRefused || !strings.Contains(e.Way, "line of its own") {
+		if e := entry(t, report, key); e.Severity != SeverityRefused || !strings.Contains(e.HintText, "line of its own") {
 			t.Errorf("%s: got %+v", key, e)
 		}
 	}
@@ -382,14 +382,14 @@ func TestWorkerOfVariables(t *testing.T) {
 // TestSecurityOfKafkaConnect: what has to be set by hand is shown, and not only with all settings.
 func TestSecurityOfKafkaConnect(t *testing.T) {
 	t.Parallel()
-	for kind, way := range map[string]string{"scram-sha-512": "--kafka-sasl-mechanism", "tls": "--kafka-tls-cert-file"} {
+	for kind, hint := range map[string]string{"scram-sha-512": "--kafka-sasl-mechanism", "tls": "--kafka-tls-cert-file"} {
 		worker := "kind: KafkaConnect\napiVersion: kafka.strimzi.io/v1beta2\nspec: {bootstrapServers: 'k:9093', tls: {trustedCertificates: []}, authentication: {type: " + kind + "}}\n"
 		_, report, err := readMap(t, nil, func(o *Options) { o.Worker, o.WorkerData = "w.yaml", []byte(worker) })
 		if err != nil {
 			t.Fatal(texts(err))
 		}
-		for key, want := range map[string]string{"spec.tls": "--kafka-tls and --kafka-tls-ca-file", "spec.authentication": way} {
-			if e := entry(t, report, key); !e.NeedsAttention() || !strings.Contains(e.Way, want) {
+		for key, want := range map[string]string{"spec.tls": "--kafka-tls and --kafka-tls-ca-file", "spec.authentication": hint} {
+			if e := entry(t, report, key); !e.NeedsAttention() || !strings.Contains(e.HintText, want) {
 				t.Errorf("%s: got %+v, want %s", kind, e, want)
 			}
 		}

@@ -6,8 +6,8 @@ import (
 
 // former is a key that Debezium 1.x had.
 type former struct {
-	now string // the key that took its place; "": none
-	way string // what to do where it has no effect any more
+	now  string // the key that took its place; "": none
+	hint string // what to do where it has no effect any more
 	// only says that Debezium 1.9 did not know the new name beside it.
 	only bool
 }
@@ -25,13 +25,13 @@ var formerKeys = map[string]former{
 	"slot.drop_on_stop":         {now: "slot.drop.on.stop"},
 	"toasted.value.placeholder": {now: "unavailable.value.placeholder"},
 	"sanitize.field.names":      {now: fieldNames, only: true},
-	"truncate.handling.mode":    {way: "remove it; skipped.operations took its place"},
-	"snapshot.custom.class":     {way: "remove it"},
-	"topic.selection.strategy":  {way: "remove it"},
-	"source.struct.version":     {way: "remove it"},
+	"truncate.handling.mode":    {hint: "remove it; skipped.operations took its place"},
+	"snapshot.custom.class":     {hint: "remove it"},
+	"topic.selection.strategy":  {hint: "remove it"},
+	"source.struct.version":     {hint: "remove it"},
 	"transaction.topic":         {now: "topic.transaction"},
-	"database.whitelist":        {way: "remove it; database.dbname names the database"},
-	"database.blacklist":        {way: "remove it; database.dbname names the database"},
+	"database.whitelist":        {hint: "remove it; database.dbname names the database"},
+	"database.blacklist":        {hint: "remove it; database.dbname names the database"},
 }
 
 // formerRouterOptions are those of the router.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-const jsonWay = `a connector is {"name": …, "config": {key: value, …}} or the map of keys and values alone`
+const jsonHint = `a connector is {"name": …, "config": {key: value, …}} or the map of keys and values alone`
 
 const jsonFaults = "check quotes and commas; JSON has no comments"
 
@@ -23,7 +23,7 @@ type jsonReader struct {
 // readJSON reads one document.
 func readJSON(name string, data []byte) (*node, error) {
 	if !utf8.Valid(data) {
-		return nil, &Error{Text: name + ": not UTF-8", Way: "save the file as UTF-8"}
+		return nil, &Error{Text: name + ": not UTF-8", HintText: "save the file as UTF-8"}
 	}
 	r := &jsonReader{name: name, data: data, dec: json.NewDecoder(bytes.NewReader(data))}
 	r.dec.UseNumber()
@@ -32,7 +32,7 @@ func readJSON(name string, data []byte) (*node, error) {
 		return nil, err
 	}
 	if _, err := r.dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: more text after the object", r.name, r.line()), Way: "put one connector in one file"}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: more text after the object", r.name, r.line()), HintText: "put one connector in one file"}
 	}
 	return n, nil
 }
@@ -46,20 +46,20 @@ func (r *jsonReader) line() int {
 // whole document does.
 func (r *jsonReader) syntax(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return &Error{Text: fmt.Sprintf("%s:%d: the file ends within the object", r.name, r.line()), Way: "the file is cut off, or a } is missing"}
+		return &Error{Text: fmt.Sprintf("%s:%d: the file ends within the object", r.name, r.line()), HintText: "the file is cut off, or a } is missing"}
 	}
 	line := r.line()
 	var whole json.RawMessage
 	if s, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(r.data, &whole)); ok {
 		line, err = 1+bytes.Count(r.data[:min(max(s.Offset-1, 0), int64(len(r.data)))], []byte("\n")), s
 	}
-	return &Error{Text: fmt.Sprintf("%s:%d: not valid JSON: %v", r.name, line, err), Way: jsonFaults}
+	return &Error{Text: fmt.Sprintf("%s:%d: not valid JSON: %v", r.name, line, err), HintText: jsonFaults}
 }
 
 // value reads the next value, with all that is in it.
 func (r *jsonReader) value(depth int) (*node, error) {
 	if depth > maxDepth {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, r.line()), Way: jsonWay}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, r.line()), HintText: jsonHint}
 	}
 	t, err := r.dec.Token()
 	if err != nil {

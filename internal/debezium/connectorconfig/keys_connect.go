@@ -81,10 +81,10 @@ func decideTolerance(r *reading, s *setting) verdict {
 }
 
 func decideMaxRetries(_ *reading, s *setting) verdict {
-	n, way := parseInt(s, -1)
+	n, hint := parseInt(s, -1)
 	switch {
-	case way != "":
-		return malformed(s, way)
+	case hint != "":
+		return malformed(s, hint)
 	case n == -1:
 		return moot("walpost goes on trying after passing failures, until it is stopped")
 	default:

@@ -75,9 +75,9 @@ func databaseRules() []rule {
 		{key: "database.sslfactory", own: true, decide: refuseUnless([]string{""},
 			"a Java class makes the TLS connection", "remove it, and use database.sslmode, sslrootcert, sslcert and sslkey")},
 		{key: "database.tcpKeepAlive", def: "true", own: true, decide: func(r *reading, s *setting) verdict {
-			v, way := parseBool(s)
-			if way != "" {
-				return malformed(s, way)
+			v, hint := parseBool(s)
+			if hint != "" {
+				return malformed(s, hint)
 			}
 			r.spec.Database.KeepAlive = v
 			if !v {
@@ -128,12 +128,12 @@ func decideHost(r *reading, s *setting) verdict {
 }
 
 func decidePort(r *reading, s *setting) verdict {
-	n, way := parseInt(s, 1)
-	if way == "" && n > 65535 {
-		way = "write a port, at most 65535"
+	n, hint := parseInt(s, 1)
+	if hint == "" && n > 65535 {
+		hint = "write a port, at most 65535"
 	}
-	if way != "" {
-		return malformed(s, way)
+	if hint != "" {
+		return malformed(s, hint)
 	}
 	r.spec.Database.Port = n
 	return same("port")

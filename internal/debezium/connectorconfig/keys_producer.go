@@ -35,8 +35,8 @@ func producerRules(server bool) []rule {
 		{key: "compression.*", decide: ignore("walpost takes the usual level of the compression")},
 		{key: "acks", own: true, decide: decideAcks},
 		{key: "request.timeout.ms", own: true, decide: func(r *reading, s *setting) verdict {
-			d, way := parseMillis(s)
-			if way != "" || d == 0 {
+			d, hint := parseMillis(s)
+			if hint != "" || d == 0 {
 				return malformed(s, "write a number of milliseconds, more than 0")
 			}
 			r.over("kafka.request_timeout", d.String(), s)
@@ -158,8 +158,8 @@ func decideAcks(_ *reading, s *setting) verdict {
 func topicRules() []rule {
 	option := func(name, config string) decide {
 		return func(r *reading, s *setting) verdict {
-			n, way := parseInt(s, -1)
-			if way != "" || n == 0 {
+			n, hint := parseInt(s, -1)
+			if hint != "" || n == 0 {
 				return malformed(s, "write a number, or -1 for the broker's default")
 			}
 			if why := r.creationOff(); why != "" {

@@ -50,10 +50,10 @@ func replicationRules() []rule {
 		{key: "publish.via.partition.root", def: "false", decide: boolean("a publication that is made has the changes of partitions under the name of their root", "a publication that is made has the changes of partitions under their own names", func(r *reading, v bool) { r.spec.PublishViaRoot = v })},
 		{key: "status.update.interval.ms", def: "10000", own: true, decide: decideStatusInterval},
 		{key: "xmin.fetch.interval.ms", decide: func(r *reading, s *setting) verdict {
-			v, way := parseMillis(s)
+			v, hint := parseMillis(s)
 			switch {
-			case way != "":
-				return malformed(s, way)
+			case hint != "":
+				return malformed(s, hint)
 			case v > 0 && r.predicateSet():
 				return differs(Ignored, "source.xmin is null in changes of tables beside the outbox", "Debezium has the xmin of the slot there", "")
 			}
@@ -61,9 +61,9 @@ func replicationRules() []rule {
 		}},
 		{key: "lsn.flush.mode", def: "connector", decide: decideFlushMode},
 		{key: "flush.lsn.source", decide: func(r *reading, s *setting) verdict {
-			v, way := parseBool(s)
-			if way != "" {
-				return malformed(s, way)
+			v, hint := parseBool(s)
+			if hint != "" {
+				return malformed(s, hint)
 			}
 			if r.set("lsn.flush.mode") {
 				return ignored("lsn.flush.mode is set, and counts")
@@ -135,8 +135,8 @@ func decideAutocreate(r *reading, s *setting) verdict {
 }
 
 func decideStatusInterval(r *reading, s *setting) verdict {
-	d, way := parseMillis(s)
-	if way != "" || d == 0 {
+	d, hint := parseMillis(s)
+	if hint != "" || d == 0 {
 		return malformed(s, "write a number of milliseconds, more than 0")
 	}
 	const longest = 10 * time.Second

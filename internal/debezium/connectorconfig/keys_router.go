@@ -97,9 +97,9 @@ func decideErrorOnMissing(r *reading, s *setting) verdict {
 		return r.laterOption(strings.EqualFold(strings.TrimSpace(s.value), "true"), "a missing column is an error",
 			"write table.field.additional.missing=ignore, or set debezium.version to 3.5 if that is what runs")
 	}
-	v, way := parseBool(s)
-	if way != "" {
-		return malformed(s, way)
+	v, hint := parseBool(s)
+	if hint != "" {
+		return malformed(s, hint)
 	}
 	r.spec.Router.MissingIgnored = !v
 	return same("what happens when a placed column is missing")
@@ -107,12 +107,12 @@ func decideErrorOnMissing(r *reading, s *setting) verdict {
 
 // laterOption is the verdict on an option of another version: it has no effect,
 // which matters unless its value is what happens anyway.
-func (r *reading) laterOption(harmless bool, happens, way string) verdict {
+func (r *reading) laterOption(harmless bool, happens, hint string) verdict {
 	why := "Debezium " + r.version.String() + " does not know it, so that it has no effect: " + happens
 	if harmless {
 		return ignored(why)
 	}
-	return misspelt(why, way)
+	return misspelt(why, hint)
 }
 
 func decideExpand(r *reading, s *setting) verdict {

@@ -128,10 +128,10 @@ func decideJAAS(r *reading, s *setting) verdict {
 	if _, sasl := r.secure(); !sasl {
 		return ignored("security.protocol is without SASL")
 	}
-	const way = `write org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or the PlainLoginModule`
+	const hint = `write org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or the PlainLoginModule`
 	j, ok := parseJAAS(s.value)
 	if !ok {
-		return refused("it is not the entry of one login module", way)
+		return refused("it is not the entry of one login module", hint)
 	}
 	mechanism := strings.ToUpper(r.producerValue("sasl.mechanism", ""))
 	want := "PlainLoginModule"
@@ -139,14 +139,14 @@ func decideJAAS(r *reading, s *setting) verdict {
 		want = "ScramLoginModule"
 	}
 	if short(j.module) != want {
-		return refused("its login module does not fit sasl.mechanism, which needs "+want, way)
+		return refused("its login module does not fit sasl.mechanism, which needs "+want, hint)
 	}
 	if j.options["tokenauth"] == "true" {
 		return refused("walpost has no delegation tokens", "make a user with a password for walpost")
 	}
 	user, password := j.options["username"], j.options["password"]
 	if user == "" || password == "" {
-		return refused("it has no username, or no password", way)
+		return refused("it has no username, or no password", hint)
 	}
 	r.over("kafka.sasl.username", user, s).Secret = false
 	r.over("kafka.sasl.password", password, s).Secret = true

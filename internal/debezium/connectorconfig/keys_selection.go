@@ -65,7 +65,7 @@ func (r *reading) patterns(s *setting) ([]string, *verdict) {
 		if _, err := javaregex.CompileFold(pattern); err != nil {
 			v := badPattern(err)
 			if len(list) > 1 {
-				v.way += `; a comma in an expression is written \,`
+				v.hint += `; a comma in an expression is written \,`
 			}
 			return nil, &v
 		}
@@ -191,7 +191,7 @@ func (r *reading) decideColumns(s *setting, include bool) verdict {
 	if bad != nil {
 		return *bad
 	}
-	const way = "remove it: the router takes the columns that it needs"
+	const hint = "remove it: the router takes the columns that it needs"
 	if len(patterns) == 0 {
 		return moot("the list is empty")
 	}
@@ -210,7 +210,7 @@ func (r *reading) decideColumns(s *setting, include bool) verdict {
 	for _, table := range tables {
 		for _, column := range r.usedColumns() {
 			if matchesAny(patterns, table+"."+column) != include {
-				return refused("it hides column "+column+" of "+table+", which the router uses", way)
+				return refused("it hides column "+column+" of "+table+", which the router uses", hint)
 			}
 		}
 	}
@@ -224,15 +224,15 @@ func decideAltered(r *reading, s *setting) verdict {
 	if bad != nil {
 		return *bad
 	}
-	const why, way = "it alters the row before the router sees it", "remove it, or let the application write what consumers may see"
+	const why, hint = "it alters the row before the router sees it", "remove it, or let the application write what consumers may see"
 	tables := literalTables(splitList(r.value("table.include.list", "")))
 	if len(tables) == 0 || r.set(r.aliasPrefix()+"predicate") {
-		return refused(why, way)
+		return refused(why, hint)
 	}
 	for _, table := range tables {
 		for _, column := range r.usedColumns() {
 			if matchesAny(patterns, table+"."+column) {
-				return refused(why, way)
+				return refused(why, hint)
 			}
 		}
 	}

@@ -27,8 +27,8 @@ func serverRules() []rule {
 		{key: "debezium.api.*", decide: ignore("walpost takes no signals")},
 		{key: "debezium.engine.*", decide: ignore("it is about Debezium's own engine")},
 		{key: "quarkus.http.port", own: true, decide: func(r *reading, s *setting) verdict {
-			n, way := parseInt(s, 0)
-			if way != "" || n > 65535 {
+			n, hint := parseInt(s, 0)
+			if hint != "" || n > 65535 {
 				return ignored("walpost's probes listen on admin.listen")
 			}
 			r.over("admin.listen", ":"+strconv.Itoa(n), s)
@@ -56,8 +56,8 @@ func serverRules() []rule {
 }
 
 func decideLogJSON(r *reading, s *setting) verdict {
-	v, way := parseBool(s)
-	if way != "" {
+	v, hint := parseBool(s)
+	if hint != "" {
 		return ignored("walpost chooses the form of its log by itself")
 	}
 	form := "console"

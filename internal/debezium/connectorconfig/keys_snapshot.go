@@ -175,8 +175,8 @@ func (r *reading) configuredSnapshot() verdict {
 	return same("as " + r.spec.SnapshotMode + ", which its parts make")
 }
 
-// WayOfSnapshotTables is for a list that leaves out an outbox table.
-const WayOfSnapshotTables = "remove it: the rows of all outbox tables are then published, unless Debezium has finished its snapshot"
+// HintOfSnapshotTables is for a list that leaves out an outbox table.
+const HintOfSnapshotTables = "remove it: the rows of all outbox tables are then published, unless Debezium has finished its snapshot"
 
 // decideSnapshotTables takes a list with all outbox tables in it. Which captured tables are no outbox may
 // be known at the start only.
@@ -194,7 +194,7 @@ func decideSnapshotTables(r *reading, s *setting) verdict {
 	case len(patterns) == 0, len(tables) > 0 && len(left) == 0:
 		return moot("the same tables as are captured")
 	case len(tables) > 0 && len(left) == len(tables):
-		return refused("it leaves out every table that is captured, and walpost's snapshot has the rows of all outbox tables", WayOfSnapshotTables)
+		return refused("it leaves out every table that is captured, and walpost's snapshot has the rows of all outbox tables", HintOfSnapshotTables)
 	}
 	r.spec.SnapshotInclude = patterns
 	return same("the tables of the snapshot; walpost starts only if all outbox tables are among them")

@@ -56,9 +56,9 @@ func decideHeartbeat(r *reading, s *setting) verdict {
 }
 
 func decideExtendedHeaders(r *reading, s *setting) verdict {
-	on, way := parseBool(s)
-	if way != "" {
-		return malformed(s, way)
+	on, hint := parseBool(s)
+	if hint != "" {
+		return malformed(s, hint)
 	}
 	n := r.version.contextHeaders()
 	switch {
@@ -112,7 +112,7 @@ func decideTransactions(r *reading, s *setting) verdict {
 // takesStructs refuses what Debezium's task fails at: a converter that does not take
 // structs. No converter sees a record that a transform drops, and the task passes over
 // such records with errors.tolerance=all.
-func (r *reading) takesStructs(v verdict, what, topic, way string) verdict {
+func (r *reading) takesStructs(v verdict, what, topic, hint string) verdict {
 	if router.DropsOwn(&r.spec.Router, topic) {
 		return same(what + " is made, and a transform drops it")
 	}
@@ -120,7 +120,7 @@ func (r *reading) takesStructs(v verdict, what, topic, way string) verdict {
 		if only := takes(c); only != "" && r.tolerates() {
 			return noted("there is none: "+what+" is a struct, and "+short(c.Class)+" takes "+only+" only", "Kafka Connect leaves each one out, too, as errors.tolerance=all says")
 		} else if only != "" {
-			return refused(what+" is a struct, and "+short(c.Class)+" takes "+only+" only, so that Debezium's task fails", way)
+			return refused(what+" is a struct, and "+short(c.Class)+" takes "+only+" only, so that Debezium's task fails", hint)
 		}
 	}
 	if isString(r.spec.Key) || isString(r.spec.Value) {

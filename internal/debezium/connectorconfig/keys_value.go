@@ -45,9 +45,9 @@ func valueRules() []rule {
 		{key: "sourceinfo.struct.maker", decide: refuseUnless([]string{"", "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"},
 			"it names a Java class", "remove it")},
 		{key: "tombstones.on.delete", decide: func(r *reading, s *setting) verdict {
-			v, way := parseBool(s)
-			if way != "" {
-				return malformed(s, way)
+			v, hint := parseBool(s)
+			if hint != "" {
+				return malformed(s, hint)
 			}
 			if r.predicateSet() {
 				r.spec.Router.NoTombstones = !v
@@ -78,9 +78,9 @@ const fieldNames = "field.name.adjustment.mode"
 func decideFieldNames(r *reading, s *setting) verdict {
 	mode := strings.ToLower(strings.TrimSpace(s.value))
 	if s.written == "sanitize.field.names" {
-		on, way := parseBool(s)
-		if way != "" {
-			return malformed(s, way)
+		on, hint := parseBool(s)
+		if hint != "" {
+			return malformed(s, hint)
 		}
 		mode = map[bool]string{true: "avro", false: "none"}[on]
 	}

@@ -12,7 +12,7 @@ var (
 	head = regexp.MustCompile("(?i)^create\\s+source\\s+connector\\s+(?:if\\s+not\\s+exists\\s+)?(`[^`]+`|\"[^\"]+\"|[a-z0-9_$-]+)\\s+with\\s*\\(")
 )
 
-const statementWay = `write CREATE SOURCE CONNECTOR name WITH ('key' = 'value', …);`
+const statementHint = `write CREATE SOURCE CONNECTOR name WITH ('key' = 'value', …);`
 
 // isStatement knows a script of ksqlDB.
 func isStatement(text []byte) bool { return statement.Match(text) }
@@ -26,7 +26,7 @@ func readStatements(name string, data []byte) (content, error) {
 		line := func(i int) int { return 1 + bytes.Count(text[:i], []byte("\n")) }
 		m := head.FindSubmatchIndex(text[at[0]:])
 		if m == nil {
-			return content{}, &Error{Text: place(name, pair{line: line(at[0])}) + ": not a statement that creates a connector", Way: statementWay}
+			return content{}, &Error{Text: place(name, pair{line: line(at[0])}) + ": not a statement that creates a connector", HintText: statementHint}
 		}
 		c := candidate{name: strings.Trim(string(text[at[0]+m[2]:at[0]+m[3]]), "`\"")}
 		c.pairs = []pair{{key: "name", value: c.name, line: line(at[0])}}
@@ -47,7 +47,7 @@ func readStatements(name string, data []byte) (content, error) {
 				value, i, ok = literalAt(text, after)
 			}
 			if !ok {
-				return content{}, &Error{Text: place(name, pair{line: line(min(begin, len(text)))}) + ": not 'key' = 'value'", Way: statementWay}
+				return content{}, &Error{Text: place(name, pair{line: line(min(begin, len(text)))}) + ": not 'key' = 'value'", HintText: statementHint}
 			}
 			c.pairs = append(c.pairs, pair{key: key, value: value, line: line(begin)})
 		}

@@ -190,16 +190,16 @@ func (f *finder) connect(spec *node) {
 		case "tls":
 			f.worker = append(f.worker, pair{
 				key: "spec.tls", value: "…", line: m.line,
-				aside: "the brokers speak TLS with a certificate from a Secret", way: "mount it, and set --kafka-tls and --kafka-tls-ca-file",
+				aside: "the brokers speak TLS with a certificate from a Secret", hint: "mount it, and set --kafka-tls and --kafka-tls-ca-file",
 			})
 		case "authentication":
 			p := pair{
 				key: "spec.authentication", value: m.value.scalar("type"), line: m.line,
 				aside: "the brokers want a user, whose password is in a Secret",
-				way:   "set WALPOST_KAFKA_SASL_PASSWORD from it, with --kafka-sasl-mechanism and --kafka-sasl-username",
+				hint:  "set WALPOST_KAFKA_SASL_PASSWORD from it, with --kafka-sasl-mechanism and --kafka-sasl-username",
 			}
 			if p.value == "tls" {
-				p.aside, p.way = "the brokers want a client's certificate, which is in a Secret", "mount it, and set --kafka-tls-cert-file and --kafka-tls-key-file"
+				p.aside, p.hint = "the brokers want a client's certificate, which is in a Secret", "mount it, and set --kafka-tls-cert-file and --kafka-tls-key-file"
 			}
 			f.worker = append(f.worker, p)
 		}

@@ -37,11 +37,11 @@ func decideReplacement(r *reading, s *setting) verdict {
 		return refused("Debezium starts, and fails at every row: "+err.Error(), transform.Hint(err, ""))
 	}
 	if text := replacement.Text(); len(r.spec.Router.After) == 0 && !router.FitsTopic(text) {
-		way := "write letters, digits, dots, hyphens and underscores"
+		hint := "write letters, digits, dots, hyphens and underscores"
 		if strings.Contains(value, `\$`) {
-			way = `remove the backslash: with it ${…} is text, and names no group`
+			hint = `remove the backslash: with it ${…} is text, and names no group`
 		}
-		return refused("Debezium starts, and fails at every row: Kafka takes no topic with "+quoted(text)+" in its name", way)
+		return refused("Debezium starts, and fails at every row: Kafka takes no topic with "+quoted(text)+" in its name", hint)
 	}
 	if s.literal {
 		return differs(Honoured, "the topic, with the groups of the regular expression",

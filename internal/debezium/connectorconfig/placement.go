@@ -10,7 +10,7 @@ import (
 // placed is one entry of table.fields.additional.placement.
 type placed struct{ column, where, alias string }
 
-const placementWay = "write column:placement or column:placement:alias, with commas between; a placement is header, envelope or partition"
+const placementHint = "write column:placement or column:placement:alias, with commas between; a placement is header, envelope or partition"
 
 // parsePlacement reads the list as the router does: parts are trimmed, and Java
 // leaves out what is empty at the end.
@@ -53,7 +53,7 @@ func parsePlacement(text string) (list []placed, fault string) {
 func decidePlacement(r *reading, s *setting) verdict {
 	list, fault := parsePlacement(s.value)
 	if fault != "" {
-		return refused(fault, placementWay)
+		return refused(fault, placementHint)
 	}
 	r.spec.Router.Placement, r.spec.Router.HasPlacement = s.value, true
 	envelope := slices.ContainsFunc(list, func(p placed) bool { return p.where == "envelope" })

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-const propertiesWay = `write key=value; a backslash in a value is written twice`
+const propertiesHint = `write key=value; a backslash in a value is written twice`
 
 // readProperties reads the form of java.util.Properties. Java reads a stream as
 // ISO-8859-1, which is how Kafka Connect opens its files; Quarkus, and with it
@@ -21,7 +21,7 @@ func readProperties(name string, data []byte, latin1 bool) ([]pair, error) {
 		}
 	} else {
 		if !utf8.Valid(data) {
-			return nil, &Error{Text: name + ": not UTF-8", Way: "save the file as UTF-8"}
+			return nil, &Error{Text: name + ": not UTF-8", HintText: "save the file as UTF-8"}
 		}
 		text = []rune(string(data))
 	}
@@ -138,7 +138,7 @@ func (r *propertiesReader) pair(text []rune, line int) (pair, error) {
 }
 
 func (r *propertiesReader) malformed(line int) error {
-	return &Error{Text: fmt.Sprintf("%s:%d: \\u is not followed by four hexadecimal digits", r.name, line), Way: propertiesWay}
+	return &Error{Text: fmt.Sprintf("%s:%d: \\u is not followed by four hexadecimal digits", r.name, line), HintText: propertiesHint}
 }
 
 // unescape undoes Java's escapes, which count in UTF-16.

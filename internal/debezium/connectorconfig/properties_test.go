@@ -78,8 +78,8 @@ func TestReadYAML(t *testing.T) {
 		"a: [":            "c.yml:1: not valid YAML: did not find expected node content\n  check indentation and quotes; a template of Helm has to be rendered first, with helm template\n",
 		"a:\n\tb: 1":      "c.yml:2: not valid YAML: found character that cannot start any token\n  check indentation and quotes; a template of Helm has to be rendered first, with helm template\n",
 		"a: *secret":      "c.yml: not valid YAML\n  check indentation and quotes; a template of Helm has to be rendered first, with helm template\n",
-		"a: 1\n---\nb: 1": "c.yml: there is no connector in it\n  " + jsonWay + "\n",
-		"- a":             "c.yml: expected an object, and it is an array\n  " + jsonWay + "\n",
+		"a: 1\n---\nb: 1": "c.yml: there is no connector in it\n  " + jsonHint + "\n",
+		"- a":             "c.yml: expected an object, and it is an array\n  " + jsonHint + "\n",
 		"a: [{b: 1}]":     "c.yml:1: the value of \"a\" is an array\n  Connect takes text, numbers, true and false; write a list as text with commas\n",
 		"a: &x 1\nb: *x":  "",
 	} {

@@ -73,11 +73,11 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 	switch class {
 	case providerEnv:
 		if path != "" {
-			return "", &Error{Text: "${env:…} takes a name and nothing else", Way: "write ${env:NAME}"}
+			return "", &Error{Text: "${env:…} takes a name and nothing else", HintText: "write ${env:NAME}"}
 		}
 		v, ok := r.env[key]
 		if !ok {
-			return "", &Error{Text: fmt.Sprintf("environment variable %s is not set", key), Way: "set " + key + " where walpost runs"}
+			return "", &Error{Text: fmt.Sprintf("environment variable %s is not set", key), HintText: "set " + key + " where walpost runs"}
 		}
 		return v, nil
 	case providerFile:
@@ -92,14 +92,14 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 	}
 	if class == "" && likeVariable.MatchString(provider) {
 		return "", &Error{
-			Text: "Kafka Connect replaces no variable with a default", Way: "write ${env:" + provider + "}; if it is a config provider, name the worker's file with --worker",
+			Text: "Kafka Connect replaces no variable with a default", HintText: "write ${env:" + provider + "}; if it is a config provider, name the worker's file with --worker",
 		}
 	}
 	what := fmt.Sprintf("config provider %q is not known here", provider)
 	if class != "" {
 		what = fmt.Sprintf("config provider %q is of class %s, which walpost does not have", provider, class)
 	}
-	return "", &Error{Text: what, Way: "set " + name + " where walpost runs"}
+	return "", &Error{Text: what, HintText: "set " + name + " where walpost runs"}
 }
 
 // variableName makes the name of a variable of any text.
@@ -112,13 +112,13 @@ var separators = regexp.MustCompile(`[^A-Z0-9]+`)
 func (r *resolver) fromFile(path, key string) (string, error) {
 	if path == "" {
 		return "", &Error{
-			Text: "it names no key in the file",
-			Way:  "write ${file:path:key}, as Kafka Connect puts no value in place of it without a key; for a file that is nothing but the value write ${dir:folder:name}",
+			Text:     "it names no key in the file",
+			HintText: "write ${file:path:key}, as Kafka Connect puts no value in place of it without a key; for a file that is nothing but the value write ${dir:folder:name}",
 		}
 	}
 	data, err := r.readFile(path)
 	if err != nil {
-		return "", &Error{Text: err.Error(), Way: "make the file readable where walpost runs"}
+		return "", &Error{Text: err.Error(), HintText: "make the file readable where walpost runs"}
 	}
 	// This provider reads UTF-8, other than Connect itself.
 	pairs, err := readProperties(path, data, false)
@@ -130,16 +130,16 @@ func (r *resolver) fromFile(path, key string) (string, error) {
 			return pairs[i].value, nil
 		}
 	}
-	return "", &Error{Text: fmt.Sprintf("%s has no key %q", path, key), Way: "write the key into the file, or name one that is in it"}
+	return "", &Error{Text: fmt.Sprintf("%s has no key %q", path, key), HintText: "write the key into the file, or name one that is in it"}
 }
 
 func (r *resolver) fromDirectory(path, key string) (string, error) {
 	if key == "" || strings.ContainsAny(key, `/\`) || key == ".." || key == "." {
-		return "", &Error{Text: fmt.Sprintf("%q is not the name of a file in a directory", key), Way: "write ${dir:path:name}"}
+		return "", &Error{Text: fmt.Sprintf("%q is not the name of a file in a directory", key), HintText: "write ${dir:path:name}"}
 	}
 	data, err := r.readFile(strings.TrimSuffix(path, "/") + "/" + key)
 	if err != nil {
-		return "", &Error{Text: err.Error(), Way: "make the file readable where walpost runs"}
+		return "", &Error{Text: err.Error(), HintText: "make the file readable where walpost runs"}
 	}
 	return string(data), nil
 }

@@ -57,18 +57,18 @@ type registryOption struct {
 	decide              func(s *setting) verdict
 }
 
-func valueOf(way string, values ...string) func(*setting) verdict {
+func valueOf(hint string, values ...string) func(*setting) verdict {
 	return func(s *setting) verdict {
 		if slices.ContainsFunc(values, func(v string) bool { return strings.EqualFold(v, strings.TrimSpace(s.value)) }) {
 			return same("an option of the converter")
 		}
-		return refused("walpost does not have this value", way)
+		return refused("walpost does not have this value", hint)
 	}
 }
 
 func flagOption(s *setting) verdict {
-	if _, way := parseBool(s); way != "" {
-		return malformed(s, way)
+	if _, hint := parseBool(s); hint != "" {
+		return malformed(s, hint)
 	}
 	return same("an option of the converter")
 }

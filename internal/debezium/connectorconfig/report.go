@@ -40,7 +40,7 @@ type Entry struct {
 	Severity   Severity `json:"severity"`
 	Does       string   `json:"does"`                 // what walpost does with it, or why it refuses
 	Difference string   `json:"difference,omitempty"` // from Debezium
-	Way        string   `json:"hint,omitempty"`       // what to do about it
+	HintText   string   `json:"hint,omitempty"`       // what to do about it
 
 	near bool // it looks like a misspelt key
 }
@@ -48,7 +48,7 @@ type Entry struct {
 // NeedsAttention says that the user should read the entry: walpost does not run with
 // it, differs, or there is something to do.
 func (e *Entry) NeedsAttention() bool {
-	return e.Severity == SeverityRefused || e.Severity == SeverityDiffers || e.Severity == SeverityNote && e.Way != ""
+	return e.Severity == SeverityRefused || e.Severity == SeverityDiffers || e.Severity == SeverityNote && e.HintText != ""
 }
 
 // Report says for every key of the files, and for the defaults that matter,
@@ -121,7 +121,7 @@ func (r *Report) refusals() Errors {
 		if !e.Set {
 			place = r.file + ": "
 		}
-		errs = append(errs, &Error{Text: place + e.Key + ": " + e.Does, Way: e.Way})
+		errs = append(errs, &Error{Text: place + e.Key + ": " + e.Does, HintText: e.HintText})
 	}
 	return errs
 }

@@ -16,7 +16,7 @@ type verdict struct {
 	severity   Severity
 	does       string
 	difference string
-	way        string
+	hint       string
 	// near says that the key looks like a misspelt one, so that it is read first.
 	near bool
 }
@@ -47,22 +47,22 @@ func noted(does, difference string) verdict {
 }
 
 // differs is a verdict on what walpost does in another way.
-func differs(decision Decision, does, difference, way string) verdict {
-	return verdict{decision: decision, severity: SeverityDiffers, does: does, difference: difference, way: way}
+func differs(decision Decision, does, difference, hint string) verdict {
+	return verdict{decision: decision, severity: SeverityDiffers, does: does, difference: difference, hint: hint}
 }
 
 // advised is like noted, with something to do about it.
-func advised(does, difference, way string) verdict {
-	return verdict{decision: Honoured, severity: SeverityNote, does: does, difference: difference, way: way}
+func advised(does, difference, hint string) verdict {
+	return verdict{decision: Honoured, severity: SeverityNote, does: does, difference: difference, hint: hint}
 }
 
 // later is a verdict on a setting whose reference cannot be resolved here.
 func later(err error) verdict {
-	way := transform.Hint(err, "")
-	if way == wayOfTemplate {
-		return advised("not known here, and not where walpost runs", err.Error(), way)
+	hint := transform.Hint(err, "")
+	if hint == hintOfTemplate {
+		return advised("not known here, and not where walpost runs", err.Error(), hint)
 	}
-	return advised("read when walpost runs", err.Error(), way)
+	return advised("read when walpost runs", err.Error(), hint)
 }
 
 // ignored is a verdict on what does not matter.
@@ -72,8 +72,8 @@ func ignored(why string) verdict {
 
 // misspelt is a verdict on a key that has no effect, although it looks as if one
 // was meant.
-func misspelt(why, way string) verdict {
-	return verdict{decision: Ignored, severity: SeverityNote, does: why, way: way, near: true}
+func misspelt(why, hint string) verdict {
+	return verdict{decision: Ignored, severity: SeverityNote, does: why, hint: hint, near: true}
 }
 
 // moot is a verdict on what does not matter and has the default's value.
@@ -82,8 +82,8 @@ func moot(why string) verdict {
 }
 
 // refused is a verdict that walpost does not run with it.
-func refused(why, way string) verdict {
-	return verdict{decision: Refused, severity: SeverityRefused, does: why, way: way}
+func refused(why, hint string) verdict {
+	return verdict{decision: Refused, severity: SeverityRefused, does: why, hint: hint}
 }
 
 // ignore always ignores.
@@ -92,18 +92,18 @@ func ignore(why string) decide {
 }
 
 // refuse always refuses.
-func refuse(why, way string) decide {
-	return func(*reading, *setting) verdict { return refused(why, way) }
+func refuse(why, hint string) decide {
+	return func(*reading, *setting) verdict { return refused(why, hint) }
 }
 
 // refuseUnless refuses everything but the harmless values, which change nothing.
-func refuseUnless(harmless []string, why, way string) decide {
+func refuseUnless(harmless []string, why, hint string) decide {
 	return func(_ *reading, s *setting) verdict {
 		v := strings.TrimSpace(s.value)
 		if slices.ContainsFunc(harmless, func(h string) bool { return strings.EqualFold(h, v) }) {
 			return moot("the default: nothing is changed")
 		}
-		return refused(why, way)
+		return refused(why, hint)
 	}
 }
 
@@ -119,9 +119,9 @@ func text(does string, put func(r *reading, v string)) decide {
 // its own meaning.
 func boolean(yes, no string, put func(r *reading, v bool)) decide {
 	return func(r *reading, s *setting) verdict {
-		v, way := parseBool(s)
-		if way != "" {
-			return malformed(s, way)
+		v, hint := parseBool(s)
+		if hint != "" {
+			return malformed(s, hint)
 		}
 		if put(r, v); v {
 			return same(yes)
@@ -153,11 +153,11 @@ func number(least int, does string, put func(r *reading, v int)) decide {
 	return parsed(func(s *setting) (int, string) { return parseInt(s, least) }, does, put)
 }
 
-func parsed[T any](parse func(s *setting) (v T, way string), does string, put func(r *reading, v T)) decide {
+func parsed[T any](parse func(s *setting) (v T, hint string), does string, put func(r *reading, v T)) decide {
 	return func(r *reading, s *setting) verdict {
-		v, way := parse(s)
-		if way != "" {
-			return malformed(s, way)
+		v, hint := parse(s)
+		if hint != "" {
+			return malformed(s, hint)
 		}
 		put(r, v)
 		return same(does)
@@ -165,11 +165,11 @@ func parsed[T any](parse func(s *setting) (v T, way string), does string, put fu
 }
 
 // malformed is a verdict on a value that Debezium does not take either.
-func malformed(s *setting, way string) verdict {
-	return refused(fmt.Sprintf("Debezium does not take the value %q", s.show()), way)
+func malformed(s *setting, hint string) verdict {
+	return refused(fmt.Sprintf("Debezium does not take the value %q", s.show()), hint)
 }
 
-func parseBool(s *setting) (v bool, way string) {
+func parseBool(s *setting) (v bool, hint string) {
 	switch strings.ToLower(strings.TrimSpace(s.value)) {
 	case "true":
 		return true, ""
@@ -179,7 +179,7 @@ func parseBool(s *setting) (v bool, way string) {
 	return false, "write true or false"
 }
 
-func parseInt(s *setting, least int) (v int, way string) {
+func parseInt(s *setting, least int) (v int, hint string) {
 	n, err := strconv.ParseInt(strings.TrimSpace(s.value), 10, 32)
 	if err != nil || int(n) < least {
 		return 0, fmt.Sprintf("write a whole number, at least %d", least)
@@ -187,7 +187,7 @@ func parseInt(s *setting, least int) (v int, way string) {
 	return int(n), ""
 }
 
-func parseMillis(s *setting) (v time.Duration, way string) {
+func parseMillis(s *setting) (v time.Duration, hint string) {
 	n, err := strconv.ParseInt(strings.TrimSpace(s.value), 10, 64)
 	if err != nil || n < 0 || n > int64(1<<63-1)/int64(time.Millisecond) {
 		return 0, "write a number of milliseconds"

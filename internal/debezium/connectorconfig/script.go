@@ -91,7 +91,7 @@ func readText(name string, parts []pair) (content, error) {
 		}
 	}
 	if len(all) == 0 {
-		return content{}, &Error{Text: name + ": the connector in it is not valid JSON", Way: jsonFaults}
+		return content{}, &Error{Text: name + ": the connector in it is not valid JSON", HintText: jsonFaults}
 	}
 	f := newFinder(name)
 	for _, n := range all {

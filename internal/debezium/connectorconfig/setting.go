@@ -76,7 +76,7 @@ func (r *reading) load() error {
 	pairs, extra := own.connector, mapPairs(r.opt.Properties)
 	r.partial = pairs == nil && own.worker == nil
 	if r.partial && len(extra) == 0 {
-		return &Error{Text: "no connector configuration is named", Way: "name the connector's file"}
+		return &Error{Text: "no connector configuration is named", HintText: "name the connector's file"}
 	}
 	r.server = isServer(pairs) || isServer(extra)
 	pairs = r.inForce(pairs)
@@ -87,13 +87,13 @@ func (r *reading) load() error {
 		return err
 	}
 	if isServer(worker.connector) {
-		return &Error{Text: r.opt.Worker + ": this is the file of Debezium Server, not of a Connect worker", Way: "name it as the connector's file"}
+		return &Error{Text: r.opt.Worker + ": this is the file of Debezium Server, not of a Connect worker", HintText: "name it as the connector's file"}
 	}
 	if worker.worker != nil {
 		worker.connector = nil // a KafkaConnect, maybe with its connectors
 	}
 	if len(pairs) == 0 && own.worker != nil {
-		return &Error{Text: r.opt.Config + ": it describes the worker, and no connector", Way: "name it with --worker, beside the connector's file"}
+		return &Error{Text: r.opt.Config + ": it describes the worker, and no connector", HintText: "name it with --worker, beside the connector's file"}
 	}
 	r.resolver = &resolver{env: r.env, readFile: r.opt.ReadFile, providers: providers}
 	for _, layer := range []struct {
@@ -102,7 +102,7 @@ func (r *reading) load() error {
 	}{{r.opt.Config, own.worker}, {r.opt.Worker, worker.worker}, {r.opt.Worker, worker.connector}} {
 		for _, p := range layer.pairs {
 			if r.server {
-				p.aside, p.way = "Debezium Server has no Connect worker", ""
+				p.aside, p.hint = "Debezium Server has no Connect worker", ""
 			}
 			r.worker.add(newSetting(p, place(layer.file, p), true))
 		}
@@ -134,7 +134,7 @@ func newSetting(p pair, origin string, worker bool) *setting {
 	s := &setting{written: p.key, key: p.key, raw: p.value, origin: origin, set: true, worker: worker}
 	if p.aside != "" {
 		s.aside = ignored(p.aside)
-		s.aside.way = p.way
+		s.aside.hint = p.hint
 	}
 	return s
 }
@@ -147,7 +147,7 @@ func (r *reading) content(name string, data []byte) (content, error) {
 	if data == nil {
 		var err error
 		if data, err = r.opt.ReadFile(name); err != nil {
-			return content{}, &Error{Text: err.Error(), Way: "name a file that exists and can be read"}
+			return content{}, &Error{Text: err.Error(), HintText: "name a file that exists and can be read"}
 		}
 	}
 	c, err := readContent(name, data)
@@ -206,7 +206,7 @@ func (r *reading) resolveAll() error {
 			s.unresolved = err
 			continue
 		}
-		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), Way: transform.Hint(err, "")})
+		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), HintText: transform.Hint(err, "")})
 	}
 	if len(errs) > 0 {
 		return errs

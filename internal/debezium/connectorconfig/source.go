@@ -18,7 +18,7 @@ type pair struct {
 	line  int // 0: not known
 	// aside says why the pair is no setting of the connector; empty: it is one.
 	aside string
-	way   string // what to do about it
+	hint  string // what to do about it
 	// strimzi says that it is the name of a KafkaConnector.
 	strimzi bool
 }
@@ -36,7 +36,7 @@ type content struct {
 // readContent reads any of the forms in which people keep a connector.
 func readContent(name string, data []byte) (content, error) {
 	if len(data) > maxFile {
-		return content{}, &Error{Text: name + ": larger than 1 MiB", Way: "name the connector's configuration"}
+		return content{}, &Error{Text: name + ": larger than 1 MiB", HintText: "name the connector's configuration"}
 	}
 	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
 	text := bytes.TrimSpace(data)
@@ -44,7 +44,7 @@ func readContent(name string, data []byte) (content, error) {
 	isYAML := ext == ".yaml" || ext == ".yml" || ext != ".properties" && ext != ".json" && firstKey.Match(text)
 	switch {
 	case len(text) == 0:
-		return content{}, &Error{Text: name + ": the file is empty", Way: jsonWay}
+		return content{}, &Error{Text: name + ": the file is empty", HintText: jsonHint}
 	case isTerraform(text):
 		return readTerraform(name, data)
 	case text[0] != '{' && !isYAML && ext != ".properties" && !json.Valid(text) && inText(text):
@@ -155,8 +155,8 @@ func one(name string, all []candidate) ([]pair, error) {
 		}
 		if len(routers) > 1 {
 			return nil, &Error{
-				Text: fmt.Sprintf("%s: %d connectors with an outbox router: %s", name, len(routers), strings.Join(names, ", ")),
-				Way:  "put the one that is meant in a file of its own; each has a slot, and so a walpost, of its own",
+				Text:     fmt.Sprintf("%s: %d connectors with an outbox router: %s", name, len(routers), strings.Join(names, ", ")),
+				HintText: "put the one that is meant in a file of its own; each has a slot, and so a walpost, of its own",
 			}
 		}
 		if len(routers) == 1 {
@@ -164,7 +164,7 @@ func one(name string, all []candidate) ([]pair, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, &Error{Text: name + ": there is no connector in it", Way: jsonWay}
+		return nil, &Error{Text: name + ": there is no connector in it", HintText: jsonHint}
 	}
 	return all[0].pairs, all[0].fault
 }

@@ -86,8 +86,8 @@ func (t *terraform) settings(at int) (pairs []pair, err error) {
 	at = t.skip(at)
 	rest := t.text[at:]
 	expression := strings.TrimSpace(t.text[at:expressionEnd(t.text, at)])
-	fault := func(what, way string) error {
-		return &Error{Text: place(t.name, pair{line: t.line(at)}) + ": " + what, Way: way}
+	fault := func(what, hint string) error {
+		return &Error{Text: place(t.name, pair{line: t.line(at)}) + ": " + what, HintText: hint}
 	}
 	if m := localName.FindStringSubmatch(expression); m != nil && t.maps < maxMaps {
 		if found := t.local(m[1]); found > 0 {

@@ -91,13 +91,13 @@ func (r *reading) transform(alias string, before bool) {
 		list, build = &r.spec.Router.Before, transform.NewEarly
 	}
 	if _, err := build([]transform.Config{c}, transform.Options{OldDeletes: !r.version.atLeast(3, 2), OtherTables: r.set(r.aliasPrefix() + "predicate")}); err != nil {
-		fault := &transform.Error{Text: err.Error(), Way: transform.Hint(err, "")}
+		fault := &transform.Error{Text: err.Error(), HintText: transform.Hint(err, "")}
 		_ = errors.As(err, &fault)
 		at := r.connector.byKey[prefix+fault.Option]
 		if at == nil {
 			at = typ
 		}
-		r.verdicts[at] = refused(fault.Text, fault.Way)
+		r.verdicts[at] = refused(fault.Text, fault.HintText)
 		return
 	}
 	r.verdicts[typ] = same("does what it does there")
@@ -184,9 +184,9 @@ func (r *reading) predicate(prefix string) *transform.Predicate {
 	}
 	p := &transform.Predicate{}
 	if negate != nil {
-		var way string
-		if p.Negate, way = parseBool(negate); way != "" {
-			r.verdicts[negate] = malformed(negate, way)
+		var hint string
+		if p.Negate, hint = parseBool(negate); hint != "" {
+			r.verdicts[negate] = malformed(negate, hint)
 		} else {
 			r.verdicts[negate] = same(map[bool]string{true: "the predicate is turned round", false: "the predicate is as it is"}[p.Negate])
 		}
@@ -203,13 +203,13 @@ func (r *reading) predicate(prefix string) *transform.Predicate {
 		return p
 	}
 	if _, err := transform.NewPredicate(p); err != nil {
-		fault := &transform.Error{Text: err.Error(), Way: transform.Hint(err, "")}
+		fault := &transform.Error{Text: err.Error(), HintText: transform.Hint(err, "")}
 		_ = errors.As(err, &fault)
 		at := r.connector.byKey[of+fault.Option]
 		if at == nil {
 			at = typ
 		}
-		r.verdicts[at] = refused(fault.Text, fault.Way)
+		r.verdicts[at] = refused(fault.Text, fault.HintText)
 		return nil
 	}
 	return p

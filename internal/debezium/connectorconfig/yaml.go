@@ -36,7 +36,7 @@ func readYAML(name string, data []byte) ([]*node, error) {
 			if m := parserText.FindStringSubmatch(err.Error()); m != nil && !strings.Contains(m[2], "anchor") { // that text quotes the file
 				place, what = name+":"+m[1], ": "+m[2]
 			}
-			return nil, &Error{Text: place + ": not valid YAML" + what, Way: "check indentation and quotes; a template of Helm has to be rendered first, with helm template"}
+			return nil, &Error{Text: place + ": not valid YAML" + what, HintText: "check indentation and quotes; a template of Helm has to be rendered first, with helm template"}
 		}
 		n, err := r.node(document.Content[0], 0)
 		if err != nil {
@@ -81,7 +81,7 @@ type yamlReader struct {
 
 func (r *yamlReader) node(y *yaml.Node, depth int) (*node, error) {
 	if r.count++; depth > maxDepth || r.count > maxNodes {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, y.Line), Way: "write key: value, one a line"}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, y.Line), HintText: "write key: value, one a line"}
 	}
 	n := &node{line: y.Line}
 	switch y.Kind {

@@ -4,7 +4,7 @@ package javaregex
 // intersection; a ^ negates all that follows, intersections too.
 func (p *parser) class() (set, error) {
 	if p.depth++; p.depth > maxDepth {
-		return nil, p.fail("too many classes in classes", wayRewrite)
+		return nil, p.fail("too many classes in classes", hintRewrite)
 	}
 	defer func() { p.depth-- }()
 	p.pos++
@@ -31,7 +31,7 @@ func (p *parser) operands() (set, error) {
 		var right set
 		switch p.peek() {
 		case ']', '&':
-			return nil, p.fail("&& lacks what is behind it", wayRewrite)
+			return nil, p.fail("&& lacks what is behind it", hintRewrite)
 		case '[':
 			for p.peek() == '[' {
 				more, err := p.class()
@@ -42,7 +42,7 @@ func (p *parser) operands() (set, error) {
 			}
 			// Java forgets the bracketed operand when something else follows.
 			if p.peek() != ']' && (p.peek() != '&' || p.ahead(1) != '&') {
-				return nil, p.fail("an operand of && is either in brackets or without them", wayRewrite)
+				return nil, p.fail("an operand of && is either in brackets or without them", hintRewrite)
 			}
 		default:
 			if right, err = p.operands(); err != nil {
@@ -62,12 +62,12 @@ func (p *parser) items() (set, error) {
 		var err error
 		switch r := p.peek(); {
 		case !p.more():
-			return nil, p.fail("unclosed class", wayFault)
+			return nil, p.fail("unclosed class", hintFault)
 		case r == ']' && !first:
 			return s, nil
 		case r == '&' && p.ahead(1) == '&':
 			if first {
-				return nil, p.fail("&& lacks what is before it", wayRewrite)
+				return nil, p.fail("&& lacks what is before it", hintRewrite)
 			}
 			return s, nil
 		case r == '[':
@@ -88,7 +88,7 @@ func (p *parser) item() (set, error) {
 		vertical := p.ahead(1) == 'v' && p.ahead(2) == '-'
 		if s, ok, err := p.classEscape(); err != nil || ok {
 			if vertical {
-				return nil, p.fail(`\v before a - means another thing to Java`, wayRewrite)
+				return nil, p.fail(`\v before a - means another thing to Java`, hintRewrite)
 			}
 			return s, err
 		}
@@ -102,14 +102,14 @@ func (p *parser) item() (set, error) {
 		p.pos++
 		if p.peek() == '\\' {
 			if _, ok := predefined(p.ahead(1)); ok || p.ahead(1) == 'p' || p.ahead(1) == 'P' {
-				return nil, p.fail("a class as the end of a range", wayFault)
+				return nil, p.fail("a class as the end of a range", hintFault)
 			}
 		}
 		if high, err = p.member(); err != nil {
 			return nil, err
 		}
 		if high < low {
-			return nil, p.fail("a range whose end is before its start", wayFault)
+			return nil, p.fail("a range whose end is before its start", hintFault)
 		}
 	}
 	s := set{{low, high}}
@@ -121,7 +121,7 @@ func (p *parser) item() (set, error) {
 
 func (p *parser) member() (rune, error) {
 	if !p.more() {
-		return 0, p.fail("unclosed class", wayFault)
+		return 0, p.fail("unclosed class", hintFault)
 	}
 	if p.peek() == '\\' {
 		return p.character()

@@ -27,11 +27,11 @@ func newLinear(p *parser, source string) (engine, error) {
 	// What is left to fail are Go's limits: repetitions, and the size of them all.
 	find, err := regexp.Compile(source)
 	if err != nil {
-		return nil, &Error{Text: p.text, Reason: "too many repetitions: Go's limit is 1000, also for repetitions in repetitions", way: wayRewrite}
+		return nil, &Error{Text: p.text, Reason: "too many repetitions: Go's limit is 1000, also for repetitions in repetitions", hint: hintRewrite}
 	}
 	whole, err := regexp.Compile(`\A(?:` + source + `)\z`)
 	if err != nil {
-		return nil, &Error{Text: p.text, Reason: "too large", way: wayRewrite}
+		return nil, &Error{Text: p.text, Reason: "too large", hint: hintRewrite}
 	}
 	return &linear{whole, find}, nil
 }
@@ -56,7 +56,7 @@ func newBacktracking(p *parser, source string) (engine, error) {
 		e.whole, err = regexp2.Compile(`\A(?:`+source+`)\z`, regexp2.RE2)
 	}
 	if err != nil {
-		return nil, &Error{Text: p.text, Reason: err.Error(), way: wayRewrite}
+		return nil, &Error{Text: p.text, Reason: err.Error(), hint: hintRewrite}
 	}
 	return e, nil
 }

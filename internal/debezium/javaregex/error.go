@@ -10,7 +10,7 @@ type Error struct {
 	Text   string // the pattern or the replacement
 	Offset int    // in characters
 	Reason string
-	way    string
+	hint   string
 }
 
 // Error names the text, the place and the reason.
@@ -19,10 +19,10 @@ func (e *Error) Error() string {
 }
 
 // Hint says in one line what to do.
-func (e *Error) Hint() string { return e.way }
+func (e *Error) Hint() string { return e.hint }
 
 const (
-	wayRewrite = "rewrite it without this; a plain group or a character class often does the same"
-	wayFault   = "Java does not accept it either; correct it"
-	wayGroup   = `name a group of the regular expression, as ${name} or $1; write a dollar itself as \$`
+	hintRewrite = "rewrite it without this; a plain group or a character class often does the same"
+	hintFault   = "Java does not accept it either; correct it"
+	hintGroup   = `name a group of the regular expression, as ${name} or $1; write a dollar itself as \$`
 )

@@ -56,17 +56,17 @@ type piece struct {
 	own         int // the piece's own group; 0: it is none
 }
 
-func (p *parser) fail(reason, way string) *Error {
+func (p *parser) fail(reason, hint string) *Error {
 	at := utf8.RuneCountInString(p.text)
 	if p.pos < len(p.tokens) {
 		at = p.tokens[p.pos].at
 	}
-	return &Error{Text: p.text, Offset: at, Reason: reason, way: way}
+	return &Error{Text: p.text, Offset: at, Reason: reason, hint: hint}
 }
 
 func (p *parser) parse() (string, error) {
 	if !utf8.ValidString(p.text) {
-		return "", p.fail("not valid UTF-8", wayFault)
+		return "", p.fail("not valid UTF-8", hintFault)
 	}
 	p.unquote()
 	whole, err := p.alternatives()
@@ -74,7 +74,7 @@ func (p *parser) parse() (string, error) {
 		return "", err
 	}
 	if p.pos < len(p.tokens) {
-		return "", p.fail("unmatched )", wayFault)
+		return "", p.fail("unmatched )", hintFault)
 	}
 	return whole.source, nil
 }
@@ -123,7 +123,7 @@ func (p *parser) take(r rune) bool {
 // alternatives reads up to the end or a closing parenthesis.
 func (p *parser) alternatives() (piece, error) {
 	if p.depth++; p.depth > maxDepth {
-		return piece{}, p.fail("too many groups in groups", wayRewrite)
+		return piece{}, p.fail("too many groups in groups", hintRewrite)
 	}
 	defer func() { p.depth-- }()
 	var out piece
@@ -149,7 +149,7 @@ func (p *parser) sequence() (piece, error) {
 	out := piece{nullable: true}
 	for p.more() && p.peek() != '|' && p.peek() != ')' {
 		if out.dollar && !p.back {
-			return piece{}, p.fail("something follows $: Java's $ also matches before a line break at the end, Go's does not", wayRewrite)
+			return piece{}, p.fail("something follows $: Java's $ also matches before a line break at the end, Go's does not", hintRewrite)
 		}
 		a, err := p.atom()
 		if err != nil {
@@ -193,9 +193,9 @@ func (p *parser) atom() (piece, error) {
 		p.dollar = true
 		return piece{source: `\z`, nullable: true, dollar: true}, nil
 	case '*', '+', '?':
-		return piece{}, p.fail(fmt.Sprintf("%c repeats nothing", p.peek()), wayFault)
+		return piece{}, p.fail(fmt.Sprintf("%c repeats nothing", p.peek()), hintFault)
 	case '{':
-		return piece{}, p.fail(`a { that repeats nothing; write \{ for the character`, wayRewrite)
+		return piece{}, p.fail(`a { that repeats nothing; write \{ for the character`, hintRewrite)
 	case '\\':
 		return p.escaped()
 	}
@@ -246,14 +246,14 @@ func (p *parser) group() (piece, error) {
 		return piece{}, err
 	}
 	if !p.take(')') {
-		return piece{}, p.fail("unclosed group", wayFault)
+		return piece{}, p.fail("unclosed group", hintFault)
 	}
 	p.fold, p.all = fold, all
 	in.source = open + in.source + ")"
 	behind := strings.HasPrefix(open, "(?<=") || strings.HasPrefix(open, "(?<!")
 	switch {
 	case behind && in.repeats:
-		return piece{}, p.fail("a quantifier in a look behind is not supported: which ones there can be depends on Java's version", wayRewrite)
+		return piece{}, p.fail("a quantifier in a look behind is not supported: which ones there can be depends on Java's version", hintRewrite)
 	case behind, strings.HasPrefix(open, "(?="), strings.HasPrefix(open, "(?!"):
 		in.nullable, in.repeats = true, false
 	}
@@ -295,9 +295,9 @@ func (p *parser) named() (string, error) {
 	}
 	switch {
 	case name.Len() == 0 || !p.take('>'):
-		return "", p.fail("the name of a group has letters and digits only", wayFault)
+		return "", p.fail("the name of a group has letters and digits only", hintFault)
 	case slices.Contains(p.names, name.String()):
-		return "", p.fail("two groups have the name "+name.String(), wayFault)
+		return "", p.fail("two groups have the name "+name.String(), hintFault)
 	}
 	p.names = append(p.names, name.String())
 	if p.numbers == nil {
@@ -319,7 +319,7 @@ func (p *parser) flags() (string, error) {
 			p.all = on
 		case '-':
 			if !on {
-				return "", p.fail("two minus signs in flags", wayFault)
+				return "", p.fail("two minus signs in flags", hintFault)
 			}
 			on = false
 		case ')':
@@ -329,9 +329,9 @@ func (p *parser) flags() (string, error) {
 			p.pos++
 			return "(?:", nil
 		case 'd', 'm', 'u', 'U', 'x', 'c':
-			return "", p.fail(fmt.Sprintf("flag %c is not supported", p.peek()), wayRewrite)
+			return "", p.fail(fmt.Sprintf("flag %c is not supported", p.peek()), hintRewrite)
 		default:
-			return "", p.fail("unknown kind of group", wayFault)
+			return "", p.fail("unknown kind of group", hintFault)
 		}
 		p.pos++
 	}
@@ -357,11 +357,11 @@ func (p *parser) quantified(a piece) (piece, error) {
 		return a, nil
 	}
 	if a.dollar {
-		return piece{}, p.fail("a repeated $ is not supported", wayRewrite)
+		return piece{}, p.fail("a repeated $ is not supported", hintRewrite)
 	}
 	if mark != "?" {
 		if a.nullable && p.doubt == nil {
-			p.doubt = p.fail("what is repeated can match nothing, where Java and Go may find another match and other groups", wayRewrite)
+			p.doubt = p.fail("what is repeated can match nothing, where Java and Go may find another match and other groups", hintRewrite)
 		}
 		p.leaks(&a)
 	}
@@ -378,7 +378,7 @@ func (p *parser) quantified(a piece) (piece, error) {
 	}
 	switch p.peek() {
 	case '*', '+', '?', '{':
-		return piece{}, p.fail("a quantifier behind a quantifier", wayRewrite)
+		return piece{}, p.fail("a quantifier behind a quantifier", hintRewrite)
 	}
 	if a.source += mark; possessive {
 		a.source = "(?>" + a.source + ")"
@@ -407,7 +407,7 @@ func (p *parser) counted() (from, to int, mark string, err error) {
 	}
 	from, any := number()
 	if !any {
-		return 0, 0, "", p.fail("a { that is no quantifier; write \\{ for the character", wayFault)
+		return 0, 0, "", p.fail("a { that is no quantifier; write \\{ for the character", hintFault)
 	}
 	to, mark = from, fmt.Sprintf("{%d}", from)
 	if p.take(',') {
@@ -419,11 +419,11 @@ func (p *parser) counted() (from, to int, mark string, err error) {
 	}
 	switch {
 	case p.peek() != '}':
-		return 0, 0, "", p.fail("unclosed quantifier", wayFault)
+		return 0, 0, "", p.fail("unclosed quantifier", hintFault)
 	case to < from:
-		return 0, 0, "", p.fail("the quantifier's limits are the wrong way round", wayFault)
+		return 0, 0, "", p.fail("the quantifier's limits are the wrong way round", hintFault)
 	case to > maxRepeat:
-		return 0, 0, "", p.fail(fmt.Sprintf("more than %d repetitions are not supported", maxRepeat), wayRewrite)
+		return 0, 0, "", p.fail(fmt.Sprintf("more than %d repetitions are not supported", maxRepeat), hintRewrite)
 	}
 	return from, to, mark, nil
 }

@@ -54,7 +54,7 @@ func TestVectors(t *testing.T) {
 				t.Errorf("%q: the error %v says nothing", v.Pattern, err)
 			} else if v.Compiles {
 				refused[e.Reason]++
-				if e.way == wayFault {
+				if e.hint == hintFault {
 					t.Logf("%q is refused as a fault, and Java accepts it: %v", v.Pattern, err)
 				}
 			}

@@ -29,7 +29,7 @@ func (r *Regexp) Replacement(text string) (*Replacement, error) {
 	}
 	out := &Replacement{re: r, text: text}
 	fail := func(at int, format string, args ...any) (*Replacement, error) {
-		return nil, &Error{Text: text, Offset: utf8.RuneCountInString(text[:at]), Reason: fmt.Sprintf(format, args...), way: wayGroup}
+		return nil, &Error{Text: text, Offset: utf8.RuneCountInString(text[:at]), Reason: fmt.Sprintf(format, args...), hint: hintGroup}
 	}
 	var plain strings.Builder
 	group := func(n int) {
@@ -87,7 +87,7 @@ func (r *Regexp) Replacement(text string) (*Replacement, error) {
 		if slices.Contains(r.leaky, p.group) {
 			return nil, &Error{
 				Text: text, Reason: fmt.Sprintf("group %d is inside a repeated group, where Java may keep what an attempt that failed had put there", p.group),
-				way: "repeat a group that has no other groups in it, or name another group",
+				hint: "repeat a group that has no other groups in it, or name another group",
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func (r *Regexp) Replacement(text string) (*Replacement, error) {
 // it is not known what Java does.
 func (p *Replacement) First(s string) (string, error) {
 	if p.re.dollar && lineBreak.MatchString(s) {
-		return "", &Error{Text: p.re.text, Reason: "$ on a value that ends in a line break, where Java's matches twice", way: wayRewrite}
+		return "", &Error{Text: p.re.text, Reason: "$ on a value that ends in a line break, where Java's matches twice", hint: hintRewrite}
 	}
 	at := p.re.first(s)
 	if at == nil {

@@ -12,7 +12,7 @@ type byteArray struct{}
 func (byteArray) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	if s != nil && s.Type != Bytes {
 		return dst, false, &Error{
-			Converter: simpleName(ClassByteArray), Way: hintBytes,
+			Converter: simpleName(ClassByteArray), HintText: hintBytes,
 			Problem: "invalid schema type for ByteArrayConverter: " + s.Type.javaName(),
 		}
 	}
@@ -21,7 +21,7 @@ func (byteArray) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	}
 	if class := javaClass(s, v); class != byteBufferClass && class != byteArrayClass {
 		return dst, false, &Error{
-			Converter: simpleName(ClassByteArray), Way: hintBytes,
+			Converter: simpleName(ClassByteArray), HintText: hintBytes,
 			Problem: "not compatible with objects of type " + class,
 		}
 	}
@@ -65,7 +65,7 @@ func newBinary(class string, role Role, options map[string]string, o Options) (C
 	if delegate == ClassSimpleHeader {
 		return nil, &OptionError{
 			Role: role, Name: delegateType, Value: delegate, Err: errors.New("not a converter of keys and values"),
-			Way: "use " + ClassString + " or " + ClassJSON,
+			HintText: "use " + ClassString + " or " + ClassJSON,
 		}
 	}
 	own := map[string]string{}
@@ -134,5 +134,5 @@ func (c binary) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 			problem = "a value of class " + javaClass(s, v) + " requires a delegate.converter.type"
 		}
 	}
-	return dst, false, &Error{Converter: c.name, Problem: problem, Way: hintBytes}
+	return dst, false, &Error{Converter: c.name, Problem: problem, HintText: hintBytes}
 }

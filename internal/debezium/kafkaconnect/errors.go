@@ -9,15 +9,15 @@ type Error struct {
 	Refused bool
 	// Passing says that something outside does not answer now, so that the same
 	// value may do later.
-	Passing bool
-	Way     string // the hint
+	Passing  bool
+	HintText string
 }
 
 // Error names the converter and the problem.
 func (e *Error) Error() string { return e.Converter + ": " + e.Problem }
 
 // Hint says in one line what to do.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 const (
 	hintBytes    = "this converter takes bytea only; set the converter to " + ClassString + " or " + ClassJSON + ", or give a delegate.converter.type"

@@ -38,7 +38,7 @@ func newJSON(role Role, options map[string]string, w writer) (Converter, error) 
 		if _, err := strconv.ParseInt(strings.TrimSpace(size), 10, 32); err != nil {
 			return nil, &OptionError{
 				Role: role, Name: "schemas.cache.size", Value: size, Err: errors.New("not a whole number"),
-				Way: "remove it: it does not change the output",
+				HintText: "remove it: it does not change the output",
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func newJSON(role Role, options map[string]string, w writer) (Converter, error) 
 		if ok {
 			return nil, &OptionError{
 				Role: role, Name: "decimal.format", Value: format, Err: errors.New("neither BASE64 nor NUMERIC"),
-				Way: "write BASE64 or NUMERIC",
+				HintText: "write BASE64 or NUMERIC",
 			}
 		}
 	}
@@ -91,7 +91,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([
 	}
 	if v.Text && s.Type != String {
 		return dst, &Error{
-			Converter: c.w.name, Way: hintExpand,
+			Converter: c.w.name, HintText: hintExpand,
 			Problem: "invalid type for " + s.Type.javaName() + ": class java.lang.String",
 		}
 	}
@@ -117,7 +117,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([
 		}
 	case Array, Map, Struct:
 		if depth >= maxDepth {
-			return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting", Way: hintDepth}
+			return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting", HintText: hintDepth}
 		}
 		switch s.Type {
 		case Array:
@@ -140,7 +140,7 @@ func (c *jsonConverter) appendNull(dst []byte, s *Schema, depth int) ([]byte, er
 		return append(dst, "null"...), nil
 	}
 	return dst, &Error{
-		Converter: c.w.name, Way: hintNull,
+		Converter: c.w.name, HintText: hintNull,
 		Problem: "null value for field that is required and has no default value",
 	}
 }

@@ -36,13 +36,13 @@ var jsonTypes = [...]string{
 // that is empty, inside depth objects and arrays. Only mixed elements have none.
 func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth int, mixed bool) ([]byte, error) {
 	if depth >= maxDepth {
-		return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting in the schema", Way: hintDepth}
+		return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting in the schema", HintText: hintDepth}
 	}
 	if s == nil && mixed {
 		return append(dst, "null"...), nil
 	}
 	if s == nil || s.Type < Int8 || s.Type > Struct {
-		return dst, &Error{Converter: c.w.name, Problem: "could not translate a schema of an unknown type", Way: hintIdentity}
+		return dst, &Error{Converter: c.w.name, Problem: "could not translate a schema of an unknown type", HintText: hintIdentity}
 	}
 	dst = append(dst, `{"type":"`...)
 	dst = append(dst, jsonTypes[s.Type]...)

@@ -62,7 +62,7 @@ func (w *writer) appendDecimal(dst []byte, s *Schema, v Value) ([]byte, error) {
 	text, _ := s.Parameter(scaleParameter)
 	scale, err := strconv.Atoi(text)
 	if err != nil {
-		return dst, &Error{Converter: w.name, Problem: "Decimal without a scale", Way: hintDate}
+		return dst, &Error{Converter: w.name, Problem: "Decimal without a scale", HintText: hintDate}
 	}
 	n := twosComplement(v.Bytes)
 	if n.Sign() < 0 {

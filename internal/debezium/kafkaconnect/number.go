@@ -29,7 +29,7 @@ func (c primitive) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error)
 	if s == nil || s.Type != c.of || v.Text || date {
 		return dst, false, &Error{
 			Converter: c.name, Problem: "it takes " + c.of.javaName() + " only",
-			Way: "choose a column of that type, or " + ClassString + " or " + ClassJSON,
+			HintText: "choose a column of that type, or " + ClassString + " or " + ClassJSON,
 		}
 	}
 	switch c.of {

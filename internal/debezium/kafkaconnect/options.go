@@ -70,11 +70,11 @@ func Classes() []string {
 
 // OptionError is a converter's configuration that cannot be honoured.
 type OptionError struct {
-	Role  Role
-	Name  string // of the option; empty when it is the class
-	Value string
-	Err   error
-	Way   string
+	Role     Role
+	Name     string // of the option; empty when it is the class
+	Value    string
+	Err      error
+	HintText string
 }
 
 // Error names the option, its value and what is wrong with it.
@@ -90,7 +90,7 @@ func (e *OptionError) Error() string {
 func (e *OptionError) Unwrap() error { return e.Err }
 
 // Hint says in one line what to do.
-func (e *OptionError) Hint() string { return e.Way }
+func (e *OptionError) Hint() string { return e.HintText }
 
 // ErrUnknownClass is in the error of New for a class it does not know.
 var ErrUnknownClass = errors.New("converter is not supported")
@@ -105,7 +105,7 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 	if w.java < 8 {
 		return nil, &OptionError{
 			Role: role, Value: class, Err: fmt.Errorf("java version %d does not exist", o.JavaVersion),
-			Way: "give the major version of the Java that runs Debezium, such as 17 or 21",
+			HintText: "give the major version of the Java that runs Debezium, such as 17 or 21",
 		}
 	}
 	switch class {
@@ -119,7 +119,7 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 		if role != RoleHeader {
 			return nil, &OptionError{
 				Role: role, Value: class, Err: errors.New("this class converts headers only; Connect refuses it here"),
-				Way: "use " + ClassString + " or " + ClassJSON + " for keys and values",
+				HintText: "use " + ClassString + " or " + ClassJSON + " for keys and values",
 			}
 		}
 		return simpleHeader{w}, nil
@@ -134,7 +134,7 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 			return c, err
 		}
 	}
-	return nil, &OptionError{Role: role, Value: class, Err: ErrUnknownClass, Way: unknownHint(class)}
+	return nil, &OptionError{Role: role, Value: class, Err: ErrUnknownClass, HintText: unknownHint(class)}
 }
 
 func unknownHint(class string) string {
@@ -169,6 +169,6 @@ func boolean(role Role, options map[string]string, name string, standard bool) (
 	}
 	return false, &OptionError{
 		Role: role, Name: name, Value: text, Err: errors.New("neither true nor false; Connect does not start with it"),
-		Way: "write true or false",
+		HintText: "write true or false",
 	}
 }

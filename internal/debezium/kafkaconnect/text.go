@@ -21,7 +21,7 @@ func newString(role Role, options map[string]string, w writer) (Converter, error
 	if text, ok := options[encodingOption]; ok && !isUTF8(text) {
 		return nil, &OptionError{
 			Role: role, Name: encodingOption, Value: text, Err: errors.New("only UTF-8 is supported"),
-			Way: "remove it, or write UTF-8",
+			HintText: "remove it, or write UTF-8",
 		}
 	}
 	return stringConverter{w}, nil
@@ -62,7 +62,7 @@ func (w *writer) appendJava(dst []byte, s *Schema, v Value, array bool) ([]byte,
 		return w.appendDecimal(dst, s, v)
 	case NameDate, NameTime, NameTimestamp:
 		return dst, &Error{
-			Converter: w.name, Refused: true, Way: hintDate,
+			Converter: w.name, Refused: true, HintText: hintDate,
 			Problem: "prints " + s.Name + " in the time zone of Debezium's JVM",
 		}
 	}
@@ -72,7 +72,7 @@ func (w *writer) appendJava(dst []byte, s *Schema, v Value, array bool) ([]byte,
 	case Bytes:
 		if array || s.Name == bitsName {
 			return dst, &Error{
-				Converter: w.name, Refused: true, Way: hintIdentity,
+				Converter: w.name, Refused: true, HintText: hintIdentity,
 				Problem: "prints the memory address of a byte array, as in [B@1b2c3d",
 			}
 		}
@@ -158,7 +158,7 @@ func (w *writer) appendScalar(dst []byte, s *Schema, v Value) ([]byte, error) {
 	case Float64:
 		return w.appendDouble(dst, v.Float), nil
 	}
-	return dst, &Error{Converter: w.name, Problem: "value of an unknown type", Way: hintIdentity}
+	return dst, &Error{Converter: w.name, Problem: "value of an unknown type", HintText: hintIdentity}
 }
 
 // appendText appends a string as Java encodes it in UTF-8: with a question mark

@@ -395,11 +395,11 @@ func (c *converter) subject(known *schema) (subject, error) {
 }
 
 func (c *converter) fail(problem, hint string) error {
-	return &kafkaconnect.Error{Converter: c.class, Problem: problem, Way: hint}
+	return &kafkaconnect.Error{Converter: c.class, Problem: problem, HintText: hint}
 }
 
 func (c *converter) refuse(problem, hint string) error {
-	return &kafkaconnect.Error{Converter: c.class, Problem: problem, Refused: true, Way: hint}
+	return &kafkaconnect.Error{Converter: c.class, Problem: problem, Refused: true, HintText: hint}
 }
 
 // answer tells a registry that refuses from one that is not there.
@@ -408,13 +408,13 @@ func (c *converter) answer(at subject, err error) error {
 	var refusal *refusal
 	switch {
 	case !errors.As(err, &refusal):
-		e.Passing, e.Way = true, "see that the schema registry runs and can be reached; walpost tries again"
+		e.Passing, e.HintText = true, "see that the schema registry runs and can be reached; walpost tries again"
 	case refusal.status == 404:
-		e.Way = "register the schema, or switch automatic registration on"
+		e.HintText = "register the schema, or switch automatic registration on"
 	case refusal.status == 401, refusal.status == 403:
-		e.Way = "check the credentials of the schema registry"
+		e.HintText = "check the credentials of the schema registry"
 	default:
-		e.Way = "see what the registry does not take: mostly the rule of compatibility"
+		e.HintText = "see what the registry does not take: mostly the rule of compatibility"
 	}
 	return e
 }

@@ -93,9 +93,9 @@ type reader struct {
 	err     error
 }
 
-func (r *reader) fail(name, value string, err error, way string) {
+func (r *reader) fail(name, value string, err error, hint string) {
 	if r.err == nil {
-		r.err = &kafkaconnect.OptionError{Role: r.role, Name: name, Value: value, Err: err, Way: way}
+		r.err = &kafkaconnect.OptionError{Role: r.role, Name: name, Value: value, Err: err, HintText: hint}
 	}
 }
 

@@ -35,8 +35,8 @@ func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.
 	if err != nil {
 		return 0, p.failed(c, "", err)
 	}
-	if fault, way := p.router.fault(rec.Topic); fault != "" {
-		return 0, p.reject(c, p.fields[p.route].column.Name, fault, way)
+	if fault, hint := p.router.fault(rec.Topic); fault != "" {
+		return 0, p.reject(c, p.fields[p.route].column.Name, fault, hint)
 	}
 	return Published, nil
 }
@@ -74,17 +74,17 @@ func (r *Router) finish(w *transform.Record, rec *sink.Record, buf []byte) ([]by
 }
 
 // fault is topicFault, kept for names that have none.
-func (r *Router) fault(topic string) (text, way string) {
+func (r *Router) fault(topic string) (text, hint string) {
 	if r.valid[topic] {
 		return "", ""
 	}
-	if text, way = topicFault(topic); text == "" {
+	if text, hint = topicFault(topic); text == "" {
 		if len(r.valid) >= maxTopics {
 			clear(r.valid)
 		}
 		r.valid[topic] = true
 	}
-	return text, way
+	return text, hint
 }
 
 // pass lets a record of the connector's own, such as a heartbeat, through all

@@ -167,7 +167,7 @@ func (r *Router) sameRow(c *decoder.Change) bool {
 // next call, and no longer than c.
 func (c *Changes) Record(change *decoder.Change, number int, rec *sink.Record) (made bool, err error) {
 	r := c.plan.router
-	defer r.caught(&err, func(text, way string) *event.Reject { return c.plan.reject(change, "", text, way) })
+	defer r.caught(&err, func(text, hint string) *event.Reject { return c.plan.reject(change, "", text, hint) })
 	if number == 0 {
 		if err := c.begin(change); err != nil {
 			return false, err
@@ -276,8 +276,8 @@ func (c *Changes) record(change *decoder.Change, e *changeEvent, tombstone bool,
 	if !made {
 		return false, nil
 	}
-	if fault, way := r.fault(rec.Topic); fault != "" {
-		return false, p.reject(change, "", fault, way)
+	if fault, hint := r.fault(rec.Topic); fault != "" {
+		return false, p.reject(change, "", fault, hint)
 	}
 	return true, nil
 }

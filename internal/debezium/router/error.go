@@ -12,7 +12,7 @@ type OptionError struct {
 	Name  string // of the option in the connector's configuration
 	Value string
 	Text  string
-	way   string
+	hint  string
 }
 
 // Error names the option and what is wrong with it.
@@ -24,7 +24,7 @@ func (e *OptionError) Error() string {
 }
 
 // Hint says in one line what to do.
-func (e *OptionError) Hint() string { return e.way }
+func (e *OptionError) Hint() string { return e.hint }
 
 // passing says whether the same record may do later.
 func passing(err error) bool {

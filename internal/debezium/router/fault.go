@@ -10,7 +10,7 @@ import (
 
 // caught makes the error of one row of a panic: it would come again at every start, and no
 // event would be published any more. Call it with defer.
-func (r *Router) caught(err *error, reject func(text, way string) *event.Reject) {
+func (r *Router) caught(err *error, reject func(text, hint string) *event.Reject) {
 	fault := recover()
 	if fault == nil {
 		return

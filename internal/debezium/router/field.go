@@ -56,8 +56,8 @@ func (f *fields) info(at int) (column.Info, error) {
 		if c.TypeOID >= firstUserOID {
 			return info, &event.Reject{
 				Table: f.name, Column: c.Name,
-				Text: fmt.Sprintf("the rows have a type (%d) that the column does not have any more, and of which the catalog knows nothing", c.TypeOID),
-				Way:  "give the column its type back until these rows are published, or publish them with Debezium",
+				Text:     fmt.Sprintf("the rows have a type (%d) that the column does not have any more, and of which the catalog knows nothing", c.TypeOID),
+				HintText: "give the column its type back until these rows are published, or publish them with Debezium",
 			}
 		}
 		// The default is one of the new type.
@@ -117,7 +117,7 @@ func (f *fields) find(at int) (int, bool, error) {
 	}
 	c, err := column.New(info, f.router.opt.Modes)
 	if err != nil {
-		return 0, false, &event.Reject{Table: f.name, Column: name, Text: err.Error(), Way: transform.Hint(err, "choose another mode for the type, or another column")}
+		return 0, false, &event.Reject{Table: f.name, Column: name, Text: err.Error(), HintText: transform.Hint(err, "choose another mode for the type, or another column")}
 	}
 	if c == nil {
 		f.omits[name] = info.Type.Name
@@ -140,18 +140,18 @@ func (f *fields) missing(name, option string) error {
 	if typ, omitted := f.omits[name]; omitted {
 		return &event.Reject{
 			Table: f.name, Column: name, Text: "Debezium leaves out columns of type " + typ + ", so the router does not find it",
-			Way: "choose another column in " + option + ", or set include.unknown.datatypes",
+			HintText: "choose another column in " + option + ", or set include.unknown.datatypes",
 		}
 	}
 	if f.hides[name] {
 		return &event.Reject{
 			Table: f.name, Column: name, Text: "the connector's lists of columns leave it out, so the router does not find it",
-			Way: "let column.include.list or column.exclude.list keep what " + option + " names",
+			HintText: "let column.include.list or column.exclude.list keep what " + option + " names",
 		}
 	}
 	return &event.Reject{
 		Table: f.name, Column: name, Text: "there is no such column",
-		Way: "correct " + option + ", or take the table out of table.include.list; the table has " + f.columns(),
+		HintText: "correct " + option + ", or take the table out of table.include.list; the table has " + f.columns(),
 	}
 }
 

@@ -50,7 +50,7 @@ func (o *Options) transforms() transform.Options {
 }
 
 func chainError(err error) error {
-	return &OptionError{Name: "transforms", Text: err.Error(), way: transform.Hint(err, "correct it")}
+	return &OptionError{Name: "transforms", Text: err.Error(), hint: transform.Hint(err, "correct it")}
 }
 
 // DropsOwn says that the transforms drop a record of the connector's own on this topic, such as a

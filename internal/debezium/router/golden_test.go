@@ -366,8 +366,8 @@ func reject(t *testing.T, err error) *event.Reject {
 	if !ok {
 		t.Fatalf("got %v, want a reject", err)
 	}
-	if r.Way == "" || r.Table == "" {
-		t.Errorf("%v: hint %q", r, r.Way)
+	if r.HintText == "" || r.Table == "" {
+		t.Errorf("%v: hint %q", r, r.HintText)
 	}
 	return r
 }

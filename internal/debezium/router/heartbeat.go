@@ -39,8 +39,8 @@ func (r *Router) newHeartbeat() (*heartbeat, error) {
 	if o.Early {
 		h.key.Version, h.value.Version = nil, nil
 	}
-	if fault, way := topicFault(o.HeartbeatTopic); fault != "" {
-		return nil, &OptionError{Name: "topic.heartbeat.prefix", Text: fault, way: way}
+	if fault, hint := topicFault(o.HeartbeatTopic); fault != "" {
+		return nil, &OptionError{Name: "topic.heartbeat.prefix", Text: fault, hint: hint}
 	}
 	if r.registered != nil {
 		// A trial would register the schemas, and need the registry.
@@ -52,7 +52,7 @@ func (r *Router) newHeartbeat() (*heartbeat, error) {
 	if err := h.record(o.Now(), &rec); err != nil {
 		return nil, &OptionError{
 			Name: "heartbeat.interval.ms", Text: "the converters do not take heartbeats: " + err.Error(),
-			way: "set heartbeat.interval.ms to 0, which walpost does without, or give BinaryDataConverter a delegate.converter.type",
+			hint: "set heartbeat.interval.ms to 0, which walpost does without, or give BinaryDataConverter a delegate.converter.type",
 		}
 	}
 	return h, nil
@@ -69,7 +69,7 @@ func (r *Router) Heartbeat(now time.Time, rec *sink.Record) error {
 	}
 	err := r.heartbeat.record(now, rec)
 	if passing(err) {
-		return &event.Reject{Table: "(heartbeat)", Text: err.Error(), Way: transform.Hint(err, ""), Passing: true}
+		return &event.Reject{Table: "(heartbeat)", Text: err.Error(), HintText: transform.Hint(err, ""), Passing: true}
 	}
 	return err
 }

@@ -85,7 +85,7 @@ func (r *Router) Message(c *decoder.Change, rec *sink.Record) (made bool, err er
 	if m == nil || c.Kind != decoder.KindMessage || !m.wants(c) {
 		return false, nil
 	}
-	defer r.caught(&err, func(text, way string) *event.Reject { return m.reject(c, text, way) })
+	defer r.caught(&err, func(text, hint string) *event.Reject { return m.reject(c, text, hint) })
 	now := r.opt.Now()
 	*rec = sink.Record{Topic: m.topic, Partition: sink.ByKey, Headers: rec.Headers[:0], Time: now, Tag: rec.Tag}
 	m.fill(c, now, r.transactions.ofMessage(c))
@@ -105,8 +105,8 @@ func (r *Router) Message(c *decoder.Change, rec *sink.Record) (made bool, err er
 	}
 	r.number(rec)
 	if err == nil {
-		if fault, way := topicFault(m.topic); fault != "" {
-			return false, m.reject(c, fault, way)
+		if fault, hint := topicFault(m.topic); fault != "" {
+			return false, m.reject(c, fault, hint)
 		}
 		return true, nil
 	}
@@ -119,8 +119,8 @@ func (m *messages) failed(c *decoder.Change, err error) error {
 	return reject
 }
 
-func (m *messages) reject(c *decoder.Change, text, way string) *event.Reject {
-	r := &event.Reject{Table: "(logical message " + strconv.Quote(c.Message.Prefix) + ")", LSN: c.Message.LSN, Text: text, Way: way}
+func (m *messages) reject(c *decoder.Change, text, hint string) *event.Reject {
+	r := &event.Reject{Table: "(logical message " + strconv.Quote(c.Message.Prefix) + ")", LSN: c.Message.LSN, Text: text, HintText: hint}
 	if c.Transaction != nil {
 		r.LSN = c.Transaction.CommitLSN
 	}

@@ -134,7 +134,7 @@ func patterns(key string, list []string) ([]*javaregex.Regexp, error) {
 	for _, pattern := range list {
 		re, err := javaregex.CompileFold(pattern)
 		if err != nil {
-			return nil, &OptionError{Name: key, Value: pattern, Text: err.Error(), way: transform.Hint(err, "correct it")}
+			return nil, &OptionError{Name: key, Value: pattern, Text: err.Error(), hint: transform.Hint(err, "correct it")}
 		}
 		all = append(all, re)
 	}

@@ -34,7 +34,7 @@ func parsePlacements(text string) ([]placement, error) {
 	fail := func(reason string) error {
 		return &OptionError{
 			Name: "table.fields.additional.placement", Value: text, Text: reason,
-			way: "write column:placement or column:placement:alias, with commas between; a placement is header, envelope or partition",
+			hint: "write column:placement or column:placement:alias, with commas between; a placement is header, envelope or partition",
 		}
 	}
 	var list []placement

@@ -97,7 +97,7 @@ func (r *Router) Compile(rel *decoder.Relation, t Table) (*Plan, error) {
 	p.fields = f.list
 	p.compileFront(t)
 	if p.fronts[0].fate == Spoiled {
-		return nil, &event.Reject{Table: p.table, Text: "a transform changes its rows: " + transform.Spoils, Way: transform.Unspoil}
+		return nil, &event.Reject{Table: p.table, Text: "a transform changes its rows: " + transform.Spoils, HintText: transform.Unspoil}
 	}
 	if err := p.probe(); err != nil {
 		return nil, err
@@ -147,8 +147,8 @@ func (o *Options) TableTopic(schema, table string) string {
 	return name[:min(len(name), route.MaxTopic)]
 }
 
-func (p *Plan) unfit(column, text, way string) error {
-	return &event.Reject{Table: p.table, Column: column, Text: text, Way: way}
+func (p *Plan) unfit(column, text, hint string) error {
+	return &event.Reject{Table: p.table, Column: column, Text: text, HintText: hint}
 }
 
 func (p *Plan) compileTime(f *fields) error {

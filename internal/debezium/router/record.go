@@ -20,7 +20,7 @@ import (
 // for a row at which Debezium would fail; rec is then not to be used. Of rec's Tag
 // nothing is touched.
 func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
-	defer p.router.caught(&err, func(text, way string) *event.Reject { return p.reject(c, "", text, way) })
+	defer p.router.caught(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
 	switch c.Kind {
 	case decoder.KindDelete:
 		return SkippedDelete, nil
@@ -43,7 +43,7 @@ func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err
 // SnapshotRow makes a record of a row that a snapshot read, and that is in c as an
 // insert.
 func (p *Plan) SnapshotRow(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
-	defer p.router.caught(&err, func(text, way string) *event.Reject { return p.reject(c, "", text, way) })
+	defer p.router.caught(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
 	if err := p.check(c); err != nil {
 		return 0, err
 	}
@@ -356,9 +356,9 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 	if !v.Valid {
 		return "", p.reject(c, column, "NULL, but it gives the topic", "make the column NOT NULL; a default does not help, the router does not look at it here")
 	}
-	topic, fault, way := p.router.topics.of(v.Bytes)
+	topic, fault, hint := p.router.topics.of(v.Bytes)
 	if fault != "" {
-		return "", p.reject(c, column, fault, way)
+		return "", p.reject(c, column, fault, hint)
 	}
 	return topic, nil
 }
@@ -370,8 +370,8 @@ func (p *Plan) failed(c *decoder.Change, column string, err error) error {
 	return reject
 }
 
-func (p *Plan) reject(c *decoder.Change, column, text, way string) *event.Reject {
-	r := &event.Reject{Table: p.table, Column: column, EventID: string(p.eventID), LSN: c.LSN, Text: text, Way: way}
+func (p *Plan) reject(c *decoder.Change, column, text, hint string) *event.Reject {
+	r := &event.Reject{Table: p.table, Column: column, EventID: string(p.eventID), LSN: c.LSN, Text: text, HintText: hint}
 	if c.Transaction != nil {
 		r.LSN = c.Transaction.CommitLSN
 	}

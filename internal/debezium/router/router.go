@@ -56,7 +56,7 @@ func New(o Options) (*Router, error) {
 	case o.Key == nil || o.Value == nil || o.Header == nil:
 		return nil, errors.New("router: a converter is missing")
 	case o.TopicPrefix == "":
-		return nil, &OptionError{Name: "topic.prefix", Text: "missing", way: "set it; it names the connector in headers and schemas"}
+		return nil, &OptionError{Name: "topic.prefix", Text: "missing", hint: "set it; it names the connector in headers and schemas"}
 	case o.ContextHeaders != 0 && o.ContextHeaders != 3 && o.ContextHeaders != 4:
 		return nil, errors.New("router: there are 0, 3 or 4 context headers")
 	}
@@ -167,7 +167,7 @@ func (r *Router) behaviour() error {
 		r.onUpdate = failUpdate
 	default:
 		return &OptionError{
-			Name: "table.op.invalid.behavior", Value: r.opt.OpInvalid, Text: "neither warn, error nor fatal", way: "write warn, error or fatal",
+			Name: "table.op.invalid.behavior", Value: r.opt.OpInvalid, Text: "neither warn, error nor fatal", hint: "write warn, error or fatal",
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (r *Router) place() error {
 	if name, twice := repeated(r.placements); twice && !r.opt.MissingIgnored {
 		return &OptionError{
 			Name: "table.fields.additional.placement", Value: r.opt.Placement,
-			Text: "the envelope would have two fields " + name, way: "give one of them another alias, as in column:envelope:alias",
+			Text: "the envelope would have two fields " + name, hint: "give one of them another alias, as in column:envelope:alias",
 		}
 	}
 	return nil
@@ -205,7 +205,7 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 		if err != nil {
 			return nil, &OptionError{
 				Name: "header.converter", Text: "the header __debezium.context." + h.name + ": " + err.Error(),
-				way: transform.Hint(err, "set extended.headers.enabled to false, or choose another header.converter"),
+				hint: transform.Hint(err, "set extended.headers.enabled to false, or choose another header.converter"),
 			}
 		}
 		if null {

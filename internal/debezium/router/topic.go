@@ -23,17 +23,17 @@ func newTopics(o *Options) (topics, error) {
 	t := topics{known: make(map[string]string), renamed: len(o.After) > 0}
 	var err error
 	if t.regex, err = javaregex.Compile(o.TopicRegex); err != nil {
-		return t, &OptionError{Name: "route.topic.regex", Text: err.Error(), way: transform.Hint(err, "correct it")}
+		return t, &OptionError{Name: "route.topic.regex", Text: err.Error(), hint: transform.Hint(err, "correct it")}
 	}
 	if t.replacement, err = t.regex.Replacement(o.TopicReplace); err != nil {
-		return t, &OptionError{Name: "route.topic.replacement", Text: err.Error(), way: transform.Hint(err, "correct it")}
+		return t, &OptionError{Name: "route.topic.replacement", Text: err.Error(), hint: transform.Hint(err, "correct it")}
 	}
 	return t, nil
 }
 
 // of gives the topic for a value of the routing column: when all of it matches,
 // the first match in it is replaced.
-func (t *topics) of(value []byte) (topic, fault, way string) {
+func (t *topics) of(value []byte) (topic, fault, hint string) {
 	if topic, ok := t.known[string(value)]; ok {
 		return topic, "", ""
 	}
@@ -45,8 +45,8 @@ func (t *topics) of(value []byte) (topic, fault, way string) {
 		}
 	}
 	if !t.renamed {
-		if fault, way = topicFault(topic); fault != "" {
-			return "", fault, way
+		if fault, hint = topicFault(topic); fault != "" {
+			return "", fault, hint
 		}
 	}
 	if len(t.known) >= maxTopics {
@@ -67,7 +67,7 @@ func FitsTopic(text string) bool {
 }
 
 // topicFault says why the broker would refuse a topic's name.
-func topicFault(name string) (text, way string) {
+func topicFault(name string) (text, hint string) {
 	reserved := ""
 	if route.Internal(name) {
 		reserved = fmt.Sprintf("topic %q belongs to Kafka itself", name)

@@ -58,8 +58,8 @@ func (r *Router) newTransactions() (*transactions, error) {
 		count.Name, count.Version, count.Optional, t.key.Version, t.value.Version = "", nil, false, nil, nil
 		t.value.Fields = t.value.Fields[:len(t.value.Fields)-1]
 	}
-	if fault, way := topicFault(t.topic); fault != "" {
-		return nil, &OptionError{Name: "topic.transaction", Text: fault, way: way}
+	if fault, hint := topicFault(t.topic); fault != "" {
+		return nil, &OptionError{Name: "topic.transaction", Text: fault, hint: hint}
 	}
 	if r.registered != nil {
 		return t, nil // a trial would register the schemas, and need the registry
@@ -68,7 +68,7 @@ func (r *Router) newTransactions() (*transactions, error) {
 	if _, err := t.record(&decoder.Change{Kind: decoder.KindBegin, Transaction: &decoder.Transaction{}}, &rec); err != nil {
 		return nil, &OptionError{
 			Name: "provide.transaction.metadata", Text: "the converters do not take its records: " + err.Error(),
-			way: "set it to false, or give BinaryDataConverter a delegate.converter.type",
+			hint: "set it to false, or give BinaryDataConverter a delegate.converter.type",
 		}
 	}
 	return t, nil
@@ -134,7 +134,7 @@ func (r *Router) Transaction(c *decoder.Change, rec *sink.Record) (bool, error) 
 	}
 	made, err := r.transactions.record(c, rec)
 	if err != nil {
-		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Text: err.Error(), Way: transform.Hint(err, "set provide.transaction.metadata to false"), Passing: passing(err)}
+		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Text: err.Error(), HintText: transform.Hint(err, "set provide.transaction.metadata to false"), Passing: passing(err)}
 	}
 	return made, nil
 }

@@ -70,15 +70,15 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tab
 	switch spec.PublicationAutocreate {
 	case "disabled":
 		return nil, &slot.Error{
-			Kind: slot.ErrPublication,
-			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
-			Way:  "create it: " + statement(spec, tables, "insert, update"),
+			Kind:     slot.ErrPublication,
+			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
+			HintText: "create it: " + statement(spec, tables, "insert, update"),
 		}
 	case "no_tables":
 		return nil, &slot.Error{
-			Kind: slot.ErrPublication,
-			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
-			Way:  "create it: " + statement(spec, tables, "insert, update"),
+			Kind:     slot.ErrPublication,
+			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
+			HintText: "create it: " + statement(spec, tables, "insert, update"),
 		}
 	}
 	operations, err := operations(ctx, conn, spec, tables)

@@ -53,7 +53,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 			}
 			return nil, &slot.Error{
 				Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist",
-				Way: "name the outbox table in postgres.tables, or in table.include.list; names are case sensitive",
+				HintText: "name the outbox table in postgres.tables, or in table.include.list; names are case sensitive",
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 			Kind: slot.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, and publication %q does not: made now, it would not be there for the WAL that the slot holds",
 				opt.Slot, opt.Spec.PublicationName),
-			Way: `name the slot's publication in publication.name; if walpost has published from the slot, "walpost init" makes the publication again`,
+			HintText: `name the slot's publication in publication.name; if walpost has published from the slot, "walpost init" makes the publication again`,
 		}
 	}
 	for _, s := range steps {
@@ -92,7 +92,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 			}
 			return nil, &slot.Error{
 				Kind: kind, Text: s.Text + ": " + d.Text, SQLState: d.SQLState, Err: err,
-				Way: "let the owner of the tables, with the right to create in the database, run: " + s.Statement,
+				HintText: "let the owner of the tables, with the right to create in the database, run: " + s.Statement,
 			}
 		}
 		opt.Log.Info(s.Text, zap.String("statement", s.Statement))

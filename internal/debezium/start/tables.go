@@ -159,7 +159,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			}
 		case s.Fate(c.Table) == router.Dropped:
 		case s.Fate(c.Table) == router.Spoiled:
-			return found, &slot.Error{Kind: slot.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, Way: transform.Unspoil}
+			return found, &slot.Error{Kind: slot.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, HintText: transform.Unspoil}
 		default:
 			if len(s.columns) > 0 {
 				c.columns = slices.DeleteFunc(c.columns, func(name string) bool { return matches(s.columns, c.Schema+"."+c.Name+"."+name) != s.onlyColumns })
@@ -185,19 +185,19 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 		}
 		return found, &slot.Error{
 			Kind: slot.ErrTable, Text: text,
-			Way: "Debezium stops at the first row that is inserted there, unless errors.tolerance is all: take them out of table.include.list, or give the router a predicate, and they go out as they are",
+			HintText: "Debezium stops at the first row that is inserted there, unless errors.tolerance is all: take them out of table.include.list, or give the router a predicate, and they go out as they are",
 		}
 	case len(found.Outbox) == 0 && len(left) > 0:
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
 		return found, &slot.Error{
 			Kind: slot.ErrTable, Text: "the router's predicate leaves out every table that the connector captures: " + shorten(names(found.Others)),
-			Way: "correct its pattern: " + wayToMatch(spec, found.Others[0]),
+			HintText: "correct its pattern: " + wayToMatch(spec, found.Others[0]),
 		}
 	case len(found.Outbox) == 0:
 		return found, &slot.Error{
 			Kind: slot.ErrTable, Text: "no table is selected by the connector's lists",
-			Way: `table.include.list holds regular expressions over schema.table; "\dt *.*" shows what there is`,
+			HintText: `table.include.list holds regular expressions over schema.table; "\dt *.*" shows what there is`,
 		}
 	}
 	return found, nil
@@ -219,7 +219,7 @@ func snapshotHasAll(spec *connectorconfig.Spec, outbox []slot.Table) error {
 		if !matches(s.snapshot, t.Schema+"."+t.Name) {
 			return &slot.Error{
 				Kind: slot.ErrTable, Text: "snapshot.include.collection.list leaves out " + t.String() + ", and walpost's snapshot has the rows of all outbox tables",
-				Way: connectorconfig.WayOfSnapshotTables,
+				HintText: connectorconfig.HintOfSnapshotTables,
 			}
 		}
 	}

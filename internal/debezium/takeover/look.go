@@ -116,8 +116,8 @@ func (p *Plan) lookAtTransforms(spec *connectorconfig.Spec) {
 
 func rank(l Level) int { return slices.Index([]Level{LevelDecision, LevelFinding, LevelNote}, l) }
 
-func (p *Plan) find(level Level, text, way string) {
-	p.Findings = append(p.Findings, Finding{level, text, way})
+func (p *Plan) find(level Level, text, hint string) {
+	p.Findings = append(p.Findings, Finding{level, text, hint})
 }
 
 // decide turns a definite answer of the slot's package into a decision; other
@@ -127,7 +127,7 @@ func (p *Plan) decide(err error) error {
 	if !ok || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied {
 		return err
 	}
-	p.find(LevelDecision, e.Error(), e.Way)
+	p.find(LevelDecision, e.Error(), e.HintText)
 	return nil
 }
 
@@ -149,13 +149,13 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 		return false
 	}
 	if err := slot.CheckSlot(p.Slot, database); err != nil {
-		way := ""
+		hint := ""
 		if e, ok := errors.AsType[*slot.Error](err); ok {
-			if way = e.Way; e.Kind == slot.ErrLost {
-				way = fmt.Sprintf("note that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
+			if hint = e.HintText; e.Kind == slot.ErrLost {
+				hint = fmt.Sprintf("note that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
 			}
 		}
-		p.find(LevelDecision, err.Error(), way)
+		p.find(LevelDecision, err.Error(), hint)
 		return false
 	}
 	if p.Slot.WALStatus == "unreserved" {
@@ -241,12 +241,12 @@ func (p *Plan) lookAtRows(why, answer string) {
 	case "none":
 		p.find(LevelNote, why+": they are taken to be published, and are not read", `"walpost replay" can publish them later`)
 	default:
-		way := "if Debezium is at it, let it finish. Else choose: --snapshot initial publishes first all rows of the table that Kafka lacks, " +
+		hint := "if Debezium is at it, let it finish. Else choose: --snapshot initial publishes first all rows of the table that Kafka lacks, " +
 			"and then streams; --snapshot none takes them to be published, and only streams"
 		if p.Stored.State == StateUnknown && !p.Stored.Snapshot && p.Stored.Delivered == 0 {
-			way += ". Or say where Debezium stores its position: --worker, --offset-file or --offset-topic"
+			hint += ". Or say where Debezium stores its position: --worker, --offset-file or --offset-topic"
 		}
-		p.find(LevelDecision, why, way)
+		p.find(LevelDecision, why, hint)
 	}
 }
 

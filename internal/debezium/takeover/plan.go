@@ -22,9 +22,9 @@ const (
 
 // Finding is one thing that was found, and what to do about it.
 type Finding struct {
-	Level Level
-	Text  string
-	Way   string // may be empty
+	Level    Level
+	Text     string
+	HintText string // may be empty
 }
 
 // Plan is what Look finds.

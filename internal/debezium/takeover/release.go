@@ -188,8 +188,8 @@ select pg_terminate_backend(active_pid) from pg_replication_slots where slot_nam
 		d := pg.Describe(err)
 		return &slot.Error{
 			Kind: slot.ErrDenied, SQLState: d.SQLState, Err: d,
-			Text: "the session that has slot " + r.Slot + " cannot be ended (" + holder + ")",
-			Way:  "stop the connector, or let an administrator grant pg_signal_backend to the role (a superuser's session needs a superuser)",
+			Text:     "the session that has slot " + r.Slot + " cannot be ended (" + holder + ")",
+			HintText: "stop the connector, or let an administrator grant pg_signal_backend to the role (a superuser's session needs a superuser)",
 		}
 	case err != nil:
 		if d := pg.Describe(err); !pg.IsPassing(err) {

@@ -41,7 +41,7 @@ func newCast(side side, s *settings) (transform, error) {
 		if !ok || len(parts) > 2 || len(parts) == 1 && len(spec) > 1 {
 			return nil, &Error{
 				Option: "spec", Text: strconv.Quote(item) + " is not what Kafka Connect takes",
-				Way: "write field:type, with commas between, or one type alone; a type is int8, int16, int32, int64, float32, float64, boolean or string",
+				HintText: "write field:type, with commas between, or one type alone; a type is int8, int16, int32, int64, float32, float64, boolean or string",
 			}
 		}
 		if len(parts) == 1 {

@@ -205,7 +205,7 @@ const (
 func NewEarly(list []Config, opt Options) (*Chain, error) {
 	for i := range list {
 		if b, ok := find(list[i].Class); ok && !b.early && list[i].Predicate == nil {
-			return nil, &Error{Text: Spoils, Way: Unspoil}
+			return nil, &Error{Text: Spoils, HintText: Unspoil}
 		}
 	}
 	return New(list, opt)

@@ -25,11 +25,11 @@ func newExtractField(side side, s *settings) (transform, error) {
 	case "", "V1":
 	case "V2":
 		if strings.Contains(name, "`") {
-			return nil, &Error{Option: "field", Text: "walpost does not read backticks in a path", Way: "name fields without dots in them"}
+			return nil, &Error{Option: "field", Text: "walpost does not read backticks in a path", HintText: "name fields without dots in them"}
 		}
 		t.path = strings.Split(name, ".")
 	default:
-		return nil, &Error{Option: "field.syntax.version", Text: "neither V1 nor V2", Way: "write V1 or V2"}
+		return nil, &Error{Option: "field.syntax.version", Text: "neither V1 nor V2", HintText: "write V1 or V2"}
 	}
 	t.defaults, err = s.defaults()
 	return t, err

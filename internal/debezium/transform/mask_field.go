@@ -25,7 +25,7 @@ func newMaskField(side side, s *settings) (transform, error) {
 	}
 	text, set := s.text("replacement")
 	if t.text = text; set && text == "" {
-		return nil, &Error{Option: "replacement", Text: "empty, which Kafka Connect does not take", Way: "write a text, or remove it"}
+		return nil, &Error{Option: "replacement", Text: "empty, which Kafka Connect does not take", HintText: "write a text, or remove it"}
 	}
 	t.defaults, err = s.defaults()
 	return t, err

@@ -17,18 +17,18 @@ var others = []string{
 func missing(class string) *Error {
 	if name, ok := strings.CutPrefix(class, kafka); ok { // walpost has all of them
 		if _, ok := classes[name+"$Value"]; ok {
-			return &Error{Text: "Kafka Connect does not take it without $Key or $Value", Way: "write " + name + "$Value, or " + name + "$Key"}
+			return &Error{Text: "Kafka Connect does not take it without $Key or $Value", HintText: "write " + name + "$Value, or " + name + "$Key"}
 		}
-		return &Error{Text: "Kafka Connect has no such transform, and does not take the connector either", Way: "correct its name, or remove it"}
+		return &Error{Text: "Kafka Connect has no such transform, and does not take the connector either", HintText: "correct its name, or remove it"}
 	}
 	if name, ok := strings.CutPrefix(class, debezium); ok && !slices.Contains(others, name) {
-		return &Error{Text: "Debezium has no such transform, so that Kafka Connect does not take the connector either", Way: "correct its name, or remove it"}
+		return &Error{Text: "Debezium has no such transform, so that Kafka Connect does not take the connector either", HintText: "correct its name, or remove it"}
 	}
-	return &Error{Text: "walpost does not have this transform, which may change records", Way: way(class)}
+	return &Error{Text: "walpost does not have this transform, which may change records", HintText: hint(class)}
 }
 
-// way says what to do about a transform that walpost does not have.
-func way(class string) string {
+// hint says what to do about a transform that walpost does not have.
+func hint(class string) string {
 	switch class[strings.LastIndexByte(class, '.')+1:] {
 	case "ByLogicalTableRouter", "ToLogicalTopicRouter", "TopicRegexRouter":
 		return "remove it, and name the topics with the router's route.topic.regex and route.topic.replacement, or with RegexRouter"

@@ -44,15 +44,15 @@ type Record struct {
 // Error is a configuration that Connect does not take, or that walpost does not
 // have.
 type Error struct {
-	Option string // of the transform; "": its class
-	Text   string
-	Way    string
+	Option   string // of the transform; "": its class
+	Text     string
+	HintText string
 }
 
 func (e *Error) Error() string { return e.Text }
 
 // Hint says in one line what to do.
-func (e *Error) Hint() string { return e.Way }
+func (e *Error) Hint() string { return e.HintText }
 
 // Failure is a record at which Connect would fail the task.
 type Failure struct {

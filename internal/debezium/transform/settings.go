@@ -17,7 +17,7 @@ func (s *settings) text(name string) (value string, set bool) {
 func (s *settings) need(name string) (string, error) {
 	v, set := s.text(name)
 	if !set {
-		return "", &Error{Option: name, Text: "not set, and Kafka Connect has no default", Way: "add " + name}
+		return "", &Error{Option: name, Text: "not set, and Kafka Connect has no default", HintText: "add " + name}
 	}
 	return v, nil
 }
@@ -41,7 +41,7 @@ func (s *settings) needList(name string) ([]string, error) {
 	}
 	list := s.list(name)
 	if len(list) == 0 {
-		return nil, &Error{Option: name, Text: "empty, which Kafka Connect does not take", Way: "write names with commas between"}
+		return nil, &Error{Option: name, Text: "empty, which Kafka Connect does not take", HintText: "write names with commas between"}
 	}
 	return list, nil
 }
@@ -56,7 +56,7 @@ func (s *settings) boolean(name string, standard bool) (bool, error) {
 	case strings.EqualFold(v, "false"):
 		return false, nil
 	}
-	return false, &Error{Option: name, Text: "neither true nor false", Way: "write true or false"}
+	return false, &Error{Option: name, Text: "neither true nor false", HintText: "write true or false"}
 }
 
 // defaults says whether an SQL default takes the place of null.

@@ -33,11 +33,11 @@ func newTimestampConverter(side side, s *settings) (transform, error) {
 		return nil, err
 	}
 	if !strings.Contains(" string unix Date Time Timestamp ", " "+t.target+" ") {
-		return nil, &Error{Option: "target.type", Text: "not one that Kafka Connect takes", Way: "write string, unix, Date, Time or Timestamp"}
+		return nil, &Error{Option: "target.type", Text: "not one that Kafka Connect takes", HintText: "write string, unix, Date, Time or Timestamp"}
 	}
 	pattern, _ := s.text("format")
 	if pattern == "" && t.target == "string" {
-		return nil, &Error{Option: "target.type", Text: "string needs a format, else Kafka Connect does not start", Way: "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"}
+		return nil, &Error{Option: "target.type", Text: "string needs a format, else Kafka Connect does not start", HintText: "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"}
 	}
 	if pattern != "" {
 		if t.format, err = newDateFormat("format", pattern); err != nil {
@@ -50,7 +50,7 @@ func newTimestampConverter(side side, s *settings) (transform, error) {
 	}
 	t.unit = map[string]int64{"seconds": 1e9, "milliseconds": nanosPerMilli, "microseconds": 1000, "nanoseconds": 1}[precision]
 	if t.unit == 0 {
-		return nil, &Error{Option: "unix.precision", Text: "not one that Kafka Connect takes", Way: "write seconds, milliseconds, microseconds or nanoseconds"}
+		return nil, &Error{Option: "unix.precision", Text: "not one that Kafka Connect takes", HintText: "write seconds, milliseconds, microseconds or nanoseconds"}
 	}
 	t.defaults, err = s.defaults()
 	return t, err
