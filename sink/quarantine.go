@@ -12,8 +12,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/retry"
 )
 
 // Quarantined is a record that Kafka does not get for now. It is in quarantine because
@@ -57,6 +55,8 @@ type Quarantine struct {
 	// InARow is how many refusals for one reason, of as many keys and without a delivery
 	// in between, say that the configuration is at fault. Zero: none.
 	InARow int
+	// Gather is the time between two calls of Keep while few records come, and nothing waits for them. Zero: none.
+	Gather time.Duration
 }
 
 // quarantine is the state that the sink's mutex guards. Records that are to be kept
@@ -68,6 +68,7 @@ type quarantine struct {
 	list   []unkept
 	tx     uint32            // of the records that are being released; 0: none are
 	work   chan struct{}     // a token when there is something in list
+	hurry  chan struct{}     // a token when it is not to wait for more; see gather
 	room   chan struct{}     // a token when a release may have made room for it
 	hold   *Hold             // why they cannot be kept
 	why    map[string]string // topics that take nothing, with the reason
@@ -115,7 +116,7 @@ func (k *Kafka) keepWaiting(topic string, key []byte, scope Scope) {
 }
 
 func newQuarantine() quarantine {
-	return quarantine{seed: maphash.MakeSeed(), groups: make(map[uint64]*release), why: make(map[string]string), work: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	return quarantine{seed: maphash.MakeSeed(), groups: make(map[uint64]*release), why: make(map[string]string), work: make(chan struct{}, 1), hurry: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 }
 
 // name is a group's place in the map. Two that fall together are as likely as two equal
@@ -180,9 +181,9 @@ func (k *Kafka) keep(r Quarantined) {
 	k.quarantine.list = append(k.quarantine.list, u)
 	k.pool.used += u.charged() - u.unpackedCost
 	k.pool.huge += u.hugeCost()
-	select {
-	case k.quarantine.work <- struct{}{}:
-	default:
+	signal(k.quarantine.work)
+	if k.urgent(&u) {
+		signal(k.quarantine.hurry)
 	}
 }
 
@@ -375,108 +376,6 @@ func (k *Kafka) takeTopic(q *queue, t *topic, hold *Hold, each func(*Record)) {
 	})
 }
 
-// keepAtOnce bounds what one call of Keep gets.
-const (
-	keepAtOnce = 500
-	keepBytes  = 4 << 20
-)
-
-// keepQuarantined makes durable what is set aside, and acks it.
-func (k *Kafka) keepQuarantined(ctx context.Context) error {
-	backoff := retry.Backoff{Min: k.timing.retryMin, Max: k.timing.retryMax}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.quarantine.work:
-		}
-		for {
-			k.mu.Lock()
-			list, keep := k.quarantine.next(), k.quarantine.Keep
-			k.mu.Unlock()
-			if len(list) == 0 {
-				break
-			}
-			err := keep(ctx, unpacked(list))
-			if err == nil {
-				backoff.Reset()
-				k.kept(list)
-				failpoint.Hit("sink.after-kept")
-				continue
-			}
-			if ctx.Err() != nil {
-				return nil
-			}
-			k.unkept(err)
-			select {
-			case <-k.quarantine.room:
-			case <-time.After(backoff.Next()):
-			case <-ctx.Done():
-				return nil
-			}
-		}
-	}
-}
-
-// releases says whether a record comes out of quarantine now. That one is refused at once: its release
-// waits for it, and all other releases wait for that.
-func (q *quarantine) releases(tag Tag) bool { return q.tx != 0 && tag.Tx == q.tx }
-
-// next gives what was to be released alone, and first: it needs no room where there is none, and its
-// release waits for it.
-func (q *quarantine) next() []unkept {
-	released := func(r unkept) bool { return q.releases(r.Tag) }
-	among := slices.ContainsFunc(q.list, released)
-	if among {
-		slices.SortStableFunc(q.list, func(a, b unkept) int {
-			switch {
-			case released(a) == released(b):
-				return 0
-			case released(a):
-				return -1
-			}
-			return 1
-		})
-	}
-	n, bytes := 0, int64(0)
-	for n < min(len(q.list), keepAtOnce) && bytes < keepBytes && released(q.list[n]) == among {
-		bytes += q.list[n].unpackedCost
-		n++
-	}
-	return q.list[:n:n]
-}
-
-// unkept shows why nothing can be kept: everything after it waits.
-func (k *Kafka) unkept(err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	h := k.quarantine.hold
-	if h == nil {
-		h = &Hold{Partition: -1, Class: Permanent, Reason: "quarantine", Since: time.Now()}
-		k.quarantine.hold = h
-		k.log.Log(k.limitedLevel("unkept", zapcore.ErrorLevel), "events that Kafka refuses cannot be set aside", zap.Error(err))
-	}
-	h.Attempts++
-	h.Err = err
-}
-
-// kept acks what is durable.
-func (k *Kafka) kept(list []unkept) {
-	acks := make([]Ack, 0, len(list))
-	k.mu.Lock()
-	k.quarantine.hold = nil
-	for i := range list {
-		k.pool.used -= list[i].charged()
-		k.pool.huge -= list[i].hugeCost()
-		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
-	}
-	k.quarantine.list = slices.Delete(k.quarantine.list, 0, len(list))
-	k.records -= len(list)
-	k.freed()
-	k.mu.Unlock()
-	k.opt.Acked(acks)
-}
-
 // Delivered says which records are in Kafka since before the start. It must be asked
 // before the first Submit after Recover.
 func (k *Kafka) Delivered(list []*Record) []bool {
@@ -548,10 +447,7 @@ func (k *Kafka) Released(noted bool) {
 		k.releasing = ""
 	}
 	k.mu.Unlock()
-	select {
-	case k.quarantine.room <- struct{}{}:
-	default:
-	}
+	signal(k.quarantine.room)
 }
 
 // HoldBack makes new records of a group wait in memory, because the last ones that are
@@ -640,11 +536,15 @@ func (k *Kafka) Settled(g Group) bool {
 	return !k.unkeptOf(g)
 }
 
-// unkeptOf says whether records of a group still wait to be stored in quarantine. The mutex is held.
+// unkeptOf says whether records of a group still wait to be stored in quarantine. The caller will wait for them. The mutex is held.
 func (k *Kafka) unkeptOf(g Group) bool {
-	return slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {
+	waits := slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {
 		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))
 	})
+	if waits {
+		signal(k.quarantine.hurry)
+	}
+	return waits
 }
 
 // KnowsTopic says whether Release can tell what becomes of records for a topic: one that is new

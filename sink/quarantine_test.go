@@ -303,3 +303,34 @@ func TestReleaseThatIsNotNoted(t *testing.T) {
 		t.Errorf("progress after that: %v", grown)
 	}
 }
+
+// TestGather: records that come one by one go into quarantine together. They do not wait where a release waits for them, or memory gets short.
+func TestGather(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	var calls atomic.Int32
+	keep := func(context.Context, []Quarantined) error { calls.Add(1); return nil }
+	held := Group{Topic: "t", Key: []byte("a")}
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.LimitBytes = true, 64<<10 }).start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: keep, TopicAfter: time.Hour, Gather: time.Hour, Groups: []Group{held}}}))
+	r.ReplayOver(1)
+	all := func() bool { return r.ackedTotal() == r.sent }
+	r.send(t, "t", 0, "b") // the partitions are known then
+	r.send(t, "t", 0, "a")
+	r.until(t, "the first is kept at once", all)
+	for range 5 {
+		r.send(t, "t", 0, "a")
+	}
+	r.send(t, "t", 0, "b")
+	r.until(t, "the other key flows", func() bool { return r.ackedTotal() >= r.sent-5 })
+	if r.Settled(held) {
+		t.Error("the five have not waited for more")
+	}
+	r.until(t, "they are kept for the release", all)
+	if n := calls.Load(); n != 2 {
+		t.Errorf("%d calls of Keep, want 2", n)
+	}
+	for range 1000 { // more than the memory has room for
+		r.send(t, "t", 0, "a")
+	}
+}

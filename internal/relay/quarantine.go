@@ -147,6 +147,9 @@ type quarantine struct {
 	probed   map[string]time.Time   // topics of which a partition was tried
 }
 
+// gatherTime is how long the slot's position may wait because of events that go into quarantine one by one.
+const gatherTime = 200 * time.Millisecond
+
 // prepare reads what is in quarantine before anything is read from the stream.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, plan *sink.Recovery) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
@@ -183,6 +186,9 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, pl
 	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
 	q.mu.Unlock()
 	plan.Quarantine = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
+	if !q.opt.Polls { // polling reads on only when all that it has read is settled
+		plan.Quarantine.Gather = gatherTime
+	}
 	for _, g := range in.Groups {
 		plan.Quarantine.Groups = append(plan.Quarantine.Groups, sink.Group(g))
 	}

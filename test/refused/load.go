@@ -151,6 +151,18 @@ func (l *load) write(ctx context.Context, aggregate int, r row) error {
 	}
 }
 
+// begin writes an event to each topic that exists, so that they are in use before anything is measured.
+func (l *load) begin(ctx context.Context) error {
+	for _, name := range []string{"dated", "segmented", "sharded", control} {
+		for n := range 12 { // some for each partition
+			if err := l.write(ctx, n, row{aggregateType: name, aggregateID: fmt.Sprint("first ", n)}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // take writes events of the same sizes that Kafka takes, for the comparison.
 func (l *load) take(ctx context.Context) error {
 	n := 0

@@ -84,6 +84,9 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	l := a.startLoad(ctx)
 	defer l.stop()
+	if err := l.begin(ctx); err != nil {
+		return err
+	}
 	if err := retry.Wait(ctx, o.phase/4); err != nil {
 		return err
 	}
