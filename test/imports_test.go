@@ -29,7 +29,7 @@ var mayImport = map[string][]string{
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
 	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/verify":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "outbox"},
+	"internal/verify":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "internal/socket", "outbox"},
 	"internal/metrics":       {"slot", "sink", "internal/singleflight"},
 	"internal/admin":         {"internal/cli", "internal/relay", "internal/metrics", "internal/singleflight", "slot", "sink", "checkpoint"},
 	"outbox":                 {},

@@ -9,3 +9,6 @@ func Wrap(c net.Conn) net.Conn { return c }
 
 // WrapWhile returns a connection that writes only while may says so.
 func WrapWhile(c net.Conn, may func() bool) net.Conn { return &whileConn{c, may} }
+
+// ReadInBulk does nothing here.
+func ReadInBulk(net.Conn, bool) {}

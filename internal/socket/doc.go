@@ -11,7 +11,7 @@
 //
 // Data that arrives in small pieces also wakes the process for each piece.
 // PostgreSQL sends begin, row and commit one by one, and Kafka's answers come in
-// between. ReadTogether reduces that.
+// between. ReadTogether reduces that, and so does ReadInBulk for one long answer.
 //
 // Guarantee: a wrapped connection behaves as before: deadlines, Close, incomplete
 // writes, the errors and what they wrap. On systems other than Linux, and for

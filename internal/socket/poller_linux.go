@@ -1,6 +1,8 @@
 package socket
 
 import (
+	"net"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -15,6 +17,9 @@ const (
 	maxGap    = 16 * pollInterval // a longer time counts as this
 	maxPolls  = 3                 // without data; then Read waits
 	wakeBytes = 32 << 10          // so much data wakes the process while it polls
+
+	bulkInterval = 4 * time.Millisecond // between two polls of ReadInBulk
+	bulkBytes    = 1 << 20              // its wakeBytes
 )
 
 // poller reads a socket once in a pollInterval, instead of waiting for data, while data comes
@@ -32,7 +37,7 @@ type poller struct {
 	fd     syscall.RawConn
 	poll   func(fd uintptr) bool
 	found  bool // by poll
-	raised bool // SO_RCVLOWAT is wakeBytes
+	raised bool // SO_RCVLOWAT is above 1
 	off    bool // SO_RCVLOWAT cannot be raised here
 	size   int  // for set
 	err    error
@@ -42,6 +47,8 @@ type poller struct {
 	gap   time.Duration // between pieces, on average over the last eight or so
 	polls bool          // pieces come often enough
 	more  bool          // data is probably there already
+
+	bulk atomic.Bool // see ReadInBulk
 }
 
 func newPoller(in *direction, fd syscall.RawConn) *poller {
@@ -66,15 +73,26 @@ func (p *poller) read(b []byte) (done bool, err error) {
 	if p == nil {
 		return false, nil
 	}
+	if p.bulk.Load() && !p.off {
+		if err := p.in.with(b, p.poll); err != nil || p.found {
+			return true, err
+		}
+		return p.pollFor(b, bulkBytes, bulkInterval)
+	}
 	if p.off || !p.polls || p.more || !together.Load() || clock()-p.last > waitAbove {
 		return false, p.setLowWater(1)
 	}
-	if err := p.setLowWater(wakeBytes); err != nil {
+	return p.pollFor(b, wakeBytes, pollInterval)
+}
+
+// pollFor polls a few times, and lets less than so many bytes wake nothing meanwhile.
+func (p *poller) pollFor(b []byte, bytes int, interval time.Duration) (done bool, err error) {
+	if err := p.setLowWater(bytes); err != nil {
 		p.off = true // the socket may also be closed: the caller will see that
 		return false, nil
 	}
 	for range maxPolls {
-		time.Sleep(pollInterval - clock()%pollInterval)
+		time.Sleep(interval - clock()%interval)
 		if err := p.in.with(b, p.poll); err != nil || p.found {
 			return true, err
 		}
@@ -116,4 +134,15 @@ func (p *poller) setLowWater(size int) error {
 		p.raised = size > 1
 	}
 	return p.err
+}
+
+// ReadInBulk says whether a long answer comes on a connection, which may be inside TLS. PostgreSQL sends such an answer in
+// pieces of 8 kB, and to wake the process for each costs more than to read it. Meanwhile a Read may come some milliseconds late.
+func ReadInBulk(c net.Conn, on bool) {
+	if tls, ok := c.(interface{ NetConn() net.Conn }); ok {
+		c = tls.NetConn()
+	}
+	if c, ok := c.(*conn); ok && c.poller != nil {
+		c.poller.bulk.Store(on)
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/socket"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -231,6 +232,7 @@ func (r *comparison) awaitRows(ctx context.Context) error {
 func (r *comparison) readTables(ctx context.Context) error {
 	var n int64
 	heaps := make(map[string]uint64)
+	defer socket.ReadInBulk(r.Conn.PgConn().Conn(), false)
 	for i := range r.Tables {
 		t, err := r.open(ctx, i)
 		if err != nil {
@@ -259,6 +261,7 @@ func (r *comparison) readTables(ctx context.Context) error {
 		}
 		if err := r.read(ctx, t, where, func(f *found) error {
 			if n++; n%10_000 == 0 {
+				socket.ReadInBulk(r.Conn.PgConn().Conn(), !r.oneByOne)
 				r.Show("rows read", n, 0)
 			}
 			number, ok := heaps[string(f.heap)]
@@ -353,9 +356,12 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		}
 		return e
 	}
-	e.id, e.topic = retention.Hash(f.id), r.topic(f.Topic)
+	if f.Topic != r.lastTopic.name {
+		r.lastTopic.name, r.lastTopic.number = f.Topic, r.topic(f.Topic)
+	}
+	e.id, e.topic = retention.Hash(f.id), r.lastTopic.number
 	e.key, e.value, e.order = hashOf(f.Key), hashOf(f.Value), f.order
-	if uuid.Validate(string(f.id)) != nil { // a sequence may give it to another event, which says the same
+	if !isUUID(f.id) { // a sequence may give it to another event, which says the same
 		e.slice = uint32(f.written.UnixMicro())
 	}
 	if f.ordered {
@@ -365,6 +371,11 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		e.flags |= fixed
 	}
 	return e
+}
+
+func isUUID(id []byte) bool {
+	_, err := uuid.ParseBytes(id)
+	return err == nil
 }
 
 // recordsFrom is the time from which on the topics are read first: a row that Since names can be older than From.
