@@ -140,7 +140,6 @@ func (s *Store) marked(ctx context.Context, conn *pgx.Conn, where string, args .
 // library would have it in memory several times. They have positions that no row has.
 const (
 	valuePiece  = 1 << 20
-	wholeValue  = 2 * valuePiece // goes as it is. Kafka's limit is 1 MB by default, and most events that it refuses are not far above
 	givenValue  = `value, is_row, headers::jsonb`
 	joinedValue = `coalesce(g.value, (select string_agg(data, '' order by number) from walpost.quarantine_part where slot = $1 and commit_lsn = '0/0' and ordinal = -g.n))`
 	givenPieces = joinedValue + ` as value, is_row, headers::jsonb`
@@ -157,7 +156,7 @@ select count(*) from mine`
 func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantined) (pieces bool, err error) {
 	for i := range list {
 		q := &list[i]
-		if len(q.Value) <= wholeValue {
+		if len(q.Value) <= valuePiece {
 			continue
 		}
 		if !pieces {

@@ -12,10 +12,11 @@ import (
 	"github.com/walpost/walpost/internal/retry"
 )
 
-// keepAtOnce and keepBytes bound what one call of Keep gets. It gets one record at least.
+// keepAtOnce and keepBytes bound what one call of Keep gets. It gets one record at least. Memory is free again only after a call.
+// With calls of 4 MB, a burst of large refused events made all others wait twice as long.
 const (
 	keepAtOnce = 500
-	keepBytes  = 4 << 20
+	keepBytes  = 1 << 20
 )
 
 // keepQuarantined makes durable what is set aside, and acks it.
