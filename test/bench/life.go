@@ -88,7 +88,7 @@ func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	const name = "bench_cleanup"
 	if err := errors.Join(r.begin(ctx, name), r.exec(ctx,
 		"alter system set autovacuum = on", "alter system set autovacuum_naptime = '1s'", "select pg_reload_conf()",
-		"alter table outbox_events set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, autovacuum_vacuum_cost_delay = 0)",
+		"alter table outbox_events set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000)",
 		"alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
 		return nil, err
 	}
