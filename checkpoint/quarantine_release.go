@@ -37,7 +37,7 @@ func (p Position) Compare(q Position) int {
 
 // InQuarantine is what an instance has to know before it reads the stream.
 type InQuarantine struct {
-	Groups []Group // a key of more than 64 bytes is its SHA-256, because there may be very many
+	Groups []Group // a topic or a key of more than 64 bytes is its SHA-256, because there may be very many
 	// Known are the positions from the slot's on: these events are dealt with.
 	Known map[Position]struct{}
 	// Decided are the digests of events that an operator has discarded or replaced: the
@@ -108,6 +108,10 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		var key []byte
 		var all bool
 		if _, err = pgx.ForEachRow(rows, []any{&topic, &key, &all}, func() error {
+			if len(topic) > 64 {
+				sum := sha256.Sum256([]byte(topic))
+				topic = string(sum[:])
+			}
 			if n := len(q.Groups); n > 0 && q.Groups[n-1].Topic == topic {
 				topic = q.Groups[n-1].Topic // one text for all of them
 			}

@@ -37,8 +37,8 @@ const (
 
 // Group is what has to keep its order: the records of a key, or all of a topic.
 type Group struct {
-	Topic string
-	Key   []byte // or its SHA-256 in a Quarantine, where it has more than 64 bytes
+	Topic string // or its SHA-256 in a Quarantine, where it has more than 64 bytes
+	Key   []byte // the same
 	All   bool
 }
 
@@ -120,11 +120,16 @@ func newQuarantine() quarantine {
 }
 
 // name is a group's place in the map. Two that fall together are as likely as two equal
-// random numbers of 64 bits. Of a long key it needs no more than the SHA-256, by which a Group may name it.
+// random numbers of 64 bits. Of a long topic or key it needs no more than the SHA-256, by which a Group may name it.
 func (q *quarantine) name(topic string, key []byte, all bool) uint64 {
 	var h maphash.Hash
 	h.SetSeed(q.seed)
-	_, _ = h.WriteString(topic) // no hash fails
+	if len(topic) > longKey {
+		sum := sha256.Sum256([]byte(topic))
+		_, _ = h.Write(sum[:]) // no hash fails
+	} else {
+		_, _ = h.WriteString(topic)
+	}
 	if !all {
 		_ = h.WriteByte(0)
 		if len(key) > longKey {

@@ -78,6 +78,8 @@ func TestTopicsWithoutEnd(t *testing.T) {
 		r.measure()
 	}
 	r.arrived(late, 1)
+	r.event(late, "a", 10)
+	r.arrived(late, 2)
 	if stdout, stderr, _ := r.run("status"); !strings.Contains(stdout+stderr, "more events are in quarantine") {
 		t.Errorf("status: %s%s", stdout, stderr)
 	}
