@@ -10,9 +10,12 @@ COPY . .
 ARG TARGETOS TARGETARCH
 ARG VERSION= REVISION=
 # HTTP/2 is left out: nothing that walpost talks to needs it.
+# Code of commands is not inlined: no event passes it on its way through the relay, and the binary has to stay below 25 MB.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH \
-    go build -trimpath -tags nethttpomithttp2 -ldflags "-s -w -funcalign=16 -X main.version=$VERSION -X main.revision=$REVISION" \
+    go build -trimpath -tags nethttpomithttp2 \
+    -gcflags=-l -gcflags=./internal/setup=-l -gcflags=./internal/config=-l -gcflags=./internal/drill=-l -gcflags=github.com/spf13/...=-l \
+    -ldflags "-s -w -funcalign=16 -X main.version=$VERSION -X main.revision=$REVISION" \
     -o /out/walpost ./cmd/walpost && .ci/licenses > /out/LICENSES && mkdir -p -m 1777 /out/root/tmp
 
 # Nothing but the binary, the certificate authorities and a /tmp for what is compared with Kafka: no
