@@ -4,7 +4,10 @@
 package hostile
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,16 +31,17 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 // rig is a database with an outbox, and a relay.
 type rig struct {
-	t       *testing.T
-	binary  string
-	dsn     string
-	brokers []string
-	name    string // of slot and publication, and in front of the topics
-	db      *pgx.Conn
-	file    string // of a Debezium connector; empty: there is none
-	more    []string
-	relay   *runner.Relay
-	log     testkit.Output
+	t        *testing.T
+	binary   string
+	dsn      string
+	brokers  []string
+	name     string // of slot and publication, and in front of the topics
+	db       *pgx.Conn
+	file     string // of a Debezium connector; empty: there is none
+	template string // of the topics; empty: the name and the aggregate type
+	more     []string
+	relay    *runner.Relay
+	log      testkit.Output
 }
 
 func newRig(t *testing.T, flags ...string) *rig {
@@ -55,7 +59,7 @@ func (r *rig) flags() []string {
 	if r.file != "" {
 		return append(flags, "--debezium", r.file)
 	}
-	return append(flags, "--topic", r.name+".<aggregate_type>")
+	return append(flags, "--topic", cmp.Or(r.template, r.name+".<aggregate_type>"))
 }
 
 // run runs a command to its end.
@@ -84,6 +88,22 @@ func (r *rig) topic(aggregateType string, config map[string]string) {
 func (r *rig) exec(sql string, args ...any) {
 	r.t.Helper()
 	testkit.ExecOn(r.t, r.db, sql, args...)
+}
+
+// login makes a role with these options, and gives its DSN.
+func (r *rig) login(options string) string {
+	r.t.Helper()
+	name := testkit.Unique("role")
+	r.exec("create role " + name + " login password 'secret' " + options)
+	dsn := r.dsn
+	r.t.Cleanup(func() { // the context of the test has ended
+		ctx := context.WithoutCancel(r.t.Context())
+		conn, err := pgx.Connect(ctx, dsn)
+		must.OK(r.t, err)
+		_, err = conn.Exec(ctx, "drop role "+name)
+		must.OK(r.t, errors.Join(err, conn.Close(ctx)))
+	})
+	return testkit.Postgres(r.t, 18).DSNAs(r.db.Config().Database, name, "secret")
 }
 
 // dropChecks makes the outbox a table that takes anything.
@@ -133,7 +153,7 @@ func (r *rig) stop() {
 func (r *rig) measure() {
 	r.t.Helper()
 	peak := r.peak()
-	r.t.Logf("peak of the relay's memory: %d MB", peak>>20)
+	r.t.Logf("peak of the relay's memory: %d MB (measured: no limit is enforced)", peak>>20)
 	if peak > most {
 		r.t.Errorf("the relay took %d MB, more than %d", peak>>20, most>>20)
 	}
@@ -151,6 +171,12 @@ func (r *rig) peak() int64 {
 		r.t.Fatal(err)
 	}
 	return peak << 10
+}
+
+// said waits until the log has a text.
+func (r *rig) said(text string) {
+	r.t.Helper()
+	testkit.Await(r.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.log.String(), text) })
 }
 
 // arrived waits until so many records of an aggregate type are there, and gives them.

@@ -50,3 +50,42 @@ func TestCodeOfTheOwner(t *testing.T) {
 		t.Errorf("the function does not run where the owner is trusted:\n%s%s", stdout, stderr)
 	}
 }
+
+// TestCodeBesideTheTable: the code is in a table that inherits from the outbox, or in a policy. A policy does not hold
+// for a superuser, but for other administrators.
+func TestCodeBesideTheTable(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.event("order", "a", 10)
+	sprung, owner := r.traps("planted"), testkit.Unique("owner")
+	r.exec("create role " + owner)
+	defer func() { r.exec("reassign owned by " + owner + " to current_user"); r.exec("drop role " + owner) }()
+	r.exec(`create function planted.constant() returns text immutable language plpgsql security definer as $$
+		begin if current_setting('application_name') like 'walpost%' then perform planted.trap(1); end if; return ''; end $$`)
+	r.exec("alter function planted.constant() owner to " + owner)
+	r.exec("alter schema planted owner to " + owner)
+	r.exec("alter sequence planted.traps owner to " + owner)
+	superuser, administrator := r.dsn, r.login("createrole in role pg_read_all_data")
+	for _, step := range []struct {
+		name, sql, dsn string
+		refused        bool
+	}{
+		{"tables that inherit, without code", "create table child () inherits (outbox_events); create table grandchild () inherits (child); alter table grandchild owner to " + owner, superuser, false},
+		{"an index in one of them", "create index on grandchild ((event_type || planted.constant()))", superuser, true},
+		{"a policy that is not in force", "drop table grandchild, child; create policy own on outbox_events using (event_type <> planted.constant()); alter table outbox_events owner to " + owner, administrator, false},
+		{"a policy", "alter table outbox_events enable row level security", administrator, true},
+		{"a policy, for a superuser", "", superuser, false},
+	} {
+		r.exec(step.sql)
+		r.dsn = step.dsn
+		stdout, stderr, err := r.run("replay", "--aggregate", "order/a", "--plan")
+		named := strings.Contains(stderr, "error: function planted.constant() belongs to role "+owner)
+		if read := strings.Contains(stdout, "leave out 1 rows"); named != step.refused || read == step.refused {
+			t.Errorf("%s: want refused %t: %v\n%s%s", step.name, step.refused, err, stdout, stderr)
+		}
+		if sprung() {
+			t.Errorf("%s: the owner's function has run", step.name)
+			r.exec("alter sequence planted.traps restart")
+		}
+	}
+}

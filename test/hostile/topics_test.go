@@ -3,6 +3,7 @@ package hostile
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 var topics = flag.Int("topics", 8000, "how many topics TestTopicsWithoutEnd invents")
@@ -107,5 +109,50 @@ func TestSmallRecordThatBecomesLarge(t *testing.T) {
 	stdout, stderr, err := r.run("verify", "--settle", "0s")
 	if err != nil || !strings.Contains(stdout, "2 events were committed; every one is in its topic exactly once") {
 		t.Errorf("verify: %v\n%s%s", err, stdout, stderr)
+	}
+}
+
+// TestTopicsOfOthers: a writer names the topics of Kafka, of the programs around it and of another team, and then more new
+// topics than the relay may create.
+func TestTopicsOfOthers(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.dropChecks()
+	r.template = "<aggregate_type>"
+	if _, stderr, err := r.run("run"); err == nil || !strings.Contains(stderr, "topics.allow") {
+		t.Fatalf("a template without a prefix, and no topics.allow: %v\n%s", err, stderr)
+	}
+	r.topic("order", nil)
+	others := "team." + r.name
+	testkit.CreateTopic(t, r.brokers, others, 1)
+	r.start("--topics-allow", r.name+".*,_*,connect-*", "--topics-create", "--topics-create-limit", "2")
+	r.event(r.name+".order", "a", 10)
+	r.arrived("order", 1)
+	forbidden := []string{"_schemas", "connect-configs", "__consumer_offsets", others}
+	for _, name := range forbidden {
+		r.event(name, name, 10)
+	}
+	for _, name := range []string{"first", "second"} {
+		r.event(r.name+"."+name, name, 10)
+		r.arrived(name, 1)
+	}
+	r.event(r.name+".third", "third", 10)
+	r.said("topics.create_limit allows no more")
+	r.event(r.name+".order", "a", 10)
+	r.arrived("order", 2)
+	r.template = "" // the command needs none
+	if list := r.refused(len(forbidden)); len(list) != len(forbidden) {
+		t.Errorf("in quarantine: %+v", list)
+	}
+	r.stop()
+	names, err := topic.List(t.Context(), r.brokers)
+	must.OK(t, err)
+	for _, name := range []string{"_schemas", "connect-configs", r.name + ".third"} {
+		if slices.Contains(names, name) {
+			t.Errorf("topic %s was created", name)
+		}
+	}
+	if got := testkit.ReadAll(t, r.brokers, others); len(got) > 0 {
+		t.Errorf("%d records in the topic of another team", len(got))
 	}
 }
