@@ -393,10 +393,11 @@ func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
 // writtenLSN is the end of the WAL, also on a standby, which refuses to say what is inserted.
 const writtenLSN = `(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_insert_lsn() end)::text`
 
-// now is the end of the WAL, and the next transaction id.
+// now is the end of the WAL, and the next transaction id. A snapshot's xmax is only one above the newest transaction
+// that has ended, and newer ones may be open. The function age counts from the next id, and needs none for itself.
 func now(ctx context.Context, conn *pgx.Conn) (end pglogrepl.LSN, next uint64, err error) {
 	var text string
-	const sql = `select ` + writtenLSN + `, pg_snapshot_xmax(pg_current_snapshot())::text::bigint`
+	const sql = `select ` + writtenLSN + `, x::text::bigint + age(x::xid) from pg_snapshot_xmax(pg_current_snapshot()) x`
 	if err = conn.QueryRow(ctx, sql).Scan(&text, &next); err == nil {
 		end, err = pglogrepl.ParseLSN(text)
 	}

@@ -118,6 +118,25 @@ func TestMonitor(t *testing.T) {
 		if again := <-changed; !again.Again {
 			t.Errorf("told %+v", again)
 		}
+		// A transaction that is newer than the change is waited for, too, though no snapshot lists it as open.
+		writer := connect(t, srv.DSN("app"))
+		exec(t, conn, "begin", "alter publication p drop table events", "alter publication p add table events")
+		exec(t, writer, "begin", "insert into events values (1)")
+		exec(t, conn, "commit")
+		<-changed
+		for range 4 {
+			last := m.Latest().At
+			until(t, m, looked, "another look", func(o Observation) bool { return o.At.After(last) })
+		}
+		for len(changed) > 0 {
+			if change := <-changed; change.Again { // else one look has seen a part of the change, and the next one the rest
+				t.Fatalf("told while a transaction of that time is open: %+v", change)
+			}
+		}
+		exec(t, writer, "commit")
+		if again := <-changed; !again.Again {
+			t.Errorf("told %+v", again)
+		}
 		// Another table in its place loses nothing, and is told: a cleanup asks whether a relay has looked at it.
 		was := m.Latest().Published.Tables[0].OID
 		exec(t, conn, "alter table events rename to archive; create table events (id int); alter publication p add table events")
