@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -18,6 +19,37 @@ func named(t *testing.T, name string) example {
 		t.Fatalf("there is no example %s", name)
 	}
 	return examples[i]
+}
+
+// TestExamplesWriteMessages: the events of a writer without a table are those that it has committed, in their order.
+func TestExamplesWriteMessages(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"Java JDBC", "Python psycopg", "Node.js"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := named(t, name).prepare(t)
+			e.env = append(slices.Clone(e.env), "OUTBOX=message")
+			a := newArena(t, e)
+			a.walpost("init", "--source", "message").must(0)
+			a.start("write", "20", "0").must(0)
+			a.publish(18, "--source", "message")
+			versions := map[string]int{}
+			for _, r := range a.records() {
+				versions[string(r.Key)]++
+				if version, _ := r.Header("aggregate_version"); string(version) != strconv.Itoa(versions[string(r.Key)]) || !strings.Contains(string(r.Value), `"amount": 1`) {
+					t.Errorf("event %d of %s has the version %s, and says %s", versions[string(r.Key)], r.Key, version, r.Value)
+				}
+			}
+			for account, n := range versions {
+				if want := a.number(`select version from account where id = $1`, account); n != want {
+					t.Errorf("%s has %d events, want %d", account, n, want)
+				}
+			}
+			if rows := a.number(`select count(*) from outbox_events`); rows > 0 {
+				t.Errorf("it has written %d rows", rows)
+			}
+		})
+	}
 }
 
 // TestLoadedAggregate: an aggregate that is in the session already is read again when it is

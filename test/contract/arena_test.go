@@ -134,8 +134,13 @@ func (a *arena) number(sql string, args ...any) (n int) {
 // relay lets walpost publish what is in the outbox, and stops it.
 func (a *arena) relay() {
 	a.t.Helper()
-	events := a.number(`select count(*) from outbox_events`)
-	run := a.walpost("run", "--admin-listen", "127.0.0.1:0")
+	a.publish(a.number(`select count(*) from outbox_events`))
+}
+
+// publish runs walpost until the topic has so many records.
+func (a *arena) publish(events int, flags ...string) {
+	a.t.Helper()
+	run := a.walpost(append([]string{"run", "--admin-listen", "127.0.0.1:0"}, flags...)...)
 	testkit.AwaitWithin(a.t, patience, fmt.Sprintf("%d published events", events), func() bool {
 		if !run.running() {
 			a.t.Fatalf("walpost has ended:\n%s", run.output())

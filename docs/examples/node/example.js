@@ -49,12 +49,19 @@ async function deposit(client, eventId, account, i) {
   // The event last, on the same client, and with await: what is not awaited can fail
   // after the COMMIT. A bigint is a string here: pass it on, version + 1 is '51'.
   await client.query(
-    `insert into outbox_events (event_id, aggregate_type, aggregate_id,
-            aggregate_version, event_type, payload, occurred_at)
-     values ($1, 'account', $2, $3, 'Deposited', $4, now())`,
+    process.env.OUTBOX === 'message' ? asMessage : asRow,
     [eventId, account, rows[0].version, JSON.stringify({ amount: 1, n: i })],
   );
 }
+
+const asRow = `insert into outbox_events (event_id, aggregate_type, aggregate_id,
+            aggregate_version, event_type, payload, occurred_at)
+     values ($1, 'account', $2, $3, 'Deposited', $4, now())`;
+
+// The same event without a table, for walpost run --source message.
+const asMessage = `select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
+     'event_id', $1::uuid, 'aggregate_type', 'account', 'aggregate_id', $2::text, 'aggregate_version', $3::bigint,
+     'event_type', 'Deposited', 'payload', $4::jsonb, 'occurred_at', now())::text)`;
 
 // ---- the consumer
 

@@ -18,6 +18,16 @@ from psycopg_pool import ConnectionPool
 
 # ---- the writer
 
+AS_ROW = """insert into outbox_events (event_id, aggregate_type, aggregate_id,
+                  aggregate_version, event_type, payload, occurred_at)
+           values (%s, 'account', %s, %s, 'Deposited', %s, now())"""
+
+# The same event without a table, for walpost run --source message.
+AS_MESSAGE = """select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
+    'event_id', %s::uuid, 'aggregate_type', 'account', 'aggregate_id', %s::text,
+    'aggregate_version', %s::bigint, 'event_type', 'Deposited', 'payload', %s::jsonb,
+    'occurred_at', now())::text)"""
+
 
 def write(db: psycopg.Connection, n: int, start: int) -> None:
     for i in range(start, start + n):
@@ -43,9 +53,7 @@ def deposit(db: psycopg.Connection, event_id: UUID, account: str, i: int) -> Non
         raise LookupError(f"there is no account {account}")
     # The event last, on the same connection.
     db.execute(
-        """insert into outbox_events (event_id, aggregate_type, aggregate_id,
-                  aggregate_version, event_type, payload, occurred_at)
-           values (%s, 'account', %s, %s, 'Deposited', %s, now())""",
+        AS_MESSAGE if os.environ.get("OUTBOX") == "message" else AS_ROW,
         (event_id, account, row[0], Jsonb({"amount": 1, "n": i})),
     )
 

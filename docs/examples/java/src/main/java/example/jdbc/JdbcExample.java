@@ -63,17 +63,25 @@ public final class JdbcExample {
             version = row.getLong(1);
         }
         // The event last, on the same connection.
-        try (PreparedStatement insert = db.prepareStatement("""
-                insert into outbox_events
-                  (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
-                values (?, 'account', ?, ?, 'Deposited', ?::jsonb, now())""")) {
+        try (PreparedStatement insert = db.prepareStatement("message".equals(System.getenv("OUTBOX")) ? AS_MESSAGE : AS_ROW)) {
             insert.setObject(1, uuid7());
             insert.setString(2, account);
             insert.setLong(3, version);
             insert.setString(4, "{\"amount\": 1, \"n\": " + i + "}");
-            insert.executeUpdate();
+            insert.execute();
         }
     }
+
+    private static final String AS_ROW = """
+            insert into outbox_events
+              (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
+            values (?, 'account', ?, ?, 'Deposited', ?::jsonb, now())""";
+
+    /** The same event without a table, for walpost run --source message. */
+    private static final String AS_MESSAGE = """
+            select pg_logical_emit_message(true, 'outbox', jsonb_build_object(
+              'event_id', ?::uuid, 'aggregate_type', 'account', 'aggregate_id', ?::text, 'aggregate_version', ?::bigint,
+              'event_type', 'Deposited', 'payload', ?::jsonb, 'occurred_at', now())::text)""";
 
     private static final SecureRandom RANDOM = new SecureRandom();
 
