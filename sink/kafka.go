@@ -90,7 +90,8 @@ type Kafka struct {
 	wake    chan struct{} // a token tells the retry loop of a new due time
 
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
-	// A method that needs it, and does not take it, says "The mutex is held".
+	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
+	// belongs to its sender, which reads its records and its sequence without the mutex.
 	mu           sync.Mutex
 	pool         pool
 	full         bool  // Submit waits for room
@@ -368,10 +369,7 @@ func (k *Kafka) queueFor(r *Record) (*queue, *lane) {
 func (k *Kafka) freed() {
 	if k.full && k.pool.charged(0, k.opt.LimitBytes) < k.opt.LimitBytes {
 		k.full = false
-		select {
-		case k.room <- struct{}{}:
-		default:
-		}
+		signal(k.room)
 	}
 }
 

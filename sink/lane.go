@@ -127,10 +127,7 @@ func (k *Kafka) delay(l *lane, d time.Duration) {
 	l.state = delayed
 	l.due = time.Now().Add(d)
 	k.delayed = append(k.delayed, l)
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	signal(k.wake)
 }
 
 // retryLoop offers delayed lanes again when they are due.
@@ -287,7 +284,7 @@ func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord in
 	k.delay(l, k.timing.backoff(v.class, l.attempts))
 }
 
-// largest is the place of the record that has more bytes than all others of a batch; -1: none has.
+// largest is the place of the record that has more bytes than all others of a batch together; -1: none has.
 // Where a batch is too large, that one mostly is.
 func (l *lane) largest(b *batch) int {
 	c := l.queue.first()

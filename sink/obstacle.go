@@ -42,8 +42,8 @@ var obstacleTexts = [...]string{
 
 func (o obstacle) String() string { return obstacleTexts[o] }
 
-// obstacle decides whether a lane may send. It has two halves, because a lane is offered when a record
-// comes, and is taken when a sender is free. The mutex is held.
+// obstacle says why a lane may not send. Put a new rule into one of its two halves: offer asks the first when
+// a record comes, and a sender asks both when it is free. The mutex is held.
 func (k *Kafka) obstacle(l *lane) obstacle {
 	b, o := k.laneObstacle(l)
 	if o == noObstacle {
@@ -52,7 +52,7 @@ func (k *Kafka) obstacle(l *lane) obstacle {
 	return o
 }
 
-// laneObstacle is the half of obstacle that looks at partition and topic. Without an obstacle it gives the leader.
+// laneObstacle is the half of obstacle that looks at partition and topic. Without an obstacle it gives the leader. The mutex is held.
 func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 	leader := k.brokers[l.leader]
 	switch t := l.topic; {
@@ -70,7 +70,7 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 	return leader, noObstacle
 }
 
-// brokerObstacle is the half of obstacle that is the same for all healthy, or all troubled, lanes of a broker.
+// brokerObstacle is the half of obstacle that is the same for all healthy, or all troubled, lanes of a broker. The mutex is held.
 func (k *Kafka) brokerObstacle(b *broker, troubled bool) obstacle {
 	switch {
 	case !k.producer.known:

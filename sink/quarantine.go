@@ -11,7 +11,6 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-
 )
 
 // Quarantined is a record that Kafka does not get for now. It is in quarantine because
@@ -45,14 +44,14 @@ type Group struct {
 // Quarantine is what the sink needs to set records aside instead of holding the
 // partition. The zero value holds it.
 type Quarantine struct {
-	// Keep makes records durable, in their order. They are acked then. A record that is
-	// kept already, and was released, is so once more.
+	// Keep makes records durable, in their order. They are acked then. A released record
+	// that is refused again is stored again.
 	Keep func(context.Context, []Quarantined) error
 	// Groups have records there.
 	Groups []Group
 	// TopicAfter is how long a topic may take nothing before it is set aside. Zero: for ever.
 	TopicAfter time.Duration
-	// InARow is how many refusals for one reason, of as many keys and without a delivery
+	// InARow is how many refusals for one reason, of as many keys and transactions, and without a delivery
 	// in between, say that the configuration is at fault. Zero: none.
 	InARow int
 	// Gather is the time between two calls of Keep while few records come, and nothing waits for them. Zero: none.

@@ -140,7 +140,7 @@ func (s *sender) take(b *broker, troubled bool) bool {
 	}
 }
 
-// accept takes a lane into the request, unless its place is elsewhere by now.
+// accept takes a lane into the request, unless its place is elsewhere by now. The mutex is held.
 func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 	k := s.kafka
 	if l.state != ready {
@@ -351,7 +351,7 @@ func (s *sender) fill() {
 
 var errNoAnswer = errors.New("the broker's answer does not mention the partition")
 
-// settle reads the broker's answer, partition by partition, in any order.
+// settle reads the broker's answer, partition by partition, in any order. The mutex is held.
 func (s *sender) settle(resp *produce.Response) (fatal error) {
 	k := s.kafka
 	clear(s.answers)

@@ -23,7 +23,7 @@ func (s *Standstill) String() string {
 	return fmt.Sprintf("the standby at %s, which the relay reads, stands still at %s, and its primary is at %s: events that are committed there do not arrive", s.Address, s.At, s.Primary)
 }
 
-// HintText says what to do about it.
+// Hint says what to do about it.
 func (s *Standstill) Hint() string {
 	if s.Paused {
 		return "its replay is paused; on that server: select pg_wal_replay_resume()"

@@ -104,7 +104,7 @@ var onlyIn = []struct {
 	{"net/http", "the admin listener, and questions to a schema registry", []string{"internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
 }
 
-// pure packages import nothing that does I/O.
+// pure packages do no I/O themselves. internal/route takes only the type of a record from sink.
 var pure = []string{
 	"decoder", "internal/event", "internal/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",

@@ -232,7 +232,7 @@ func Options() []Option {
 		},
 		{
 			Name: "quarantine.in_a_row", Flag: "quarantine-in-a-row", Group: groupQuarantine, Default: "10",
-			Help: "so many refusals in a row, for one reason, mean that the configuration is wrong: the relay holds; 0 never does",
+			Help: "so many refusals in a row, for one reason and of as many aggregates and transactions, mean that the configuration is wrong: the relay holds; 0 never does",
 			at:   func(c *Config) any { return &c.Quarantine.InARow },
 		},
 

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// beside is what becomes of a relation's changes beside events.
+// extraPlan is what becomes of a relation's changes beside events.
 type extraPlan struct {
 	captured bool
 	name     string

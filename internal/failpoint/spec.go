@@ -59,7 +59,7 @@ func parse(text string) (map[string]spec, error) {
 
 // parseSpec reads action[:path][@n]; why says what is wrong with it.
 func parseSpec(text string) (s spec, why string) {
-	// The last @ counts only if a number follows: a path may contain one.
+	// The last @ counts unless a slash follows: the name of a folder may contain one.
 	if at := strings.LastIndexByte(text, '@'); at >= 0 && !strings.ContainsRune(text[at:], '/') {
 		n, err := strconv.ParseInt(text[at+1:], 10, 64)
 		if err != nil || n < 1 {

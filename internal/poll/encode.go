@@ -29,7 +29,7 @@ func appendCommit(b []byte, position int64, committed time.Time) []byte {
 
 func appendText0(b []byte, text string) []byte { return append(append(b, text...), 0) }
 
-// appendRelation describes the columns that keep says of.
+// appendRelation describes the columns that are listed in keep.
 func appendRelation(b []byte, oid uint32, table slot.Table, columns []pgconn.FieldDescription, keep []int) []byte {
 	b = bigEndian.AppendUint32(append(b, 'R'), oid)
 	b = appendText0(appendText0(b, table.Schema), table.Name)

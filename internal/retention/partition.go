@@ -97,7 +97,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 		return errStays
 	})
 	switch {
-	case errors.Is(err, errStays), pg.SQLState(err) == "55P03":
+	case errors.Is(err, errStays), pg.IsLocked(err):
 		return false, nil // row by row
 	case err != nil:
 		return false, err
@@ -123,7 +123,7 @@ func (w *walk) dropIn(ctx context.Context, tx pgx.Tx) error {
 func (s *Sweeper) again(ctx context.Context, do func() error) error {
 	for try := 1; ; try++ {
 		err := do()
-		if err == nil || try == lockTries || pg.SQLState(err) != "55P03" {
+		if err == nil || try == lockTries || !pg.IsLocked(err) {
 			return err
 		}
 		if err := s.pause(ctx, 5*lockTimeout); err != nil {

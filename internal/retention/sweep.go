@@ -259,7 +259,7 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	if err == nil {
 		err = s.lastOf(ctx, t, &rule)
 	}
-	if pg.SQLState(err) == "55P03" {
+	if pg.IsLocked(err) {
 		r.Blocked, r.HintText = "another session has a lock on the table", `the next cleanup tries again. An administrator's role also waits for a vacuum of another role's table, and the relay's role does not`
 		return r, nil
 	}
@@ -394,7 +394,7 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 		}
 		began := w.now()
 		more, err := w.piece(ctx, block)
-		if pg.SQLState(err) == "55P03" { // another session has a lock: the next sweep comes here again
+		if pg.IsLocked(err) { // another session has a lock: the next sweep comes here again
 			w.result.Locked++
 			more, err = false, nil
 		}

@@ -120,8 +120,8 @@ func (r *Runner) relook(ctx context.Context) {
 	}
 }
 
-// commit commits what has been marked since the last time. What could not be
-// committed is, the next time; or its events come again, and are known again.
+// commit commits what has been marked since the last time. A failed commit is tried
+// again the next time. Or its events come again, and the consumer knows them.
 func (r *Runner) commit(ctx context.Context, gen generation, marks *marks) {
 	offsets := marks.take()
 	if len(offsets) == 0 {

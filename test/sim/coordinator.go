@@ -25,7 +25,7 @@ type owner struct {
 	partitions  map[*partition]bool
 }
 
-// init is InitProducerId. The caller holds the cluster's mutex.
+// initProducer is InitProducerId. The caller holds the cluster's mutex.
 func (c *cluster) initProducer(req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if req.TransactionalID == nil || *req.TransactionalID == "" {

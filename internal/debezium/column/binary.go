@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
-// buildBinary gives the schema of binary.handling.mode to what read appends.
+// buildBinary gives the schema of binary.handling.mode to what convert appends.
 func (c *codec) buildBinary(convert func(*codec, *Scratch, []byte) (kafkaconnect.Value, error)) {
 	c.schema, c.convert, c.zero = plain(kafkaconnect.String), convert, zeroText
 	if c.binary == binaryBytes {

@@ -11,6 +11,6 @@
 // other has.
 //
 // A schema is asked for once. What the registry refuses is the row's fault, and the
-// row is held; a registry that does not answer is tried again (kafkaconnect.Error's
+// row is set aside; a registry that does not answer is tried again (kafkaconnect.Error's
 // Passing).
 package registry

@@ -277,7 +277,7 @@ func (p *Plan) lookAtBacklog(ctx context.Context, conn *pgx.Conn, opt *Options) 
 	}
 }
 
-// maySignal says whether pg_terminate_backend would be allowed.
+// maySignalSQL says whether pg_terminate_backend would be allowed.
 const maySignalSQL = `
 select case when r.rolsuper then (select rolsuper from pg_roles where rolname = current_user)
             else pg_has_role(a.usesysid, 'usage') or pg_has_role('pg_signal_backend', 'usage') end
