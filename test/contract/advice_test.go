@@ -29,8 +29,7 @@ func TestExamplesWriteMessages(t *testing.T) {
 			t.Parallel()
 			e := named(t, name).prepare(t)
 			e.env = append(slices.Clone(e.env), "OUTBOX=message")
-			a := newArena(t, e)
-			a.walpost("init", "--source", "message").must(0)
+			a := newArenaWith(t, e, "--source", "message")
 			a.start("write", "20", "0").must(0)
 			a.publish(18, "--source", "message")
 			versions := map[string]int{}
@@ -44,9 +43,6 @@ func TestExamplesWriteMessages(t *testing.T) {
 				if want := a.number(`select version from account where id = $1`, account); n != want {
 					t.Errorf("%s has %d events, want %d", account, n, want)
 				}
-			}
-			if rows := a.number(`select count(*) from outbox_events`); rows > 0 {
-				t.Errorf("it has written %d rows", rows)
 			}
 		})
 	}

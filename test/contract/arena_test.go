@@ -39,6 +39,12 @@ type arena struct {
 
 func newArena(t *testing.T, e command) *arena {
 	t.Helper()
+	return newArenaWith(t, e, "--create-table")
+}
+
+// newArenaWith takes the flags of walpost init.
+func newArenaWith(t *testing.T, e command, flags ...string) *arena {
+	t.Helper()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	name := testkit.Unique("contract")
 	a := &arena{
@@ -54,7 +60,7 @@ func newArena(t *testing.T, e command) *arena {
 	t.Cleanup(client.Close)
 	a.kafka = client
 
-	a.walpost("init", "--create-table").must(0)
+	a.walpost(append([]string{"init"}, flags...)...).must(0)
 	if _, err := outbox.Migrate(t.Context(), a.db, outbox.MigrateOptions{}); err != nil {
 		t.Fatal(err)
 	}
