@@ -22,7 +22,8 @@ import (
 //     window_seq + window_position. The first of them is position; without a window, the next row has it.
 //   - Who has raised epoch last may write, as long as lease_until has not come.
 //   - Where the rows have marks in mark_column, there are no windows: marks are the numbers of rows that are handed over
-//     and may not be published. The first has position, and has been the first since window_at[1].
+//     and may not be published. The first has position, and has been the first since window_at[1]. window_seq has a digest
+//     of each, which tells it from a later row with the same number.
 const CreateCursor = `create table if not exists walpost.poll_cursor (
   source            text primary key,
   outbox            text not null,

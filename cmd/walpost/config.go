@@ -127,6 +127,11 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 	if err := setup.CheckTables(ctx, conn, opt); err != nil {
 		return setupExit(err)
 	}
+	if column := cfg.Postgres.MarkColumn; column != "" {
+		if err := setup.CheckMarked(ctx, conn, opt.Tables[0], column); err != nil {
+			return setupExit(err)
+		}
+	}
 	a.warnOfGenerated(ctx, conn, cfg)
 	a.warnOfMapping(ctx, conn, cfg)
 	return nil

@@ -180,8 +180,14 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 		}
 		var ends []snapshot
 		var at []time.Time
-		var numbers, positions []int64
-		err := c.conn.QueryRow(ctx, sql, args...).Scan(&c.server, &c.epoch, &c.done.snapshot, &c.done.at, &c.position, &ends, &at, &numbers, &positions, &c.marking.column, &c.marking.rows)
+		var numbers, positions, marked []int64
+		err := c.conn.QueryRow(ctx, sql, args...).Scan(&c.server, &c.epoch, &c.done.snapshot, &c.done.at, &c.position, &ends, &at, &numbers, &positions, &c.marking.column, &marked)
+		c.marking.rows = make([]taken, len(marked))
+		for i, number := range marked {
+			if c.marking.rows[i].number = number; len(numbers) == len(marked) { // else they are published again
+				c.marking.rows[i].digest = numbers[i]
+			}
+		}
 		for i := range ends {
 			c.windows = append(c.windows, window{edge{ends[i], at[i]}, numbers[i], positions[i]})
 		}
@@ -268,14 +274,15 @@ func (c *cursor) save(ctx context.Context, release bool) error {
 		from[i], positions[i] = strconv.FormatInt(w.number, 10), strconv.FormatInt(w.position, 10)
 	}
 	array := func(list []string) string { return pg.QuoteLiteral("{" + strings.Join(list, ",") + "}") }
-	since := array(at)
+	since, seq := array(at), array(from)
 	if len(c.marking.rows) > 0 {
+		seq = digestsOf(c.marking.rows)
 		since = fmt.Sprintf("case when window_at = '{}' or position < %d then array[now()] else window_at end", c.position)
 	}
 	sql := fmt.Sprintf(`update walpost.poll_cursor set lease_until = %s, done_snapshot = %s, done_at = %s, position = %d,
  window_end = %s, window_at = %s, window_seq = %s, window_position = %s, marks = %s where `,
 		until, pg.QuoteLiteral(string(c.done.snapshot)), pg.QuoteLiteral(stamp(c.done.at)), c.position,
-		array(ends), since, array(from), array(positions), pg.QuoteLiteral(numbers(c.marking.rows))) + c.ours()
+		array(ends), since, seq, array(positions), numbersOf(c.marking.rows)) + c.ours()
 	before := time.Now()
 	if err := c.update(ctx, sql); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (s *Stream) long(r *row, m *slot.Message) error {
 	}
 	where := " from " + pg.QuoteQualified(s.outbox.table.Schema, s.outbox.table.Name) + " w where w." + pg.QuoteIdent(s.outbox.number) + " = "
 	if s.outbox.marks != "" {
-		where += strconv.FormatInt(r.id, 10)
+		where += strconv.FormatInt(r.id, 10) + " and " + s.outbox.digest() + " = " + strconv.FormatInt(r.digest, 10)
 	} else {
 		where += strconv.FormatInt(r.number, 10) + " and w.tx = '" + strconv.FormatInt(r.id, 10) + "'"
 	}

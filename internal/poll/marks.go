@@ -19,7 +19,7 @@ import (
 )
 
 // A table that may not get the column tx can have a column such as published_at in its place. Rows without that
-// mark are new, and come in the order of their numbers. Before they are handed over, their numbers are written
+// mark are new, and come in the order of their numbers. Before they are handed over, their numbers and digests are written
 // to the cursor: so each has the same position after a crash, whatever was committed since. What is
 // published gets its mark in the transaction that takes it off the cursor. Where a row gets none, the cursor keeps it, with those after it.
 
@@ -32,8 +32,8 @@ const markedAtOnce = 500
 // marking are the rows that a cursor names.
 type marking struct {
 	column    string // with the mark; empty: windows tell what is new
-	rows      []int64
-	published []int64   // published rows that have no mark yet
+	rows      []taken
+	published []taken   // published rows that have no mark yet
 	since     time.Time // when the first of the rows that another session has left was found, or became the first
 
 	most    int       // rows of the next statement; zero: markedAtOnce
@@ -109,27 +109,31 @@ func (c *cursor) marked(n int, why *pg.Error, failed bool) {
 	}
 }
 
-func numbers(list []int64) string {
-	b := []byte{'{'}
-	for i, n := range list {
+// arrayOf is a constant of SQL with a number of each row.
+func arrayOf(rows []taken, of func(taken) int64) string {
+	b := []byte("'{")
+	for i, r := range rows {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = strconv.AppendInt(b, n, 10)
+		b = strconv.AppendInt(b, of(r), 10)
 	}
-	return string(append(b, '}'))
+	return string(append(b, "}'"...))
 }
 
-// markSQL marks rows that no other transaction has locked, and says which have no mark then. The table's triggers, checks and indexes can call functions
+// markSQL marks rows that no other transaction has locked, and says which have no mark then: by their digest, or null
+// where a trigger has changed that, too. The table's triggers, checks and indexes can call functions
 // that need the search_path of the role. So all else here has its schema.
 func (c *cursor) markSQL() string {
 	o, column := c.outbox, pg.QuoteIdent(c.marking.column)
 	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
-	these := number + " operator(pg_catalog.=) any (" + pg.QuoteLiteral(numbers(c.marking.published)) + ")"
-	without := "select " + number + " from " + table + " where " + these + " and " + column + " is null"
+	these := number + " operator(pg_catalog.=) any (" + numbersOf(c.marking.published) + ")"
+	same := o.digest() + " operator(pg_catalog.=) any (" + digestsOf(c.marking.published) + ")"
+	without := " from " + table + " w where " + these + " and " + column + " is null and "
 	return "set local statement_timeout = " + strconv.FormatInt(c.lease.Milliseconds()/4, 10) + "; set local search_path to default; " +
-		"update " + table + " set " + column + " = pg_catalog.now() where " + these + " and " + number + " operator(pg_catalog.=) any (" + without + " for no key update skip locked); " +
-		"set constraints all immediate; set local search_path = pg_catalog, pg_temp; " + without
+		"update " + table + " set " + column + " = pg_catalog.now() where " + these + " and " + number + " operator(pg_catalog.=) any (select " + number + without + same + " for no key update skip locked); " +
+		"set constraints all immediate; set local search_path = pg_catalog, pg_temp; " +
+		"select case when " + same + " then " + o.digest() + " end" + without + "(" + same + " or w.xmin = pg_current_xact_id()::xid)"
 }
 
 // mark marks what is published, in the transaction that is open. Where that fails, the transaction is over.
@@ -144,7 +148,13 @@ func (c *cursor) mark(ctx context.Context) {
 		n, what = 0, pg.Describe(err).Error()
 	} else {
 		for _, row := range results[len(results)-1].Rows {
-			n = min(n, max(0, slices.IndexFunc(published, func(number int64) bool { return strconv.FormatInt(number, 10) == string(row[0]) })))
+			if row[0] == nil { // it would look like a new row, and be published again and again
+				_, _ = c.conn.Exec(ctx, "rollback")
+				n = 0
+				break
+			}
+			digest, _ := strconv.ParseInt(string(row[0]), 10, 64)
+			n = min(n, max(0, slices.IndexFunc(published, func(r taken) bool { return r.digest == digest })))
 		}
 	}
 	if n == len(published) {
@@ -152,40 +162,38 @@ func (c *cursor) mark(ctx context.Context) {
 		return
 	}
 	name, column := pg.QuoteQualified(c.outbox.table.Schema, c.outbox.table.Name), pg.QuoteIdent(c.marking.column)
-	first := fmt.Sprintf("%s = %d", pg.QuoteIdent(c.outbox.number), published[n])
+	first := fmt.Sprintf("%s = %d", pg.QuoteIdent(c.outbox.number), published[n].number)
 	c.marked(n, &pg.Error{
 		Text: fmt.Sprintf("published rows of %s get no mark, the first with %s: %s", name, first, what), Err: err,
 		HintText: fmt.Sprintf("see what keeps this from working, with the role of the relay: update %s set %s = now() where %s; new rows are published until %d have no mark", name, column, first, mostMarked),
-	}, err != nil)
+	}, err != nil || c.conn.PgConn().TxStatus() == 'I')
 }
 
-// The columns are those of outbox.rows: no snapshot, the position in place of the number, and the number in place of the
+// The columns are those of outbox.rows: no snapshot, the position in place of the number, and number and digest in place of the
 // transaction.
 
 // unmarked is the query for new rows, which get positions from next on.
 func (o *outbox) unmarked(source string, next int64, values string, most int) string {
-	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
-	return "select null, " + strconv.FormatInt(next-1, 10) + " + row_number() over (order by w." + number + "), w." + number + "::text, " + o.startedSQL() + ", v.* from (select * from " +
-		table + " where " + o.waits() + " and " + number + " not in (select unnest(marks) from walpost.poll_cursor where source = " + pg.QuoteLiteral(source) + ")" +
+	number := pg.QuoteIdent(o.number)
+	return "select null, " + strconv.FormatInt(next-1, 10) + " + row_number() over (order by w." + number + "), w." + number + "::text || ' ' || w." + digestColumn + "::text, " + o.startedSQL() +
+		", v.* from (select *, " + o.digest() + " as " + digestColumn + " from " + o.fresh(source) +
 		" order by " + number + " limit " + strconv.Itoa(most) + ") w" + values + " order by w." + number
 }
 
 // handedOver is the query for rows that the cursor names. The first one has the position next.
-func (o *outbox) handedOver(next int64, rows []int64, values string, most int) string {
-	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
-	return "select null, " + strconv.FormatInt(next-1, 10) + " + walpost_place, w." + number + "::text, " + o.startedSQL() + ", v.* from unnest(" + pg.QuoteLiteral(numbers(rows)) +
-		"::bigint[]) with ordinality as u (walpost_number, walpost_place) join " + table + " w on w." + number + " = walpost_number" + values + " order by walpost_place limit " + strconv.Itoa(most)
+func (o *outbox) handedOver(next int64, rows []taken, values string, most int) string {
+	return "select null, " + strconv.FormatInt(next-1, 10) + " + walpost_place, walpost_number::text || ' ' || walpost_wanted::text, " + o.startedSQL() + ", v.* from " + o.named(rows) +
+		" and " + o.digest() + " = walpost_wanted" + values + " order by walpost_place limit " + strconv.Itoa(most)
 }
 
 // countMarked finds the end of what is there now: see present.
 func (s *Stream) countMarked(ctx context.Context) error {
-	rows, err := s.count(ctx, "select count(*) from "+pg.QuoteQualified(s.outbox.table.Schema, s.outbox.table.Name)+" where "+s.outbox.waits()+
-		" and "+pg.QuoteIdent(s.outbox.number)+" not in (select unnest(marks) from walpost.poll_cursor where source = "+pg.QuoteLiteral(s.cursor.name)+")")
+	rows, err := s.count(ctx, "select count(*) from "+s.outbox.fresh(s.cursor.name))
 	if err != nil {
 		return pg.Describe(err)
 	}
 	s.walEnd += pglogrepl.LSN(rows)
-	return nil
+	return s.forgetChanged(ctx)
 }
 
 // nextMarked asks for rows that are to be handed over: first those that another session has begun with.
@@ -251,7 +259,7 @@ func (s *Stream) saveRead() error {
 	}
 	c := &s.cursor
 	for i := range s.page.list {
-		c.marking.rows = append(c.marking.rows, s.page.list[i].id)
+		c.marking.rows = append(c.marking.rows, taken{s.page.list[i].id, s.page.list[i].digest})
 	}
 	c.settle(s.below())
 	return s.write(s.ctx, false)
@@ -310,18 +318,36 @@ const writtenSQL = `
 select coalesce((select attname::text from pg_attribute where attrelid = $1::bigint::oid and attname in ('created_at', 'occurred_at')
   and atttypid = 'timestamptz'::regtype and not attisdropped order by attnotnull desc, attname limit 1), '')`
 
+// defaultSQL is a condition: the column a has a default, and that is not null.
+const defaultSQL = `(a.atthasdef and exists (select from pg_attrdef d where d.adrelid = a.attrelid and d.adnum = a.attnum and pg_get_expr(d.adbin, d.adrelid) not like 'NULL::%'))`
+
+// markedAtBirth says that new rows get their mark from a default. No look finds such a row.
+func markedAtBirth(table slot.Table, column string) error {
+	name, mark := pg.QuoteQualified(table.Schema, table.Name), pg.QuoteIdent(column)
+	return &slot.Error{
+		Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: its column %s has a default, so new rows have a mark at once, and are never published", table, column),
+		HintText: fmt.Sprintf("drop the default, and take the marks away that it gave, in one transaction: begin; alter table %s alter %s drop default, alter %[2]s drop not null; "+
+			"update %[1]s set %[2]s = null where %[2]s >= 'TIME'; commit. TIME is before the default was set: what comes twice does no harm", name, mark),
+	}
+}
+
 const markColumnSQL = `
 select coalesce((select format_type(atttypid, -1) || case when attnotnull then ' not null' else '' end
-  from pg_attribute where attrelid = $1::bigint::oid and attname = $2 and attnum > 0 and not attisdropped), '')`
+  from pg_attribute where attrelid = $1::bigint::oid and attname = $2 and attnum > 0 and not attisdropped), ''),
+       exists (select from pg_attribute a where attrelid = $1::bigint::oid and attname = $2 and ` + defaultSQL + `)`
 
-// Marked says why a table cannot have its mark in a column; empty: it can.
+// Marked says why a table cannot have its mark in a column; empty: it can. A default of the column is an error, which has a hint of its own.
 func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox, column string) (problem string, err error) {
 	if !o.Unique {
 		return "its column " + o.Number + " has no unique index", nil
 	}
 	var kind string
-	if err := conn.QueryRow(ctx, markColumnSQL, int64(def.OID), column).Scan(&kind); err != nil {
+	var filled bool
+	if err := conn.QueryRow(ctx, markColumnSQL, int64(def.OID), column).Scan(&kind, &filled); err != nil {
 		return "", pg.Describe(err)
+	}
+	if filled && strings.HasPrefix(kind, "timestamp") {
+		return "", markedAtBirth(def.Table, column)
 	}
 	if !strings.HasPrefix(kind, "timestamp") || strings.HasSuffix(kind, "not null") {
 		return "it has no column " + column + " of type timestamptz that can be null", nil

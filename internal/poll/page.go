@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"slices"
@@ -28,6 +29,7 @@ const (
 type row struct {
 	number  int64     // grows with the rows; where rows have marks, the row's position
 	id      int64     // its transaction, or its number, where rows have marks
+	digest  int64     // where rows have marks: see outbox.digest
 	started time.Time // zero: not known
 	insert  []byte
 	long    bool // it is too large, and was not read
@@ -133,7 +135,7 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 func (p *page) describe(columns []pgconn.FieldDescription) {
 	p.keep, p.kept, p.width = p.keep[:0], nil, len(columns)
 	for i := meta; i < len(columns); i++ {
-		if !slices.Contains(p.generated, columns[i].Name) {
+		if !slices.Contains(p.generated, columns[i].Name) && columns[i].Name != digestColumn {
 			p.keep, p.kept = append(p.keep, i), append(p.kept, columns[i].Name)
 		}
 		if columns[i].Name == p.number {
@@ -185,7 +187,11 @@ func (p *page) read() error {
 		if r.number < p.behind {
 			continue
 		}
-		if r.id, err = strconv.ParseInt(string(values[2]), 10, 64); err != nil {
+		id, digest, marked := bytes.Cut(values[2], []byte{' '})
+		if r.id, err = strconv.ParseInt(string(id), 10, 64); err == nil && marked {
+			r.digest, err = strconv.ParseInt(string(digest), 10, 64)
+		}
+		if err != nil {
 			return err
 		}
 		if p.taken != "" && r.id >= p.ahead {

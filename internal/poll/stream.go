@@ -56,6 +56,8 @@ type Options struct {
 	Marks string
 	// Key is needed where Cursor is the name of a share.
 	Key Key
+	// ID names the column with the id of the event, which tells rows with marks apart; may be nil.
+	ID Key
 	// Unmoved looks without taking: no lease, and the cursor stays where it is.
 	Unmoved bool
 	// LongMessage is the size above which a row is handed over as a Reader. Zero: none is.
@@ -101,7 +103,7 @@ type Stream struct {
 	patience  time.Duration // for an answer of the server; zero: there is no end
 	windows   int           // number of open windows
 	leaps     bool          // the next window keeps its distance
-	again     []int64       // rows with marks that another session has begun with
+	again     []taken       // rows with marks that another session has begun with
 	named     bool          // the cursor names those of the page
 	since     time.Time     // when another session found the row where this one began; zero: not known
 	looks     looks         // for rows with marks
@@ -169,6 +171,7 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 	if err != nil {
 		return nil, err
 	}
+	outbox.identify(def, opt.ID)
 	s.outbox, outbox.writes = outbox, !opt.Unmoved
 	s.page.oid, s.page.table, s.page.patience = def.OID, opt.Table, opt.Lease/2
 	s.page.number, outbox.most = outbox.number, min(opt.LongMessage, longRow)

@@ -45,6 +45,7 @@ type outbox struct {
 	tx      int16  // the place of the column tx; zero: the rows have marks
 	unique  bool   // two rows cannot have one number
 	marks   string // has the time when a row was published; empty: tx tells what is new
+	id      string // has the id of the event, for the digest of a row with a mark; empty: none does
 	ours    string // ends a condition: the row is of our share; empty: all are
 	writes  bool   // a look at the table may also write to the cursor
 
@@ -67,11 +68,13 @@ func (o *outbox) settings(within time.Duration) string {
 }
 
 // formSQL gives what formOf gives, as long as the table is the one that the session began with: it is logged, has had no
-// other name, and has the same column tx, which cannot be null. Else the session ends, and the next one says why.
+// other name, and has the same column tx, which cannot be null. A mark can be null, and has no default. Else the session ends, and the next one says why.
 func (o *outbox) formSQL() string {
 	tx := "0"
 	if o.tx != 0 {
 		tx = "(select attnum from pg_attribute where attrelid = c.oid and attname = 'tx' and attnotnull)"
+	} else if o.marks != "" {
+		tx = "(select 0 from pg_attribute a where attrelid = c.oid and attname = " + pg.QuoteLiteral(o.marks) + " and not attnotnull and not " + defaultSQL + ")"
 	}
 	return "coalesce((select concat_ws(' ', c.oid, (select xmin from pg_type where oid = c.reltype), (select xmin from pg_namespace where oid = c.relnamespace), " + tx +
 		") from pg_class c where c.relpersistence = 'p' and c.oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) + ")), '')"

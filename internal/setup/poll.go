@@ -159,6 +159,12 @@ func (opt Options) ofShare(name string) Options {
 // ours is what a table of ours has: a column seq.
 var ours = &poll.Outbox{Number: "seq"}
 
+// CheckMarked is an error where a table that is there cannot have its marks in this column.
+func CheckMarked(ctx context.Context, conn *pgx.Conn, t slot.Table, column string) error {
+	_, err := lacking(ctx, conn, t, column)
+	return err
+}
+
 // lacking looks what a table that is there has.
 func lacking(ctx context.Context, conn *pgx.Conn, t slot.Table, marks string) (*poll.Outbox, error) {
 	def, err := slot.FindTable(ctx, conn, t)

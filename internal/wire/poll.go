@@ -28,7 +28,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
-			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
+			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})
@@ -70,17 +70,31 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 // KeyOf names the column that gives the records of a polled table their key.
 func KeyOf(cfg *config.Config) poll.Key {
 	return func(def *slot.Definition) string {
-		mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
-		if err != nil {
-			return ""
-		}
-		plan, err := mapper.Compile(relay.RelationOf(def), 0)
-		if err != nil {
-			return ""
-		}
-		_, _, key := plan.LookupColumns()
+		_, key := polledColumns(cfg, def)
 		return key
 	}
+}
+
+// idOf names the column that gives its events their id.
+func idOf(cfg *config.Config) poll.Key {
+	return func(def *slot.Definition) string {
+		id, _ := polledColumns(cfg, def)
+		return id
+	}
+}
+
+// polledColumns are empty where the table makes no events.
+func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
+	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
+	if err != nil {
+		return "", ""
+	}
+	plan, err := mapper.Compile(relay.RelationOf(def), 0)
+	if err != nil {
+		return "", ""
+	}
+	id, _, key = plan.LookupColumns()
+	return id, key
 }
 
 // timeline is that of the server of the session; zero: it does not tell.
