@@ -92,8 +92,10 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	})
 }
 
+var errNothingSelected = errors.New("no such event is refused")
+
 func (r *quarantineRun) nothingSelected() error {
-	return &cli.Exit{Code: cli.Findings, Err: errors.New("no such event is refused"), HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; one that a relay was publishing when it ended is there again when a relay has started`}
+	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; one that a relay was publishing when it ended is there again when a relay has started`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this

@@ -128,7 +128,21 @@ func (r *quarantineRun) inShares(ctx context.Context, do func() error) error {
 	if len(shares) > 1 && (r.cmd.Flags().Changed("key") || r.flags.payload != "") {
 		return cli.UsageError("--key and --payload are for one event", "name its number alone")
 	}
-	return r.app.inShares(shares, do)
+	return r.app.inShares(shares, inAnyOf(len(shares), do))
+}
+
+// inAnyOf is do for so many shares, where it is enough that one of them has selected events. Those of another one may have left the
+// quarantine while the command was at work.
+func inAnyOf(shares int, do func() error) func() error {
+	return func() error {
+		err := do()
+		if errors.Is(err, errNothingSelected) {
+			if shares--; shares > 0 {
+				return nil
+			}
+		}
+		return err
+	}
 }
 
 // recoverShares gives gaps up in the shares that have them.
