@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -52,13 +53,17 @@ func Unfinished(ctx context.Context, conn *pgx.Conn, name string) (other string,
 	return other, noStore(err)
 }
 
-// CreateWorkers makes the table by which instances know of each other, so that each takes its part of the shares. Nothing
-// depends on it but that: the lease of a share decides who publishes it.
+// CreateWorkers makes the table by which instances know of each other, so that each takes its part of the shares, and
+// so that status can tell why one does not publish. The lease of a share decides who publishes it.
 const CreateWorkers = `create table if not exists walpost.poll_worker (
   source   text not null,
   instance text not null,
   since    timestamptz not null default now(),
   seen_at  timestamptz not null default now(),
+  host     text not null default '',
+  topic    text not null default '',
+  excluded boolean not null default false,
+  troubles text not null default '',
   primary key (source, instance)
 ) with (fillfactor = 50)`
 
@@ -70,31 +75,86 @@ func GrantWorkers(role string) string {
 // WorkerSilence is how long an instance counts as there after it has said so. It is shorter than a lease.
 const WorkerSilence = 5 * time.Second
 
+// Worker is what an instance says of itself.
+type Worker struct {
+	Instance string
+	Host     string
+	Topic    string             // its template
+	Excluded bool               // it takes no share, because it has seen a rival
+	Troubles map[string]Trouble // by share
+}
+
+// Trouble is why the relay of a share is not ready.
+type Trouble struct {
+	Reason string `json:"reason"`
+	Detail string `json:"detail"`
+	Hint   string `json:"hint"`
+}
+
 // Workers is what one instance knows of all.
 type Workers struct {
-	Count  int      // instances that are there
+	Count  int      // instances that divide the shares
 	Place  int      // how many of them came before this one
 	Owners []string // who has the lease of each share; empty: nobody
+	// Rival is an instance that takes shares with another topic template, and did so first. Its Instance is empty where there is none.
+	Rival Worker
 }
 
 const attendSQL = `
 with gone as (delete from walpost.poll_worker where source = $1 and instance <> $2 and seen_at < now() - interval '1 hour'),
-we as (insert into walpost.poll_worker (source, instance) values ($1, $2) on conflict (source, instance) do update set seen_at = now() returning since)
-select count(*) + 1, count(*) filter (where (w.since, w.instance) < (we.since, $2)),
+we as (insert into walpost.poll_worker (source, instance, host, topic, excluded, troubles) values ($1, $2, $5, $6, $7::boolean, $8)
+       on conflict (source, instance) do update set seen_at = now(), excluded = $7::boolean, troubles = $8 returning since),
+others as (select w.instance, w.host, w.topic, (w.since, w.instance) < (we.since, $2) as older from walpost.poll_worker w, we
+            where w.source = $1 and w.instance <> $2 and not w.excluded and abs(extract(epoch from now() - w.seen_at)) < $4::integer)
+select count(*) + 1, count(*) filter (where older),
        array(select coalesce((select owner from walpost.poll_cursor where source = name and ` + Leased + `), '')
-               from unnest($3::text[]) with ordinality s (name, place) order by place)
-  from walpost.poll_worker w, we
- where w.source = $1 and w.instance <> $2 and abs(extract(epoch from now() - w.seen_at)) < $4::integer`
+               from unnest($3::text[]) with ordinality s (name, place) order by place),
+       (select array[instance, host, topic] from others where topic <> $6 and (older or $7::boolean) order by instance limit 1)
+  from others where topic = $6`
 
 // Attend says that an instance is there. The first of the shares names those that work together.
-func Attend(ctx context.Context, conn *pgx.Conn, shares []string, instance string) (w Workers, err error) {
+func Attend(ctx context.Context, conn *pgx.Conn, shares []string, we Worker) (w Workers, err error) {
+	troubles, _ := json.Marshal(we.Troubles) // of strings alone
+	var rival []string
 	err = pg.InTransaction(ctx, conn, func() error {
-		return conn.QueryRow(ctx, attendSQL, shares[0], instance, shares, int(WorkerSilence.Seconds())).Scan(&w.Count, &w.Place, &w.Owners)
+		return conn.QueryRow(ctx, attendSQL, shares[0], we.Instance, shares, int(WorkerSilence.Seconds()), ascii(we.Host), we.Topic, we.Excluded, ascii(string(troubles))).
+			Scan(&w.Count, &w.Place, &w.Owners, &rival)
 	})
+	if len(rival) == 3 {
+		w.Rival = Worker{Instance: rival[0], Host: rival[1], Topic: rival[2]}
+	}
 	if err == nil && (w.Count < 1 || len(w.Owners) != len(shares)) {
 		err = pg.WrongAnswer()
 	}
 	return w, err
+}
+
+// ascii gives a text that a database of any encoding takes.
+func ascii(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, text)
+}
+
+// ReadWorker gives the host of an instance, and the troubles that it has told last.
+func ReadWorker(ctx context.Context, conn *pgx.Conn, instance string) (w Worker, err error) {
+	var troubles []byte
+	if err = conn.QueryRow(ctx, "select instance, host, troubles from walpost.poll_worker where instance = $1", instance).Scan(&w.Instance, &w.Host, &troubles); err != nil {
+		return w, err
+	}
+	err = json.Unmarshal(troubles, &w.Troubles)
+	return w, err
+}
+
+// Name tells an operator which instance it is.
+func (w Worker) Name() string {
+	if w.Host == "" {
+		return "instance " + w.Instance
+	}
+	return "instance " + w.Instance + " on " + w.Host
 }
 
 // Depart says that it is not there any more.

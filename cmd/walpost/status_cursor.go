@@ -74,6 +74,7 @@ type cursorView struct {
 	cfg         *config.Config
 	at          time.Time          // by PostgreSQL's clock
 	cursor      *checkpoint.Cursor // nil: there is none
+	owner       checkpoint.Worker  // has the lease; only one with shares tells more than its id
 	waiting     int
 	since       time.Time // the oldest of them
 	quarantine  *checkpoint.QuarantineSummary
@@ -128,6 +129,9 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 		return setupExit(pg.Describe(err))
 	}
 	if v.cursor != nil {
+		if _, _, of := checkpoint.ShareOf(name); of > 1 {
+			v.owner, _ = checkpoint.ReadWorker(ctx, conn, v.cursor.Owner) // without it, events that wait for long tell of a trouble
+		}
 		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting); err != nil {
 			return setupExit(err)
 		}
@@ -174,12 +178,16 @@ func (v *cursorView) problems() (list problems) {
 			Kind: slot.ErrTable, Text: fmt.Sprintf("there is no cursor %q", v.cfg.Postgres.Slot), HintText: `run "walpost init --source poll", which makes it`,
 		})
 	}
+	owner := v.owner
+	owner.Instance = c.Owner
 	if !c.Held {
 		list = append(list, &problem{text: "no relay has the lease of the cursor: nothing is published", hint: `start "walpost run --source poll"; if it runs, its log says why it does not poll`, passes: true})
+	} else if t, told := owner.Troubles[v.cfg.Postgres.Slot]; told && (v.live == nil || !v.live.streaming) {
+		list = append(list, &problem{text: owner.Name() + " has the lease, and is not ready: " + t.Detail, hint: t.Hint, passes: slices.Contains(explainedReasons, t.Reason)})
 	} else if !v.since.IsZero() && v.at.Sub(v.since) > longWait && (v.live == nil || !v.live.streaming) {
 		list = append(list, &problem{
 			text: "events wait, the oldest since " + v.since.UTC().Format(time.RFC3339),
-			hint: "ask the relay that has the lease why, instance " + c.Owner + `: "walpost status" tells it on that machine, and so does its log`, passes: true,
+			hint: "ask the relay that has the lease why, " + owner.Name() + `: "walpost status" tells it on that machine, and so does its log`, passes: true,
 		})
 	}
 	if v.gapsDenied != nil {

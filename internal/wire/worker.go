@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +31,8 @@ const (
 	// keptFor, that one gets another chance.
 	orphanAfter = 5 * time.Second
 	keptFor     = time.Minute
+	// troubleAfter is how long a relay may be unready before its worker tells why. Each one is unready when it starts.
+	troubleAfter = 5 * time.Second
 )
 
 // OfShare is the configuration of the relay of one share, whose name is one of checkpoint.Shares.
@@ -43,13 +47,17 @@ type worker struct {
 	opt      Options
 	at       *pgx.ConnConfig
 	instance string
+	host     string
 	started  time.Time
 	names    []string
 	shares   []*share
 	begun    atomic.Bool // the first relays were started, if any are wanted
+	// excluded says why this instance takes no share; nil: it takes them.
+	excluded atomic.Pointer[checkpoint.Trouble]
 
 	conn     *pgx.Conn // nil: there is none
 	attended time.Time // when the server has answered last
+	alone    time.Time // since when each answer was without a rival; zero: the last one was not
 	warned   bool
 }
 
@@ -65,11 +73,13 @@ type share struct {
 	wanted bool
 	free   time.Time // since when nobody has the lease; zero: somebody has
 	kept   time.Time // until then it is wanted, though it is another worker's turn
+	fine   time.Time // when its relay had no trouble last
 }
 
 func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 	cfg := opt.Config
 	w := &worker{opt: opt, at: at, instance: newInstanceID(), started: time.Now(), names: checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)}
+	w.host, _ = os.Hostname() // it is only shown
 	snapshots := make(map[string]func() relay.Snapshot)
 	var first *metrics.Metrics
 	for _, name := range w.names {
@@ -163,7 +173,12 @@ func (w *worker) run(intake, hard context.Context) (err error) {
 func (w *worker) attend(ctx context.Context) {
 	workers, err := w.ask(ctx)
 	now := time.Now()
+	w.admit(now, workers.Rival, err == nil)
 	switch {
+	case w.excluded.Load() != nil:
+		for _, s := range w.shares {
+			s.wanted, s.free, s.kept = false, time.Time{}, time.Time{}
+		}
 	case err == nil:
 		w.attended, w.warned = now, false
 		for i, s := range w.shares {
@@ -180,11 +195,50 @@ func (w *worker) attend(ctx context.Context) {
 				hint = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
 			case "42P01", "3F000":
 				hint = `run "walpost init", which makes walpost.poll_worker`
+			case "42703":
+				hint = `columns are missing: drop table walpost.poll_worker, run "walpost init", and grant the rights on it again`
 			}
 			w.opt.Log.Warn("the other instances are not known: this one takes each share that is free", zap.Error(pg.Describe(err)), zap.String("hint", hint))
 		}
 		w.warned = true
 	}
+}
+
+// admit excludes this instance while a rival publishes. A share that moved between the two would have the events of one aggregate in two
+// topics, and in no order. The rival counts as gone after some time of answers without it: after an outage, it may just be slower.
+func (w *worker) admit(now time.Time, rival checkpoint.Worker, answered bool) {
+	switch {
+	case !answered:
+		w.alone = time.Time{}
+	case rival.Instance != "":
+		w.alone = time.Time{}
+		why := &checkpoint.Trouble{
+			Reason: "other_template",
+			Detail: fmt.Sprintf("this instance has the topic template %s, and %s publishes with %s", w.opt.Config.Topic, rival.Name(), rival.Topic),
+			Hint:   "if this instance is wrong, stop it and correct its topic; to change the template, stop all instances that have the other one: this one takes over then",
+		}
+		if w.excluded.Swap(why) == nil {
+			w.opt.Log.Error("this instance takes no share", zap.String("error", why.Detail), zap.String("hint", why.Hint))
+		}
+	case w.alone.IsZero():
+		w.alone = now
+	case now.Sub(w.alone) >= checkpoint.WorkerSilence && w.excluded.Swap(nil) != nil:
+		w.opt.Log.Warn("no instance with another topic template publishes any more: this one takes shares", zap.String("topic", w.opt.Config.Topic))
+	}
+}
+
+// troubles are what status cannot see on another machine. A gap is in the database.
+func (w *worker) troubles(now time.Time) map[string]checkpoint.Trouble {
+	all := make(map[string]checkpoint.Trouble)
+	for _, s := range w.shares {
+		switch is := w.snapshotOf(s); {
+		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == relay.WaitingForSlot, is.Reason == "", is.Reason == "gap":
+			s.fine = now
+		case now.Sub(s.fine) >= troubleAfter:
+			all[s.name] = checkpoint.Trouble{Reason: is.Reason, Detail: cmp.Or(is.Detail, is.Reason), Hint: is.Hint}
+		}
+	}
+	return all
 }
 
 // decide says whether the share is wanted. turn says that it is this worker's turn, and owner is who has the lease.
@@ -211,7 +265,8 @@ func (w *worker) ask(ctx context.Context) (workers checkpoint.Workers, err error
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpoint.WorkerSilence)
 	defer cancel()
-	if workers, err = checkpoint.Attend(ctx, w.conn, w.names, w.instance); err != nil {
+	we := checkpoint.Worker{Instance: w.instance, Host: w.host, Topic: w.opt.Config.Topic, Excluded: w.excluded.Load() != nil, Troubles: w.troubles(time.Now())}
+	if workers, err = checkpoint.Attend(ctx, w.conn, w.names, we); err != nil {
 		_ = w.conn.Close(ctx)
 		w.conn = nil
 	}
@@ -235,7 +290,9 @@ func (w *worker) snapshotOf(s *share) relay.Snapshot {
 		return r.Snapshot()
 	}
 	idle := relay.Snapshot{At: time.Now(), StartedAt: w.started, Since: w.started, Instance: w.instance, SlotName: s.name, State: relay.Starting}
-	if w.begun.Load() {
+	if why := w.excluded.Load(); why != nil {
+		idle.State, idle.Reason, idle.Detail, idle.Hint = relay.Holding, why.Reason, why.Detail, why.Hint
+	} else if w.begun.Load() {
 		idle.State, idle.Reason, idle.StandbyReady = relay.WaitingForSlot, string(relay.WaitingForSlot), true
 		idle.Detail, idle.Hint = "it is the turn of another instance", "nothing is to be done: this instance takes over when that one ends"
 	}
@@ -250,18 +307,22 @@ func (w *worker) snapshot() relay.Snapshot {
 		if r == nil || s.leaving.Load() {
 			continue
 		}
-		now, bad := r.Snapshot(), 1
-		switch {
-		case !now.StandbyReady:
-			bad = 3
-		case !now.Ready:
-			bad = 2
-		}
-		if bad > rank {
-			worst, rank = now, bad
+		if now := r.Snapshot(); weight(now) > rank {
+			worst, rank = now, weight(now)
 		}
 	}
 	return worst
+}
+
+// weight says which share speaks for the instance. One that another instance still publishes weighs least: it is no fault of this one.
+func weight(s relay.Snapshot) int {
+	switch {
+	case !s.StandbyReady:
+		return 3
+	case s.Ready:
+		return 2
+	}
+	return 1
 }
 
 func (w *worker) live() (err error) {

@@ -3,6 +3,12 @@ package wire
 import (
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/relay"
 )
 
 // TestShareWithoutALease: the worker whose turn it is cannot take the share. Another one takes it, and offers it again later.
@@ -27,6 +33,39 @@ func TestShareWithoutALease(t *testing.T) {
 	} {
 		if s.decide(start.Add(step.at), step.turn, step.owner, "we"); s.wanted != step.wanted {
 			t.Errorf("%+v: wanted is %t", step, s.wanted)
+		}
+	}
+}
+
+// TestShareThatSpeaks: an instance that publishes one share is ready, though it waits for the lease of another one.
+func TestShareThatSpeaks(t *testing.T) {
+	t.Parallel()
+	waits, publishes, fails := relay.Snapshot{StandbyReady: true}, relay.Snapshot{Ready: true, StandbyReady: true}, relay.Snapshot{}
+	if weight(waits) <= 0 || weight(publishes) <= weight(waits) || weight(fails) <= weight(publishes) {
+		t.Errorf("waits %d, publishes %d, fails %d", weight(waits), weight(publishes), weight(fails))
+	}
+}
+
+// TestExcludedThroughAnOutage: an instance with another template does not take the silence of the server for the end of its rival.
+func TestExcludedThroughAnOutage(t *testing.T) {
+	t.Parallel()
+	w, start := &worker{opt: Options{Config: &config.Config{}, Log: zap.NewNop()}}, time.Now()
+	for _, step := range []struct {
+		at                 time.Duration
+		rival              string
+		answered, excluded bool
+	}{
+		{0, "", true, false},
+		{time.Second, "other", true, true},
+		{2 * time.Second, "", true, true},
+		{time.Minute, "", false, true},
+		{2 * time.Minute, "", true, true},
+		{2*time.Minute + time.Second, "", true, true},
+		{2*time.Minute + checkpoint.WorkerSilence, "", true, false},
+	} {
+		w.admit(start.Add(step.at), checkpoint.Worker{Instance: step.rival}, step.answered)
+		if excluded := w.excluded.Load() != nil; excluded != step.excluded {
+			t.Errorf("%+v: excluded is %t", step, excluded)
 		}
 	}
 }

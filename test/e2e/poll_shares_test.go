@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -122,6 +123,52 @@ func TestShares(t *testing.T) {
 	o.awaitCount("order", written)
 	last.stop()
 	o.inOrder("order", written)
+}
+
+// TestSharesOfAnotherTemplate: an instance with another topic template gets no share, until all with the first one have ended. That
+// also holds beside one that came later.
+func TestSharesOfAnotherTemplate(t *testing.T) {
+	t.Parallel()
+	o := newMarkedOutbox(t)
+	o.createTopic("new.order")
+	o.must(inShares(2, "init")...)
+	first := o.start(inShares(2)...)
+	o.awaitOwners(1)
+	other := o.start(inShares(2, "--topic", o.topic("new.<aggregate_type>"))...)
+	other.awaitSaid("this instance takes no share")
+	other.await("its reason", func(s admin.Status) bool { return !s.StandbyReady && s.State == "holding" })
+	later := o.start(inShares(2)...)
+	o.awaitOwners(2)
+	first.stop()
+	o.awaitOwners(1)
+	o.insertMany("order", 1, 100, 17)
+	o.awaitMarks()
+	o.inOrder("order", 100)
+	if _, stderr, code := o.run(inShares(2, "status", "--admin-listen", other.Admin())...); code != 3 || !strings.Contains(stderr, "to change the template") {
+		t.Errorf("status: exit %d\n%s", code, stderr)
+	}
+	later.stop()
+	o.insertMany("order", 101, 10, 17)
+	o.awaitCount("new.order", 10)
+}
+
+// TestShareThatIsNotPublished: status tells on any machine why the owner of a share does not publish.
+func TestShareThatIsNotPublished(t *testing.T) {
+	t.Parallel()
+	o := newMarkedOutbox(t)
+	o.must(inShares(2, "init")...)
+	wrong := *o
+	wrong.brokers = []string{"127.0.0.1:1"}
+	wrong.start(inShares(2)...)
+	host, err := os.Hostname()
+	must.OK(t, err)
+	testkit.Await(t, "status to name the host and the cause", func() bool {
+		if !query[bool](o, "select exists (select from walpost.poll_worker where troubles <> '{}')") {
+			return false
+		}
+		_, stderr, code := o.run(inShares(2, "status")...)
+		return code == 3 && strings.Contains(stderr, " on "+host+" has the lease, and is not ready: ") && strings.Contains(stderr, "127.0.0.1:1")
+	})
 }
 
 // TestAnotherNumberOfShares: the number does not change beside the old cursors, nor while events are in quarantine, or a gap is open.
