@@ -152,6 +152,22 @@ func TestSharesOfAnotherTemplate(t *testing.T) {
 	o.awaitCount("new.order", 10)
 }
 
+// TestReadyBesideAKeptShare: after an outage, another instance may keep a share whose turn is here. This one publishes the rest, and is ready.
+func TestReadyBesideAKeptShare(t *testing.T) {
+	t.Parallel()
+	o := newMarkedOutbox(t)
+	o.must(inShares(2, "init")...)
+	keep := func() {
+		o.exec("update walpost.poll_cursor set owner = 'other', lease_until = now() + interval '10 seconds' where source like '%.2of2'")
+	}
+	keep()
+	r := o.start(inShares(2)...)
+	r.await("readiness", func(s admin.Status) bool {
+		keep()
+		return s.Ready && strings.Contains(r.logText(), "waiting for the slot")
+	})
+}
+
 // TestShareThatIsNotPublished: status tells on any machine why the owner of a share does not publish.
 func TestShareThatIsNotPublished(t *testing.T) {
 	t.Parallel()
