@@ -272,7 +272,7 @@ func (s *Store) withSyncCommit(ctx context.Context, conn *pgx.Conn, f func(conte
 	if conn.PgConn().TxStatus() == 'T' { // of pg.InTransaction, which is everywhere
 		return f(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, syncPatience)
+	ctx, cancel := context.WithTimeout(pg.OnWait(ctx, s.heldBack), syncPatience)
 	defer cancel()
 	if _, err := conn.Exec(ctx, syncCommit, s.slot); err != nil {
 		return err
@@ -280,6 +280,7 @@ func (s *Store) withSyncCommit(ctx context.Context, conn *pgx.Conn, f func(conte
 	if err := f(ctx); err != nil {
 		return err
 	}
+	s.held.Store(nil)
 	_, err := conn.Exec(ctx, "set synchronous_commit = local")
 	return err
 }
@@ -295,6 +296,7 @@ type Store struct {
 	slot        string
 	application string
 	polls       bool // see FollowCursor
+	held        atomic.Pointer[held]
 
 	mu        sync.Mutex
 	conn      *pgx.Conn
@@ -567,10 +569,10 @@ func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) e
 	defer s.mu.Unlock()
 	err := s.connect(ctx)
 	if err != nil {
-		return err
+		return s.explained(err)
 	}
 	if pg.IsPooled(s.at) {
-		err = pg.InTransaction(ctx, s.conn, func() error { return f(s.conn) })
+		err = pg.InTransaction(pg.OnWait(ctx, s.heldBack), s.conn, func() error { return f(s.conn) })
 	} else {
 		err = f(s.conn)
 	}
@@ -584,7 +586,7 @@ func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) e
 		return &unusableError{fmt.Errorf("%s: %w", doing, err), usableHint(err, s.at.User)}
 	}
 	s.close(context.WithoutCancel(ctx))
-	return fmt.Errorf("%s: %w", doing, pg.Describe(err))
+	return fmt.Errorf("%s: %w", doing, s.explained(pg.Describe(err)))
 }
 
 func (s *Store) connect(ctx context.Context) error {

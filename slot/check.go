@@ -44,7 +44,7 @@ func CheckSlot(info *Info, database string) error {
 			fmt.Sprintf(`if you mean %[1]q, name it in --dsn. If another service uses it, choose another name with --slot: all databases of a server share the names of slots. `+
 				`If this database has taken its place, as after a restore or ALTER DATABASE RENAME: `+
 				`"walpost drain" with %[1]q in --dsn publishes what still waits there; "walpost init --slot NAME" makes a slot for this one, and the relay gets the same --slot; `+
-				`then "walpost slot drop" with %[1]q in --dsn, because the old slot holds WAL`, info.Database))
+				`then "walpost slot drop --reason WHY" with %[1]q in --dsn, because the old slot holds WAL`, info.Database))
 	case info.TwoPhase:
 		return unfit("decodes prepared transactions (two_phase), which would come before they are committed", another)
 	case info.InRecovery && info.Synced != nil && *info.Synced:

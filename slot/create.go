@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -168,6 +169,12 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		full := noFreeSlot(used, limit, nil)
 		full.SQLState = pe.Code
 		return full
+	case "55000":
+		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
+			e.Err = nil
+			e.Text = doing + `: a standby decodes only if wal_level is "logical" on its primary, too`
+			e.HintText = "on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up"
+		}
 	case "55P03", "57014":
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for transactions that were open before", doing, opt.Wait)
@@ -178,6 +185,10 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if oldest, err := oldestTransaction(ctx, conn, 0); err == nil && oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
 			e.HintText = oldest.hint()
+		}
+		if opt.Standby && paused(ctx, conn) {
+			lags := Lagging(ctx, conn)
+			e.Text, e.HintText = doing+": "+lags.Text, lags.HintText+"; and run it again"
 		}
 	}
 	return e

@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // Standstill is a standby that stays where it is, though its primary is elsewhere: what is
@@ -29,6 +31,20 @@ func (s *Standstill) Hint() string {
 		return "its replay is paused; on that server: select pg_wal_replay_resume()"
 	}
 	return "the log of that server says why: primary_conninfo there must lead to the primary; where it cannot follow a new primary, make it anew from that one"
+}
+
+// Lagging says why a standby has not replayed what a new slot needs.
+func Lagging(ctx context.Context, standby *pgx.Conn) *pg.Error {
+	s := Standstill{Paused: paused(ctx, standby)}
+	return &pg.Error{
+		Text:     fmt.Sprintf("the slot is made when the standby at %s has replayed what its primary has written", standby.PgConn().Conn().RemoteAddr()),
+		HintText: s.Hint(),
+	}
+}
+
+// paused is false where the standby does not tell.
+func paused(ctx context.Context, standby *pgx.Conn) (is bool) {
+	return standby.QueryRow(ctx, "select pg_is_wal_replay_paused()").Scan(&is) == nil && is
 }
 
 // Follow notes how far the primary is that a standby follows: the lag is counted from there.

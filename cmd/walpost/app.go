@@ -31,6 +31,7 @@ type app struct {
 
 	output string // outputTable or outputJSON
 	warned bool   // load has said the warnings
+	waits  *waits
 
 	given   *given         // nil before load
 	running *wire.Instance // the relay that a command runs itself; nil: none
@@ -74,9 +75,13 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 
 // logger writes to stderr, in the form that the configuration asks for.
 func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
-	return logging.New(logging.Options{
+	log, err := logging.New(logging.Options{
 		Writer: a.stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.stderr), CompleteHint: a.given.withFlags,
 	})
+	if err == nil {
+		a.waits.logTo(log)
+	}
+	return log, err
 }
 
 // json says whether the result is for a program.

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -117,11 +116,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) problems {
-	if own := r.app.running; own != nil {
-		status := admin.StatusFrom(own.Snapshot(), r.app.given.withFlags)
-		return liveFrom(&status).problems()
-	}
-	if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil {
+	if live := r.app.askRelay(ctx, r.cfg, r.info); live != nil {
 		return live.problems()
 	}
 	return nil

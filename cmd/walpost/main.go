@@ -23,10 +23,10 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, logging.Scrub, nil)
 		return cli.Usage
 	}
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile}
+	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
-	err := root.ExecuteContext(pg.CheckingOwners(ctx, true))
+	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
 	cli.PrintError(stderr, err, logging.Scrub, a.withFlags)
 	return cli.ExitCode(err)
 }

@@ -414,10 +414,17 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 	defer tick.Stop()
 	p := cli.NewProgress(r.app.stderr, nil)
 	defer p.End()
-	for {
+	var held error
+	for asked := time.Now(); ; {
 		said, done, err := r.progress(ctx, p)
 		if err != nil || done {
 			return said, err
+		}
+		if time.Since(asked) > pg.LongWait {
+			held, asked = r.held(ctx), time.Now()
+		}
+		if held != nil {
+			said = held.Error() + "; " + r.app.withFlags(cli.Hint(held))
 		}
 		p.Note(said)
 		select {
@@ -431,6 +438,22 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			}
 		}
 	}
+}
+
+// held names a standby for which the relay waits; nil: there is none, or the relay cannot be asked.
+func (r *recovering) held(ctx context.Context) error {
+	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+	if err != nil {
+		return nil
+	}
+	live := r.app.askRelay(ctx, r.cfg, info)
+	if live == nil || !slices.Contains([]string{"standby_missing", "standby_behind"}, text(live.Reason)) {
+		return nil
+	}
+	if list := live.problems(); len(list) > 0 {
+		return list[0]
+	}
+	return nil
 }
 
 // olderText says why a refill that was requested has not begun.

@@ -128,6 +128,7 @@ type statusView struct {
 	kafkaOnly      checkpoint.KafkaOnlySummary
 	reused         error // a sequence gives the ids of lost events once more
 	standbys       []slot.OnStandby
+	noStandby      *pg.Error // the primary lacks a synchronous standby
 	walInput       guard.Input
 	wal            guard.Verdict
 	live           *liveStatus             // nil: no instance answered
@@ -154,6 +155,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if !s.info.Exists {
 		s.noSource = a.forgottenSource(ctx, conn, c)
 	}
+	s.noStandby = pg.MissingStandbys(ctx, conn)
 	s.lookAtPrimary(ctx, cfg, name)
 	s.at = s.info.ServerTime.UTC()
 	if s.slotErr = slot.CheckSlot(s.info, cfg.Database); c.Messages() {
@@ -280,6 +282,13 @@ func (s *statusView) problems() problems {
 	var list problems
 	if s.unreachable != nil {
 		return knownWithout(s.unreachable, s.gaps, s.kafkaOnly, s.live)
+	}
+	// A standby that is away comes first: no other hint helps until it is back.
+	if s.noStandby != nil {
+		list = append(list, &problem{s.noStandby.Text, s.noStandby.HintText, true})
+	}
+	if s.live != nil && text(s.live.Reason) == "standby_missing" {
+		list = s.live.addTo(list)
 	}
 	if s.noSource != nil { // the slot may be lost all the same, so the rest is told, too
 		list = append(list, s.noSource)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
@@ -97,6 +98,15 @@ func fetchLive(ctx context.Context, listen string, info *slot.Info) *liveStatus 
 		return liveFrom(s)
 	}
 	return nil
+}
+
+// askRelay is fetchLive for a command that may run the relay itself.
+func (a *app) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info) *liveStatus {
+	if a.running != nil {
+		status := admin.StatusFrom(a.running.Snapshot(), a.given.withFlags)
+		return liveFrom(&status)
+	}
+	return fetchLive(ctx, cfg.Admin.Listen, info)
 }
 
 // relays says whether an instance speaks of the slot that PostgreSQL shows here.

@@ -27,7 +27,7 @@ func newReportStandby(s *slot.OnStandby) reportStandby {
 }
 
 // lookAtPrimary counts the lag of a slot on a standby from the end of the primary's WAL, where the DSN
-// names both.
+// names both. It also looks whether the primary has its synchronous standbys.
 func (s *statusView) lookAtPrimary(ctx context.Context, cfg *pgx.ConnConfig, name string) {
 	if !s.info.InRecovery {
 		return
@@ -37,6 +37,7 @@ func (s *statusView) lookAtPrimary(ctx context.Context, cfg *pgx.ConnConfig, nam
 		return
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	s.noStandby = pg.MissingStandbys(ctx, conn)
 	if end, _, err := slot.Ended(ctx, conn); err == nil {
 		s.info.Follow(end)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,14 +29,15 @@ select l.relation::regclass::text, coalesce(l.pid, 0)::text, coalesce(a.usename:
  order by a.xact_start limit 3`
 
 // locks is a tracer that has the server's error say who has locked what. By then the statement
-// does not wait any more, so pg_blocking_pids would be empty.
+// does not wait any more, so pg_blocking_pids would be empty. It also watches commits that take long: see OnWait.
 type locks struct{}
 
-func (locks) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	return ctx
+func (locks) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	return watch(ctx, conn, data.SQL)
 }
 
 func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
+	unwatch(ctx)
 	pe, ok := errors.AsType[*pgconn.PgError](data.Err)
 	if !ok || pe.Code != lockNotAvailable {
 		return
@@ -52,19 +52,12 @@ const endPrepared = "ask the application's transaction manager: if it has commit
 
 // locked asks on a connection of its own: the other one may be in a transaction that failed.
 func locked(ctx context.Context, cfg *pgconn.Config) (who, hint string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	conn, err := pgconn.ConnectConfig(ctx, cfg)
-	if err != nil {
-		return "", ""
-	}
-	defer func() { _ = conn.Close(ctx) }()
-	result := conn.ExecParams(ctx, lockedSQL, nil, nil, nil, nil).Read()
-	if result.Err != nil || len(result.Rows) == 0 || Columns(6, result.Rows...) != nil {
+	rows := askAside(ctx, cfg, 6, lockedSQL)
+	if len(rows) == 0 {
 		return "", ""
 	}
 	var list, ends []string
-	for _, row := range result.Rows {
+	for _, row := range rows {
 		table, pid, user, application, age, query := string(row[0]), string(row[1]), string(row[2]), string(row[3]), string(row[4]), string(row[5])
 		if pid == "0" {
 			list = append(list, table+" is locked by a prepared transaction")

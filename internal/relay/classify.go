@@ -99,6 +99,8 @@ func classify(err error) kind {
 		return kind{reconnect, Holding, "registry_unreachable", false}
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
 		return kind{hold, Holding, "mapping", false}
+	case errors.Is(err, pg.ErrNoStandby):
+		return kind{reconnect, Holding, standbyMissing, false}
 	case pg.IsLocked(err):
 		return kind{reconnect, Holding, "table_locked", false}
 	case slot.IsPassing(err):

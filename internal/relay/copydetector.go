@@ -125,5 +125,5 @@ func (e *elsewhereError) Error() string { return e.text }
 // Hint says what to do.
 func (e *elsewhereError) Hint() string {
 	return fmt.Sprintf("if this database is the copy: %s, and give it topics of its own; if it is the original: stop the other relay, and %s",
-		`"walpost init --copy"`, `"walpost init --original"`)
+		`"walpost init --copy" (add --reason WHY if it has an open gap or events in quarantine: it never publishes those)`, `"walpost init --original"`)
 }

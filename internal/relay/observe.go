@@ -3,6 +3,7 @@ package relay
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -27,6 +28,8 @@ const (
 	onlyPrinted = "only_printed"
 	// anotherProgram is the reason when a program has the slot that is no walpost.
 	anotherProgram = "another_program"
+	// standbyMissing is the reason when the server waits for a standby.
+	standbyMissing = "standby_missing"
 	// stuck is how long a passing fault of Kafka may last, with events pending,
 	// before it is shown as the reason for standing still.
 	stuck = 5 * time.Second
@@ -44,7 +47,7 @@ func (r *Relay) Snapshot() Snapshot {
 
 	stream, confirmed := r.confirmer.current()
 	broken := r.confirmer.publicationError()
-	var heldBack error
+	var heldBack, commitWaits error
 	s := Snapshot{
 		At: now, Instance: r.opt.Instance, SlotName: r.opt.SlotName,
 		SlotStreaming: stream != nil, blocked: r.pump.blocked.Load(), LowWater: r.tracker.Mark(), Confirmed: confirmed,
@@ -68,6 +71,9 @@ func (r *Relay) Snapshot() Snapshot {
 	}
 	if h, ok := stream.(interface{ HeldBack() error }); ok {
 		heldBack = h.HeldBack()
+	}
+	if h, ok := r.opt.Store.(interface{ HeldBack() error }); ok {
+		commitWaits = h.HeldBack()
 	}
 	if observed.Published != nil || observed.PublicationErr != nil {
 		ok := observed.PublicationErr == nil && broken == nil
@@ -93,10 +99,7 @@ func (r *Relay) Snapshot() Snapshot {
 	s.PublishedSec = t.rate(now, s.EventsPublished)
 	s.findPoison(r, t)
 	s.judge(now, t, events, r.recovery.mustRecover())
-	if heldBack != nil && s.Ready {
-		s.Ready, s.StandbyReady, s.Reason = false, false, "standby_missing"
-		s.explain(heldBack)
-	}
+	s.waitsForStandby(heldBack, commitWaits)
 	if (s.Ready || s.Reason == "gap") && r.opt.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.CommitsElsewhere(); err != nil {
 			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason
@@ -111,6 +114,20 @@ func (r *Relay) Snapshot() Snapshot {
 		s.Detail, s.Hint = s.Quarantine.String(), `"walpost status" names the command that mends each reason`
 	}
 	return s
+}
+
+// waitsForStandby names a standby that stops delivery. That comes before a gap, which says that events flow. While
+// a commit of the relay waits, it also comes before the reasons that only follow from this wait.
+func (s *Snapshot) waitsForStandby(stream, commit error) {
+	why := stream
+	if commit != nil {
+		why = commit
+	}
+	follows := commit != nil && s.State != WaitingForSlot && slices.Contains([]string{"", "recovering", "postgres_unreachable"}, s.Reason)
+	if why != nil && (s.Ready || s.Reason == "gap" || follows) {
+		s.Ready, s.StandbyReady, s.Reason = false, false, standbyMissing
+		s.explain(why)
+	}
 }
 
 // explain takes the two lines for people out of an error.

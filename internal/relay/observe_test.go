@@ -203,3 +203,24 @@ func TestOutageComesBeforeAMissingTopic(t *testing.T) {
 		}
 	}
 }
+
+// TestStandbyBeforeGap: the reason "gap" says that events flow.
+func TestStandbyBeforeGap(t *testing.T) {
+	t.Parallel()
+	away := &slot.Error{Text: "away", HintText: "start it"}
+	for _, c := range []struct {
+		reason, want   string
+		stream, commit error
+	}{
+		{"gap", standbyMissing, away, nil},
+		{"gap", "gap", nil, nil},
+		{"postgres_unreachable", standbyMissing, nil, away},
+		{"postgres_unreachable", "postgres_unreachable", away, nil},
+		{"poison", "poison", away, away},
+	} {
+		s := Snapshot{Reason: c.reason}
+		if s.waitsForStandby(c.stream, c.commit); s.Reason != c.want {
+			t.Errorf("%+v: reason %q", c, s.Reason)
+		}
+	}
+}

@@ -165,7 +165,7 @@ func idle(p *checkpoint.Publisher) string {
 	if p.NoSlot {
 		return "if nobody publishes from slot " + p.Slot + " any more: delete from walpost.checkpoint where slot = " + pg.QuoteLiteral(p.Slot)
 	}
-	return `if nobody publishes from slot ` + p.Slot + ` any more: "walpost slot drop --slot ` + shell.Quote(p.Slot) + `"`
+	return `if nobody publishes from slot ` + p.Slot + ` any more: "walpost slot drop --slot ` + shell.Quote(p.Slot) + ` --reason WHY"`
 }
 
 // giveUp is that for its gaps.

@@ -72,7 +72,7 @@ func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, ex
 			notes = append(notes, e.Text+"; "+e.HintText)
 		case there:
 			notes = append(notes, fmt.Sprintf(`%s in quarantine of slot %q, which has published these tables, too: only a relay of that slot publishes them; `+
-				`if this slot takes its place, drop that one ("walpost slot drop --slot %s"), and run this again before the relay starts`, staying(other.Events), other.Slot, shell.Quote(other.Slot)))
+				`if this slot takes its place, drop that one ("walpost slot drop --slot %s --reason WHY"), and run this again before the relay starts`, staying(other.Events), other.Slot, shell.Quote(other.Slot)))
 		default:
 			e := stranded(opt.Slot, other)
 			notes = append(notes, e.Text+"; "+e.HintText)

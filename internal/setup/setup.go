@@ -266,7 +266,7 @@ func plan(ctx context.Context, conn *pgx.Conn, opt Options, there, known bool) (
 			Kind: slot.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, which walpost has not made, and publication %q does not: made now, it would not be there for the WAL that the slot holds",
 				opt.Slot, opt.Publication),
-			HintText: `name the slot's publication with --publication, or choose another name with --slot; if nobody needs the slot, "walpost slot drop", and run this again`,
+			HintText: `name the slot's publication with --publication, or choose another name with --slot; if nobody needs the slot, "walpost slot drop --reason WHY", and run this again`,
 		}
 	default:
 		s.State = Created

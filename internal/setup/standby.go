@@ -38,9 +38,14 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 	if err := primary.QueryRow(ctx, "select pg_current_wal_flush_lsn()::text").Scan(&made); err != nil {
 		return 0, failed("read the end of the primary's WAL", err)
 	}
+	asked := time.Now()
 	for there := false; !there; {
 		if err := standby.QueryRow(ctx, replayedSQL, made).Scan(&there); err != nil {
 			return 0, failed("wait for the standby", err)
+		}
+		if !there && time.Since(asked) > pg.LongWait {
+			asked = time.Now()
+			pg.TellWait(ctx, slot.Lagging(ctx, standby))
 		}
 		if !there && !pause(ctx) {
 			return 0, context.Cause(ctx)

@@ -36,7 +36,7 @@ func TestSlotBeforeInit(t *testing.T) {
 					args []string
 					hint string
 				}{
-					{[]string{"init"}, `if nobody needs the slot, "walpost slot drop", and run this again`},
+					{[]string{"init"}, `if nobody needs the slot, "walpost slot drop --reason WHY", and run this again`},
 					{[]string{"slot", "drop", "--reason", "nobody needs it"}, "or give them up with --skip-undelivered --reason WHY"},
 				} {
 					if _, stderr, code := o.run(command.args...); code != 4 || !strings.Contains(stderr, command.hint) || strings.Contains(stderr, "makes the publication again") {

@@ -1,0 +1,105 @@
+package e2e
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+)
+
+// TestSynchronousStandbyMissing: every commit waits for a standby that is not there, as after the failover of a
+// pair. The relay, status and a command that writes name it, and go on when the hint was followed.
+func TestSynchronousStandbyMissing(t *testing.T) {
+	t.Parallel()
+	const said = "commits wait for a synchronous standby"
+	o, _ := privateOutbox(t, pgserver.Options{})
+	o.createTopic("order")
+	r := o.start()
+	o.insertMany("order", 1, 5, 1)
+	r.awaitPublished(5)
+	r.stop()
+	o.exec(`alter publication ` + o.slot + ` set (publish = 'update')`)
+	o.insertMany("order", 6, 5, 1)
+	o.exec(`alter publication ` + o.slot + ` set (publish = 'insert')`)
+	o.exec(`alter system set synchronous_standby_names = 'gone'`)
+	o.exec(`select pg_reload_conf()`)
+
+	r = o.start()
+	if s := r.awaitReason("standby_missing"); !strings.Contains(value(s.Detail), said) || !strings.Contains(value(s.Hint), "synchronous_standby_names") {
+		t.Errorf("%q, hint %q", value(s.Detail), value(s.Hint))
+	}
+	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "error: "+said) {
+		t.Errorf("status: exit %d\n%s", code, stderr)
+	}
+	command := o.startArgs(io.Discard, append([]string{"maintenance", "start", "--for", "1s", "--reason", "test"}, o.flags()...)...)
+	command.awaitSaid(said)
+	o.exec(`alter system reset synchronous_standby_names`)
+	o.exec(`select pg_reload_conf()`)
+	r.awaitPublished(5)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 10)
+}
+
+// TestStandbyAwayWithAGap: nothing flows, so the standby comes before the gap.
+func TestStandbyAwayWithAGap(t *testing.T) {
+	t.Parallel()
+	const said = "a standby of synchronized_standby_slots lacks"
+	o, _ := privateOutbox(t, pgserver.Options{Major: 18})
+	o.createTopic("order")
+	r := o.start("--poll-interval", "1s")
+	o.insertMany("order", 1, 5, 1)
+	r.awaitPublished(5)
+	o.exec(`select pg_create_physical_replication_slot('gone', true)`)
+	o.exec(`alter system set synchronized_standby_slots = 'gone'`)
+	o.exec(`select pg_reload_conf()`)
+	o.insertMany("order", 6, 5, 1)
+	r.awaitReason("standby_missing")
+	// The gap must begin behind these events: then the relay waits for the stream before it fills the gap.
+	end := query[string](o, `select pg_current_wal_lsn()::text`)
+	for range 2 {
+		r.await("a look at the publication", func(s admin.Status) bool {
+			return s.Slot.CurrentLSN != nil && query[bool](o, `select $1::text::pg_lsn >= $2::text::pg_lsn`, *s.Slot.CurrentLSN, end)
+		})
+		o.exec(`select pg_logical_emit_message(true, 'test', '')`)
+		end = query[string](o, `select pg_current_wal_lsn()::text`)
+	}
+	o.exec(`alter publication ` + o.slot + ` set (publish = 'insert')`)
+	o.insertMany("order", 11, 5, 1)
+	r.await("the standby before the gap", func(s admin.Status) bool {
+		return len(s.Gaps) > 0 && s.Gaps[0].ID > 0 && value(s.Reason) == "standby_missing"
+	})
+	_, stderr, _ := o.run("status", "--admin-listen", r.Admin())
+	if first, _, _ := strings.Cut(stderr[max(strings.Index(stderr, "error: "), 0):], "\n"); !strings.Contains(first, said) {
+		t.Errorf("status:\n%s", stderr)
+	}
+	command := o.startArgs(io.Discard, append([]string{"recover", "--admin-listen", r.Admin()}, o.flags()...)...)
+	command.awaitSaid(said)
+	o.exec(`alter system reset synchronized_standby_slots`)
+	o.exec(`select pg_reload_conf()`)
+	r.awaitPublished(15)
+	command.wait()
+	r.stop()
+}
+
+// TestSlotOnAPausedStandby: the command says why it waits, and goes on.
+func TestSlotOnAPausedStandby(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
+	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
+	its := testkit.Connect(t, o.viaHosts(standby.Addr()).dsn)
+	_, err := its.Exec(t.Context(), `select pg_wal_replay_pause()`)
+	must.OK(t, err)
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.insertMany("order", 1, 5, 1)
+	there := o.viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "standby")
+	command := o.startArgs(io.Discard, append([]string{"recover"}, there.flags()...)...)
+	command.awaitSaid("pg_wal_replay_resume()")
+	_, err = its.Exec(t.Context(), `select pg_wal_replay_resume()`)
+	must.OK(t, err)
+	command.awaitSaid("is made anew")
+}
