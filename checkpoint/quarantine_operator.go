@@ -158,8 +158,11 @@ type Selection struct {
 	After   int64 // only events with a larger ID
 }
 
-// selected are events that are refused themselves, and that no relay is publishing.
-const selected = `slot = $1 and state in ('refused', 'topic') and not ` + releasing + ` and ` + matching
+// selected are events that are refused themselves.
+const selected = `slot = $1 and state in ('refused', 'topic') and ` + matching
+
+// changeable are those of them that no relay is publishing.
+const changeable = selected + ` and not ` + releasing
 
 const matching = `($2::bigint[] is null or coalesce(number, id) = any ($2)) and ($3::text is null or topic = $3) and ($4 = '' or reason = $4) and id > $5`
 
@@ -220,7 +223,7 @@ const LateHeader = "walpost-discarded"
 
 // retrySQL marks only the oldest event of a topic that takes nothing: all the others follow it.
 const retrySQL = `
-with chosen as materialized (select id, topic, state from walpost.quarantine where ` + selected + `),
+with chosen as materialized (select id, topic, state from walpost.quarantine where ` + changeable + `),
 back as (
   update walpost.quarantine set state = 'refused', retry_at = ` + atOnce + `, resolved_at = null, resolved_by = session_user,
          resolved_because = 'it was discarded before: ' || coalesce(resolved_because, ''),
@@ -250,7 +253,7 @@ func Retry(ctx context.Context, db Beginner, slot string, s Selection) (numbers 
 
 const discardSQL = `
 update walpost.quarantine set state = 'discarded', retry_at = null, resolved_at = now(), resolved_by = session_user, resolved_because = $6
- where ` + selected + ` returning coalesce(number, id)`
+ where ` + changeable + ` returning coalesce(number, id)`
 
 // Discard says that the selected events are not to be published. They stay, with the
 // reason. It gives their numbers.
@@ -312,34 +315,45 @@ func heldBy(ctx context.Context, db Beginner, slot string, err error) error {
 	return &pg.Error{Text: "another session changes events in quarantine: " + who, HintText: hint, SQLState: pg.SQLState(err), Err: err}
 }
 
-// resolve changes events, and lets the relay go on with what was held behind them. The lock
+// locked changes events in one transaction, during which the relay begins to publish none. The lock
 // comes first, in a statement of its own: what follows sees what the relay has begun to publish.
-func resolve(ctx context.Context, db Beginner, slot, sql string, args ...any) (numbers []int64, err error) {
+func locked(ctx context.Context, db Beginner, slot string, change func(pgx.Tx) error) error {
 	tx, err := db.Begin(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
 	if _, err := tx.Exec(ctx, lockWait); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock("+lockOf+")", slot); err != nil {
 		if pg.IsLocked(err) && tx.Rollback(ctx) == nil {
-			return nil, heldBy(ctx, db, slot, err)
+			return heldBy(ctx, db, slot, err)
 		}
+		return err
+	}
+	if err := change(tx); err != nil {
+		return err
+	}
+	return tx.Commit(ctx)
+}
+
+// resolve changes events, and lets the relay go on with what was held behind them.
+func resolve(ctx context.Context, db Beginner, slot, sql string, args ...any) (numbers []int64, err error) {
+	err = locked(ctx, db, slot, func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, sql, args...)
+		if err == nil {
+			numbers, err = pgx.CollectRows(rows, pgx.RowTo[int64])
+		}
+		if err == nil {
+			_, err = tx.Exec(ctx, orphansSQL, slot)
+		}
+		return noStore(err)
+	})
+	if err != nil {
 		return nil, err
 	}
-	rows, err := tx.Query(ctx, sql, args...)
-	if err == nil {
-		numbers, err = pgx.CollectRows(rows, pgx.RowTo[int64])
-	}
-	if err == nil {
-		_, err = tx.Exec(ctx, orphansSQL, slot)
-	}
-	if err != nil {
-		return nil, noStore(err)
-	}
-	return numbers, tx.Commit(ctx)
+	return numbers, nil
 }
 
 // Outcome counts what became of events.

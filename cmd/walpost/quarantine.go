@@ -178,6 +178,13 @@ func (r *quarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (q
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
 		e.NextTry = nextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
+		tried := false
+		if err == nil {
+			tried, err = checkpoint.IsBeingTried(ctx, r.conn, r.slot, q)
+		}
+		if tried {
+			e.NextTry = "being tried"
+		}
 	case checkpoint.StateBehind:
 		e.NextTry = "after the event before it"
 	}

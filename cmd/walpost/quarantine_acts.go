@@ -77,12 +77,14 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	}
 	op.givesUp = true
 	return r.act(op, func(ctx context.Context) (string, error) {
-		numbers, err := checkpoint.Discard(ctx, r.conn, r.slot, r.sel, r.flags.reason)
+		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
+			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.reason)
+		})
 		if err != nil {
 			return "", err
 		}
 		if len(numbers) == 0 {
-			return "", r.nothingSelected()
+			return "", r.nothingSelected(ctx)
 		}
 		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.reason)
 		if r.flags.offline {
@@ -92,17 +94,57 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	})
 }
 
+// betweenTries changes the selected events. Where the relay is trying some, it waits for the end of that try first.
+func (r *quarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
+	tried, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel)
+	if err != nil {
+		return nil, err
+	}
+	if tried == 0 {
+		return change(r.conn)
+	}
+	wait := r.flags.wait
+	if r.flags.offline {
+		wait = 0 // no relay runs that could end the try
+	} else {
+		fmt.Fprintf(r.app.stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", plural(int(tried), "event"), wait)
+	}
+	tried, err = checkpoint.BetweenTries(ctx, r.conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
+		numbers, err = change(db)
+		return err
+	})
+	if err == nil && tried > 0 {
+		err = beingTried(fmt.Sprintf("%d events are %s; ", len(numbers), done), tried)
+	}
+	return numbers, err
+}
+
+// beingTried says why events cannot be changed now, and what ends that.
+func beingTried(before string, n int64) error {
+	return &cli.Exit{
+		Code: cli.Findings, Err: fmt.Errorf("%s%d events are being tried, and may yet come into Kafka", before, n),
+		HintText: `the try ends when Kafka takes or refuses them, or after quarantine.topic_missing_after while the cluster answers; ` +
+			`"discard" and "replace" wait for that as long as --wait says, so run them again with a longer one; if no relay runs, start one: it finds out whether Kafka has them`,
+	}
+}
+
 var errNothingSelected = errors.New("no such event is refused")
 
-func (r *quarantineRun) nothingSelected() error {
-	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; one that a relay was publishing when it ended is there again when a relay has started`}
+func (r *quarantineRun) nothingSelected(ctx context.Context) error {
+	switch n, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel); {
+	case err != nil:
+		return err
+	case n > 0:
+		return beingTried("", n)
+	}
+	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this
 // process, which also publishes what is held behind them.
 func (r *quarantineRun) await(ctx context.Context, numbers []int64) (string, error) {
 	if len(numbers) == 0 {
-		return "", r.nothingSelected()
+		return "", r.nothingSelected(ctx)
 	}
 	if !r.flags.offline {
 		return r.tried(ctx, numbers)

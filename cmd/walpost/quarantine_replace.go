@@ -42,12 +42,15 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 	}
 	op.givesUp = true // what they were
 	return r.act(op, func(ctx context.Context) (string, error) {
-		var numbers []int64
-		if _, _, err := f.each(ctx, func(list []checkpoint.Replacement) error {
-			done, err := checkpoint.Replace(ctx, r.conn, r.slot, list, r.flags.reason)
-			numbers = append(numbers, done...)
-			return err
-		}); err != nil {
+		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
+			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
+				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.reason)
+				numbers = append(numbers, done...)
+				return err
+			})
+			return numbers, err
+		})
+		if err != nil {
 			return "", err
 		}
 		return r.await(ctx, numbers)
@@ -94,7 +97,7 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	case err != nil:
 		return nil, err
 	case n == 0 && len(unfit) == 0:
-		return nil, f.run.nothingSelected()
+		return nil, f.run.nothingSelected(ctx)
 	case n == 0:
 		return nil, cli.UsageError("it still makes no event: "+oneLine(unfit[0].Error()), "replace what is at fault as well: --to-topic, --key, --payload")
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -44,6 +45,52 @@ func TestQuarantineExport(t *testing.T) {
 			t.Fatalf("event %d: %d bytes, and %d of payload; want %d", e.ID, e.Bytes, len(e.Payload), want)
 		}
 	}
+}
+
+// TestQuarantineBeingTried: an event that the relay is trying is shown. It is changed when that try has ended, and not before.
+func TestQuarantineBeingTried(t *testing.T) {
+	t.Parallel()
+	r := newPlanRig(t)
+	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
+	says := func(code int, want string, args ...string) {
+		t.Helper()
+		if got := execute(t, env, args...); got.code != code || !strings.Contains(got.stdout+got.stderr, want) {
+			t.Errorf("%s: exit %d, want %d and %q\n%s%s", args, got.code, code, want, got.stdout, got.stderr)
+		}
+	}
+	says(0, "", "init", "--create-table")
+	store := testkit.Connect(t, r.cfg.ConnString())
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), 'partition_unavailable', '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
+		  from generate_series(1, 3) n`)
+	r.exec(`insert into walpost.checkpoint values ('walpost', '7000', 1, '0/100', 'k') on conflict do nothing`)
+	r.exec(`update walpost.checkpoint set releasing = '{1,2}'`)
+	says(0, "being tried", "quarantine", "list")
+	says(0, "being tried", "quarantine", "show", "1")
+	says(3, "1 events are being tried", "quarantine", "retry", "1")
+	says(3, "0 events are replaced; 1 events are being tried", "quarantine", "replace", "1", "--key", "k", "--reason", "test", "--wait", "0s")
+	says(3, "1 events are discarded; 1 events are being tried", "quarantine", "discard", "1", "3", "--reason", "test", "--wait", "0s")
+
+	// The try ends only when the command has the lock that keeps the relay from the next one.
+	after := func(releasing string, code int, want string, args ...string) {
+		t.Helper()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			says(code, want, args...)
+		}()
+		testkit.Await(t, "a command that waits", func() bool {
+			var waits bool
+			err := store.QueryRow(t.Context(), `select exists (select from pg_stat_activity a join pg_locks l using (pid)
+				where a.datname = current_database() and locktype = 'advisory' and state = 'idle in transaction' and query like 'select count(*)%releasing%')`).Scan(&waits)
+			return err == nil && waits
+		})
+		testkit.ExecOn(t, store, `update walpost.checkpoint set releasing = '`+releasing+`'`)
+		<-done
+	}
+	after("{2}", 0, "1 events are not published", "quarantine", "discard", "1", "--reason", "test", "--wait", "5m")
+	after("{}", 1, "the request stays", "quarantine", "replace", "2", "--key", "other", "--reason", "test", "--wait", "3s")
+	says(0, "other", "quarantine", "list")
 }
 
 // TestMendLeavesTheTopic: what status says about one event does no harm to the others of its topic.

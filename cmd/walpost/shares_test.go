@@ -1,11 +1,15 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/cli"
+)
 
 // TestShareWithNothingSelected: that is an error only where all shares have nothing.
 func TestShareWithNothingSelected(t *testing.T) {
 	t.Parallel()
-	nothing := (&quarantineRun{}).nothingSelected()
+	nothing := error(&cli.Exit{Code: cli.Findings, Err: errNothingSelected})
 	for _, c := range []struct {
 		results []error
 		errors  int

@@ -182,7 +182,7 @@ func (a *arena) replace(ctx context.Context, p problem) error {
 	}
 	_, errOut, err := a.run(ctx, append(strings.Fields(c[1]), prefix+"mended", "--reason", "the type has no valid name")...)
 	if err != nil {
-		if strings.Contains(errOut, "no such event") || strings.Contains(errOut, "not tried again") { // the events are on their way
+		if strings.Contains(errOut, "no such event") || strings.Contains(errOut, "are being tried") || strings.Contains(errOut, "not tried again") { // the events are on their way
 			return nil
 		}
 		return err
