@@ -119,9 +119,13 @@ func TestLargeRecord(t *testing.T) {
 // socket.request.max.bytes.
 func TestNarrowBroker(t *testing.T) {
 	t.Parallel()
-	const limit = 200_000
-	for _, told := range []bool{true, false} {
-		t.Run(fmt.Sprint("it tells its limit ", told), func(t *testing.T) {
+	for _, broker := range []struct {
+		limit uint32
+		told  bool
+		count int
+	}{{200_000, true, 3000}, {200_000, false, 3000}, {20_000, true, 150}, {20_000, false, 150}} {
+		limit, told := broker.limit, broker.told
+		t.Run(fmt.Sprint("it tells its limit of ", limit, " ", told), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"))
 			c.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -146,7 +150,7 @@ func TestNarrowBroker(t *testing.T) {
 				}
 				return pass
 			})
-			for i := range 3000 {
+			for i := range broker.count {
 				must.OK(t, r.trySend(r.ctx, "t", int32(i%3), "k", strings.Repeat("x", 500)))
 			}
 			r.start(t)
@@ -155,7 +159,7 @@ func TestNarrowBroker(t *testing.T) {
 				r.check(t, "t")
 				return
 			}
-			if h := r.holdOf(t, "t", 0, closedOn.reason); !strings.Contains(h.Err.(*DeliveryError).Hint(), "socket.request.max.bytes") {
+			if h := r.holdOf(t, "t", 0, closedOn.reason); !strings.Contains(h.Err.(*DeliveryError).Hint(), "socket.request.max.bytes") || !strings.Contains(h.Err.(*DeliveryError).Hint(), "one of about") {
 				t.Errorf("hint %q", h.Err.(*DeliveryError).Hint())
 			}
 		})

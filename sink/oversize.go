@@ -3,7 +3,9 @@ package sink
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -12,10 +14,7 @@ import (
 
 // A broker reads no request that is larger than its socket.request.max.bytes: it closes
 // the connection. That looks like any other lost connection, so it is asked for the
-// setting when it closes some. Only a batch that it certainly did not read is cut.
-
-// wideRequest is the smallest request that is taken for too large: no operator sets a limit below it.
-const wideRequest = 100_000
+// setting when it closes some in a row, whatever their size. Only a batch that it certainly did not read is cut.
 
 var (
 	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", cut: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
@@ -36,24 +35,32 @@ func (b *broker) most(n int) int {
 func (s *sender) unsent(ctx context.Context, err error, size int) (v verdict, widest int) {
 	k, b := s.kafka, s.broker
 	v = classify(err)
-	if size < wideRequest || !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
 		return v, 0
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if b.closed++; b.closed%(quietFailures+1) == 0 {
+	if !slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.attempts > 0 || l.aside }) {
+		return v, b.widest // a broker also closes connections that were idle
+	}
+	if b.closed++; b.closed%quietFailures == 0 {
 		k.mu.Unlock()
 		limit, err := k.widestRequest(ctx, b.id)
 		k.mu.Lock()
+		b.hidesWidest = errors.Is(err, errLimitUntold)
 		if err == nil {
 			b.widest = limit - limit/10 // the rest is for names of topics, and what else is in a request
 		}
 	}
-	if b.widest == 0 && b.closed > quietFailures {
+	if b.widest == 0 && b.hidesWidest {
 		v = closedOn
+		v.hint = fmt.Sprintf("broker %d answers other requests, and closes the connection on one of about %d bytes: %s", b.id, size, v.hint)
 	}
 	return v, b.widest
 }
+
+// errLimitUntold is of a broker that answers.
+var errLimitUntold = errors.New("the broker does not tell its socket.request.max.bytes")
 
 // widestRequest asks a broker for its setting.
 func (k *Kafka) widestRequest(ctx context.Context, id int32) (limit int, err error) {
@@ -75,5 +82,5 @@ func (k *Kafka) widestRequest(ctx context.Context, id int32) (limit int, err err
 			}
 		}
 	}
-	return 0, errors.New("the broker does not tell " + setting)
+	return 0, errLimitUntold
 }
