@@ -54,9 +54,14 @@ func (k *Kafka) Find(ctx context.Context, s *Search, since time.Time) (found int
 	return t.found, err == nil && len(t.broken) == 0
 }
 
+// ErrHidden is what Kafka says of a topic that is Hidden.
+var ErrHidden error = kafka.TopicAuthorizationFailed
+
 // TopicInfo is what has to be known before records are published again to a topic.
 type TopicInfo struct {
-	Exists    bool
+	Exists bool
+	// Hidden says that the principal may not describe the topic. Kafka does not tell then whether it exists.
+	Hidden    bool
 	Empty     bool
 	Compacted bool
 	// Keeps is how old records become before the topic removes them; zero: that does not tell. Bounded says that it removes
@@ -110,7 +115,24 @@ func (k *Kafka) DescribeTopics(ctx context.Context, topics []string) (map[string
 			ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms"},
 		})
 	}
-	if len(infos) == 0 {
+	// The list of all topics leaves out those that the principal may not see. Only a question by name tells that.
+	if unlisted := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return infos[name].Exists }); len(unlisted) > 0 {
+		if err := t.again(ctx, func(call context.Context) error {
+			cluster, err := k.metadata(call, unlisted)
+			if err != nil {
+				return err
+			}
+			for _, topic := range cluster.Topics {
+				if kafka.Error(topic.ErrorCode) == kafka.TopicAuthorizationFailed {
+					infos[topic.Name] = TopicInfo{Hidden: true}
+				}
+			}
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	if len(request.Resources) == 0 {
 		return infos, nil
 	}
 	var response *kafka.DescribeConfigsResponse

@@ -7,7 +7,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // replayed is the same record, published again on purpose.
@@ -81,11 +83,12 @@ func TestLook(t *testing.T) {
 	r.send(t, "plain", 1, "k")
 	r.send(t, "last", 0, "k")
 	r.drained(t)
-	got, err := r.DescribeTopics(r.ctx, []string{"plain", "empty", "last", "missing"})
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "hidden", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	got, err := r.DescribeTopics(r.ctx, []string{"plain", "empty", "last", "missing", "hidden"})
 	const day = 24 * time.Hour
 	want := map[string]TopicInfo{
 		"plain": {Exists: true, Keeps: 7 * day, Tombstones: day}, "empty": {Exists: true, Empty: true, Keeps: 7 * day, Tombstones: day},
-		"last": {Exists: true, Compacted: true, Keeps: time.Hour, Bounded: true, Tombstones: day},
+		"last": {Exists: true, Compacted: true, Keeps: time.Hour, Bounded: true, Tombstones: day}, "hidden": {Hidden: true},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)

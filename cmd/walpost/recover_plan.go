@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -109,6 +110,9 @@ func (r *recovering) lacking(ctx context.Context) string {
 		return ""
 	}
 	report, err := r.app.compared(ctx, cfg, conn, opt)
+	if sink.IsDenied(err) {
+		return "how much Kafka lacks is not known: " + oneLine(err.Error()) + "; " + pg.Hint(err, `"walpost verify" names the right`)
+	}
 	if err != nil {
 		return ""
 	}

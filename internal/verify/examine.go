@@ -119,6 +119,15 @@ func (r *comparison) examineRows(ctx context.Context) error {
 	if err != nil {
 		return pg.Describe(err)
 	}
+	var topics []string
+	for i := range list {
+		if f := &list[i]; f.Kind == Missing {
+			topics = append(topics, f.topic, about(known[f.ID], f.source).topic)
+		}
+	}
+	if err := r.lookForUnread(ctx, topics); err != nil {
+		return err
+	}
 	var lost []Finding
 	for i := range list {
 		f := &list[i]
@@ -139,6 +148,8 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		case missing && f.behind:
 			f.Kind = Pending
 			r.report.add(f.Finding, r.Limit)
+		case missing && r.topics[f.topic].Hidden:
+			r.untold = hidden(f.topic)
 		case len(r.beyond) > 0 && !f.odd:
 			r.sought.add(retention.Hash([]byte(f.ID)), r.topic(f.topic))
 		case missing && f.last:

@@ -37,6 +37,8 @@ type Options struct {
 	// Topics says of a topic that events of the tables may be in it, beside those to which the
 	// rows belong now.
 	Topics func(name string) bool
+	// Written are those of them whose names are known.
+	Written []string
 
 	// From and To bound the events by when they were written; To is left out. Zero: not at all.
 	From, To time.Time
@@ -367,6 +369,14 @@ func (r *comparison) balance(ctx context.Context) error {
 		case r.Shared && (b.line.Slice.IsZero() || f.Events >= 0): // some may be of others
 			f.Kind, f.Why = Unproven, WhyShared
 		case f.Events < 0:
+			topic, err := r.firstHidden(ctx)
+			if err != nil {
+				return err
+			}
+			if topic != "" {
+				r.untold = hidden(topic)
+				continue
+			}
 			removed, err := r.removed(ctx, b.line.Oldest)
 			if err != nil {
 				return err

@@ -201,6 +201,27 @@ func TestI9UntoldRetention(t *testing.T) {
 	}
 }
 
+// secretive is a Kafka that does not list the topic "order" for this principal.
+type secretive struct{ empty }
+
+func (secretive) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+	return map[string]sink.TopicInfo{"order": {Hidden: true}}, nil
+}
+
+// TestHiddenTopic: events are not missing because their topic may not be seen. Those of a topic that does not exist are.
+func TestHiddenTopic(t *testing.T) {
+	t.Parallel()
+	opt, other := outbox(t)
+	opt.Kafka = secretive{func() {}}
+	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		select gen_random_uuid(), type, 'a', 'Created', '{}', now() from unnest(array['order', 'order', 'gone']) type`)
+	must.OK(t, opt.Conn.QueryRow(t.Context(), `select pg_snapshot_xmax(pg_current_snapshot())::text`).Scan(&opt.PublishedBefore))
+	report, err := verify.Run(t.Context(), opt)
+	if !sink.IsDenied(err) || report == nil || report.Counts[verify.Missing] != 1 {
+		t.Errorf("%v, %+v", err, report)
+	}
+}
+
 // grown is a Kafka with a topic that keeps records for an hour. Its partition 1 has had its first record half an hour ago.
 type grown struct {
 	empty

@@ -36,9 +36,10 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 		return nil, err
 	}
 	opt.Tables, opt.Were = append(older, opt.Tables...), were
-	if opt.Topics, err = writtenTopics(ctx, conn, cfg.Postgres.Slot, t); err != nil {
+	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return nil, err
 	}
+	opt.Topics = writtenTopics(opt.Written, t)
 	tables := slices.Clone(t.Tables)
 	for _, def := range older {
 		tables = append(tables, def.Table)
@@ -81,18 +82,14 @@ func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(strin
 
 // writtenTopics are those that a relay or Debezium has written for this slot, also where the
 // rows are gone.
-func writtenTopics(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (func(string) bool, error) {
-	names, err := checkpoint.WrittenTopics(ctx, conn, slotName)
-	if err != nil {
-		return nil, err
-	}
+func writtenTopics(names []string, t *Translation) func(string) bool {
 	written := make(map[string]bool)
 	for _, name := range names {
 		written[name] = true
 	}
 	return func(name string) bool {
 		return written[name] || t.Delivered != nil && t.Delivered.Topics(name)
-	}, nil
+	}
 }
 
 const (

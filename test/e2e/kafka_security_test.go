@@ -157,6 +157,19 @@ func testACL(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
 	o.awaitConfirmed()
 	r.stop()
 	o.noRepeats("closed", 30)
+
+	// Kafka does not list a topic for a principal without rights on it. Its events are not missing.
+	hidden := o.createTopic("hidden")
+	o.insertMany("hidden", 1, 3, 3)
+	r = o.start()
+	r.awaitPublished(3)
+	o.awaitConfirmed()
+	r.stop()
+	o.brokers = cluster.SASLAddr()
+	stdout, stderr, code := o.run(append([]string{"verify", "--settle", "0s"}, login...)...)
+	if code == 0 || !strings.Contains(stderr, hidden+": this principal may not describe it") || strings.Contains(stdout, "replay") {
+		t.Errorf("verify: exit %d\n%s%s", code, stdout, stderr)
+	}
 }
 
 // allow lets a principal do something with a topic.
