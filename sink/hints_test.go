@@ -55,8 +55,9 @@ func TestWayOut(t *testing.T) {
 		"the wait for a quota that is gone": {throttled.hint, "restart walpost"},
 		"a broker that hangs":               {classify(os.ErrDeadlineExceeded).hint, "hangs"},
 		"a request that gets no answer":     {classify(context.DeadlineExceeded).hint, "hangs"},
-		"the only replica is gone for good": {toLeader([]int32{3}, running), "empty broker with the same id"},
-		"the last in sync is gone for good": {toLeader([]int32{1, 3}, running), "--election-type unclean"},
+		"the only replica is gone for good": {toLeader(Partition{"t", 2}, []int32{3}, running), "empty broker with the same id"},
+		"the last in sync is gone for good": {toLeader(Partition{"t", 2}, []int32{1, 3}, running), "--election-type unclean --topic t --partition 2"},
+		"a password that was corrected":     {codes[58].hint, "reads a password file again"},
 	} {
 		if !strings.Contains(c.hint, c.want) {
 			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.hint)

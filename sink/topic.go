@@ -366,7 +366,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 			leaders[p.PartitionIndex] = p.LeaderID
 		}
 		if leaders[p.PartitionIndex] < 0 {
-			incomplete, ways[p.PartitionIndex] = true, toLeader(p.ReplicaNodes, brokers)
+			incomplete, ways[p.PartitionIndex] = true, toLeader(Partition{t.name, p.PartitionIndex}, p.ReplicaNodes, brokers)
 		}
 	}
 	if len(leaders) == 0 {
@@ -415,7 +415,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 }
 
 // toLeader says what brings back the leader of a partition.
-func toLeader(replicas []int32, brokers []metadata.ResponseBroker) string {
+func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) string {
 	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
 	switch {
 	case len(replicas) == 0:
@@ -425,7 +425,7 @@ func toLeader(replicas []int32, brokers []metadata.ResponseBroker) string {
 	}
 	instead := "start an empty broker with the same id"
 	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
-		instead = "let a replica that runs lead (kafka-leader-election.sh --election-type unclean)"
+		instead = fmt.Sprintf("let a replica that runs lead (kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
 	}
 	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
 }

@@ -517,7 +517,7 @@ func TestToLeader(t *testing.T) {
 		"start brokers 3, 4:":           {3, 4},
 		"start the broker that leads":   nil,
 	} {
-		if hint := toLeader(replicas, running); !strings.HasPrefix(hint, want) {
+		if hint := toLeader(Partition{"t", 0}, replicas, running); !strings.HasPrefix(hint, want) {
 			t.Errorf("replicas %v: %q, want %q", replicas, hint, want)
 		}
 	}
