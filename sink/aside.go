@@ -58,7 +58,8 @@ func (k *Kafka) setTopicsAside() {
 			continue
 		}
 		waited := t.waits()
-		if k.late(t.hold, full) || others && k.refused(t.hold) {
+		// A huge record does not wait for its topic: the next one would find no room, and all others would wait behind that.
+		if k.late(t.hold, full) || others && (k.refused(t.hold) || t.hold.Class != Passing && t.waiting.hasHuge()) {
 			k.setAside(t, t.hold)
 		}
 		k.forgetMissing(t, waited)

@@ -12,7 +12,7 @@
 //   - I2 A partition has at most one unsettled batch, and after an unknown outcome
 //     the same records go again under the same sequence, so that the broker
 //     recognises what it has.
-//   - I7 Submit waits at Options.LimitBytes. Records above 1 MiB may take as much again.
+//   - I7 Submit waits at Options.LimitBytes. Records above 1 MiB may take as much again, and a single one what it needs.
 //   - I8 Key, value and headers are encoded once, in Submit, and every attempt sends
 //     these bytes. Only the time may be set again, where a broker would refuse it.
 //   - I11 What is found in Kafka counts as delivered only if a producer of ours wrote

@@ -334,3 +334,31 @@ func TestGather(t *testing.T) {
 		r.send(t, "t", 0, "a")
 	}
 }
+
+// TestOthersPassAHugeRecord: a record of twice the limit waits to be kept, and small ones flow meanwhile.
+func TestOthersPassAHugeRecord(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	never := func(ctx context.Context, _ []Quarantined) error { <-ctx.Done(); return ctx.Err() }
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.LimitBytes = true, 1<<20 }).start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: never, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}}}))
+	r.ReplayOver(1)
+	r.send(t, "t", 0, "b")
+	r.drained(t)
+	must.OK(t, r.Submit(r.ctx, &Record{Topic: "t", Key: []byte("a"), Value: make([]byte, 2<<20)}))
+	ctx, cancel := context.WithTimeout(r.ctx, time.Minute)
+	defer cancel()
+	must.OK(t, r.Submit(ctx, &Record{Topic: "t", Key: []byte("b"), Time: time.Now()}))
+	r.until(t, "the small record", func() bool { return r.ackedTotal() == 2 })
+}
+
+// TestHugeRecordForNoTopic: it is set aside without the time that a missing topic has.
+func TestHugeRecordForNoTopic(t *testing.T) {
+	t.Parallel()
+	var q kept
+	r := behindKey(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), &q)
+	r.send(t, "t", 0, "b")
+	r.drained(t)
+	must.OK(t, r.Submit(r.ctx, &Record{Topic: "none", Partition: ByKey, Key: []byte("a"), Value: make([]byte, 2<<20)}))
+	r.until(t, "the record in quarantine", func() bool { return len(q.records()) == 1 })
+}

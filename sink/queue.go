@@ -82,13 +82,14 @@ type pool struct {
 
 // charged is what counts against a limit when so many bytes more are taken. Huge
 // blocks have the limit once more to themselves: a huge record may be refused and
-// then wait for long, and the others must not wait with it.
+// then wait for long, and the others must not wait with it. Also beside a
+// record of twice the limit, small ones keep an eighth of it.
 func (p *pool) charged(more, limit int64) int64 {
-	huge := p.huge
 	if more > maxKept+blockOverhead {
-		huge += more
+		return p.used + more - min(p.huge+more, limit)
 	}
-	return p.used + more - min(huge, limit)
+	above := max(p.huge-limit, 0)
+	return p.used - p.huge + more + min(above, limit-limit/8)
 }
 
 // blockLen is the size of the block after another, or nil, for a record of so
@@ -207,6 +208,16 @@ func (q *queue) cost(body int) int64 {
 		return 0
 	}
 	return int64(blockLen(q.tail, need)) + blockOverhead
+}
+
+// hasHuge says whether a record is larger than maxKept.
+func (q *queue) hasHuge() bool {
+	for b := q.head; b != nil && q.bytes > maxKept; b = b.next {
+		if len(b.buf) > maxKept {
+			return true
+		}
+	}
+	return false
 }
 
 // room makes place for one more record and returns it, empty.
