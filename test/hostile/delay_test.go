@@ -13,6 +13,7 @@ import (
 
 // TestOthersPassHostileRows: a table that takes anything gets random hostile rows. After each one, an event
 // of another aggregate has to arrive. The log says how long that took at most; time fails no test.
+// In every second round, the relay gets time to store a row before the next large one comes.
 func TestOthersPassHostileRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -23,17 +24,20 @@ func TestOthersPassHostileRows(t *testing.T) {
 	r.arrived("order", 1)
 
 	random := seeded(t)
-	longest := make([]time.Duration, len(hostileRows))
+	longest := [2][]time.Duration{make([]time.Duration, len(hostileRows)), make([]time.Duration, len(hostileRows))}
 	for began, n := time.Now(), 0; n < 2*len(hostileRows) || time.Since(began) < *fuzz; n++ {
-		kind := n % len(hostileRows)
+		kind, alone := n%len(hostileRows), n/len(hostileRows)%2
 		row := hostileRow{aggregateType: "order", payload: `{}`, headers: `{}`}
 		hostileRows[kind].spoil(&row, random)
+		if alone == 1 && len(row.payload) > 100 {
+			time.Sleep(1500 * time.Millisecond)
+		}
 		r.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, headers)
 			values (gen_random_uuid(), $1, $2, 'Created', $3::text::jsonb, now(), $4::text::jsonb)`, row.aggregateType, fmt.Sprint(n, "-", text(random)), row.payload, row.headers)
 		r.event("order", "healthy", 10)
 		committed := time.Now()
 		r.arrived("order", n+2)
-		longest[kind] = max(longest[kind], time.Since(committed))
+		longest[alone][kind] = max(longest[alone][kind], time.Since(committed))
 	}
 	for _, record := range r.arrived("order", 1) {
 		if string(record.Key) != "healthy" {
@@ -41,7 +45,7 @@ func TestOthersPassHostileRows(t *testing.T) {
 		}
 	}
 	for kind, row := range hostileRows {
-		t.Logf("%6d ms at most behind %s", longest[kind].Milliseconds(), row.what)
+		t.Logf("%6d ms at most alone, %6d ms right after another one, behind %s", longest[1][kind].Milliseconds(), longest[0][kind].Milliseconds(), row.what)
 	}
 	r.stop()
 }
