@@ -577,8 +577,8 @@ func TestNewTopicIsNotKnownYet(t *testing.T) {
 	r.timing.metadata = time.Hour
 	r.start(t).send(t, "t", ByKey, "k")
 	r.until(t, "three tries", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
+		r.Kafka.mu.Lock()
+		defer r.Kafka.mu.Unlock()
 		return r.topics["t"] != nil && r.topics["t"].tries >= 3
 	})
 	if holds := r.Status().Holds; len(holds) > 0 {

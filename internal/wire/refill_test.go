@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -25,15 +26,15 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 		var since string
 		must.OK(t, conn.QueryRow(t.Context(), "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&since))
 		testkit.Exec(t, dsn, "insert into a (n) values (6)", "insert into b (n) values (6)", "alter table a alter column n type bigint", truncate, "insert into b (n) values (7)")
-		config, err := pgx.ParseConfig(dsn)
+		at, err := pgx.ParseConfig(dsn)
 		must.OK(t, err)
-		m := missing{all: make(map[uint32]bool)}
+		m := missing{cfg: &config.Config{}, all: make(map[uint32]bool)}
 		for _, name := range []string{"a", "b"} {
 			def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: name})
 			must.OK(t, err)
 			m.tables = append(m.tables, def)
 		}
-		m.Snapshot, err = slot.OpenSnapshot(t.Context(), slot.SnapshotOptions{Config: config, Application: "walpost/test", Slot: "s", Existing: true, Tables: m.tables, WrittenSince: since})
+		m.Snapshot, err = slot.OpenSnapshot(t.Context(), slot.SnapshotOptions{Config: at, Application: "walpost/test", Slot: "s", Existing: true, Tables: m.tables, WrittenSince: since})
 		must.OK(t, err)
 		defer m.Close(context.WithoutCancel(t.Context()))
 		kept, err := m.Kept(t.Context(), nil, false, nil)
