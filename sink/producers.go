@@ -170,10 +170,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 }
 
 func (k *Kafka) askSession() {
-	select {
-	case k.sessionWanted <- struct{}{}:
-	default:
-	}
+	signal(k.sessionWanted)
 }
 
 // forged says why there is no fence once a partition refuses our producer, which no other relay has.

@@ -89,10 +89,7 @@ func (t *topic) shrink(to int) {
 
 // askMetadata makes the metadata loop look at once.
 func (k *Kafka) askMetadata() {
-	select {
-	case k.refresh <- struct{}{}:
-	default:
-	}
+	signal(k.refresh)
 }
 
 // metadataBurst is how many forced refreshes may follow each other at once, after

@@ -56,10 +56,7 @@ func (k *Kafka) suspect(l *lane) {
 		k.suspects = make(map[Partition]suspected)
 	}
 	k.suspects[p] = suspected{written: l.written}
-	select {
-	case k.doubts <- struct{}{}:
-	default:
-	}
+	signal(k.doubts)
 }
 
 // lookWritten looks for batches of ours in the partitions with these ends, where others write, too, and for

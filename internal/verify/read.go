@@ -356,10 +356,7 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		}
 		return e
 	}
-	if f.Topic != r.lastTopic.name {
-		r.lastTopic.name, r.lastTopic.number = f.Topic, r.topic(f.Topic)
-	}
-	e.id, e.topic = retention.Hash(f.id), r.lastTopic.number
+	e.id, e.topic = retention.Hash(f.id), r.topic(f.Topic)
 	e.key, e.value, e.order = hashOf(f.Key), hashOf(f.Value), f.order
 	if !isUUID(f.id) { // a sequence may give it to another event, which says the same
 		e.slice = uint32(f.written.UnixMicro())

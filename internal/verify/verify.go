@@ -114,10 +114,6 @@ type comparison struct {
 	alone  []lonely                  // see settleAlone
 	again  map[int]bool              // see begunAgain
 
-	lastTopic struct { // of the row before, which is mostly that of the next
-		name   string
-		number uint16
-	}
 	oneByOne bool // a row cannot be read with the others
 	forms    bool // there are entries of that kind
 
