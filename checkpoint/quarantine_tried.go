@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// An event that the relay is trying may yet come into Kafka. So nobody changes it until the try has ended.
+// An event that the relay is trying may yet come into Kafka. So no command changes it until the try has ended.
 
 // IsBeingTried says whether a relay is publishing an event, or was when it ended.
 func IsBeingTried(ctx context.Context, db Executor, slot string, q *Quarantined) (is bool, err error) {

@@ -95,7 +95,7 @@ type Trouble struct {
 type Workers struct {
 	Count  int      // instances that divide the shares
 	Place  int      // how many of them came before this one
-	Owners []string // who has the lease of each share; empty: nobody
+	Owners []string // the instance that has the lease of each share; empty: none has
 	// Rival is an instance that takes shares with another topic template, and did so first. Its Instance is empty where there is none.
 	Rival Worker
 }

@@ -5,20 +5,20 @@ import "time"
 // The writers of events choose the topics, and can invent any number of them. A missing topic takes some 3 kB here. What keeps
 // the order of its records in quarantine is a hash of its name, and that is all that has to stay.
 const (
-	// manyMissing is more topics than somebody has made a moment ago. They get no time to appear when they fill the memory.
+	// manyMissing is more topics than an operator has made a moment ago. They get no time to appear when they fill the memory.
 	manyMissing = 100
 	// keptMissing is how many missing topics stay known while no record waits for them.
 	keptMissing = 250
 )
 
 // forgetMissing frees the memory of a held topic that has never had a partition, and for which no record waits: when there are
-// too many, or nobody asks for it any more. What is held stays held. The next record looks its topic up again, as after
+// too many, or the relay does not ask for it any more. What is held stays held. The next record looks its topic up again, as after
 // a start. waited says that its records were set aside just now. The mutex is held.
 func (k *Kafka) forgetMissing(t *topic, waited bool) {
 	if len(t.lanes) > 0 || t.waits() {
 		return
 	}
-	age := time.Since(t.hold.Since) // whoever has asked for the topic needs some time to see the answer
+	age := time.Since(t.hold.Since) // the relay that has asked for the topic needs some time to see the answer
 	tooMany := k.topicHolds > keptMissing && (waited || age > shortly)
 	if tooMany || min(age, time.Since(t.asked)) > time.Minute {
 		k.topicHolds--

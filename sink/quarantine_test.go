@@ -151,7 +151,7 @@ func TestI2TopicMissingBehindAKey(t *testing.T) {
 	}
 }
 
-// TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when nobody asks for it any more. One for which
+// TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when the relay does not ask for it any more. One for which
 // records wait is not forgotten, and nothing passes what is held.
 func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 	t.Parallel()

@@ -71,7 +71,7 @@ type share struct {
 	// Of the worker's goroutine:
 	stop   context.CancelCauseFunc
 	wanted bool
-	free   time.Time // since when nobody has the lease; zero: somebody has
+	free   time.Time // since when no instance has the lease; zero: one has
 	kept   time.Time // until then it is wanted, though it is another worker's turn
 	fine   time.Time // when its relay had no trouble last
 }
