@@ -13,7 +13,7 @@ import (
 
 // TestOthersPassHostileRows: a table that takes anything gets random hostile rows. After each one, an event
 // of another aggregate has to arrive. The log says how long that took at most; time fails no test.
-// In every second round, the relay gets time to store a row before the next large one comes.
+// In every second round, a row comes only when the large ones before it are in quarantine.
 func TestOthersPassHostileRows(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -23,17 +23,21 @@ func TestOthersPassHostileRows(t *testing.T) {
 	r.event("order", "healthy", 10)
 	r.arrived("order", 1)
 
-	random := seeded(t)
+	random, large := seeded(t), 0
 	longest := [2][]time.Duration{make([]time.Duration, len(hostileRows)), make([]time.Duration, len(hostileRows))}
 	for began, n := time.Now(), 0; n < 2*len(hostileRows) || time.Since(began) < *fuzz; n++ {
 		kind, alone := n%len(hostileRows), n/len(hostileRows)%2
 		row := hostileRow{aggregateType: "order", payload: `{}`, headers: `{}`}
 		hostileRows[kind].spoil(&row, random)
-		if alone == 1 && len(row.payload) > 100 {
-			time.Sleep(1500 * time.Millisecond)
+		if alone == 1 {
+			r.awaitKept(large, `key like 'large %'`)
+		}
+		key := fmt.Sprint(n, "-", text(random))
+		if len(row.payload) > 100 {
+			key, large = "large "+key, large+1
 		}
 		r.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, headers)
-			values (gen_random_uuid(), $1, $2, 'Created', $3::text::jsonb, now(), $4::text::jsonb)`, row.aggregateType, fmt.Sprint(n, "-", text(random)), row.payload, row.headers)
+			values (gen_random_uuid(), $1, $2, 'Created', $3::text::jsonb, now(), $4::text::jsonb)`, row.aggregateType, key, row.payload, row.headers)
 		r.event("order", "healthy", 10)
 		committed := time.Now()
 		r.arrived("order", n+2)

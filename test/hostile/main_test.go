@@ -183,16 +183,20 @@ func (r *rig) said(text string) {
 func (r *rig) arrived(aggregateType string, n int) []topic.Record {
 	r.t.Helper()
 	name := r.name + "." + aggregateType
+	var records []topic.Record
 	testkit.Await(r.t, fmt.Sprintf("%d records in %s", n, name), func() bool {
 		select {
 		case <-r.relay.Done():
 			r.t.Fatalf("the relay has ended: %v", r.relay.State())
 		default:
 		}
-		have, err := topic.Count(r.t.Context(), r.brokers, name)
-		return err == nil && have >= int64(n)
+		if have, err := topic.Count(r.t.Context(), r.brokers, name); err != nil || have < int64(n) {
+			return false
+		}
+		records = testkit.ReadAll(r.t, r.brokers, name) // the count may include what a consumer does not get
+		return len(records) >= n
 	})
-	return testkit.ReadAll(r.t, r.brokers, name)
+	return records
 }
 
 // quarantined is what "walpost quarantine list" shows.

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -50,7 +49,7 @@ func TestLargestRowsFillTheQuarantine(t *testing.T) {
 	r.start("--topics-allow", "*.order", "--quarantine-max-bytes", "1MiB")
 	r.exec(fmt.Sprintf(insertMany, `'doc', n::text, 'Created', to_jsonb(repeat('"', 5000000) || (select string_agg(md5(i::text), '') from generate_series(1, 50000) i)), null`, 4))
 	r.event("order", "a", 10)
-	testkit.Await(t, "a full quarantine", func() bool { return strings.Contains(r.log.String(), "the quarantine is full") })
+	r.said("the quarantine is full")
 	r.measure()
 	r.relay.End(syscall.SIGKILL)
 	r.start("--topics-allow", "*.order")
