@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -86,9 +87,15 @@ func (r *rig) begin(ctx context.Context, name string) error {
 // hours old when they are written, so that they may go at once.
 func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	const name = "bench_cleanup"
+	// The relay has a role of its own, as in production. An administrator's role also checks the table's owners before each deletion.
+	if err := r.exec(ctx, append([]string{"create role " + name + " login replication", "grant select, delete on outbox_events to " + name}, checkpoint.Grants(name)...)...); err != nil {
+		return nil, err
+	}
+	// The table is small, so the default thresholds would start a vacuum and an analyze each second, also without cleanup.
 	if err := errors.Join(r.begin(ctx, name), r.exec(ctx,
 		"alter system set autovacuum = on", "alter system set autovacuum_naptime = '1s'", "select pg_reload_conf()",
-		"alter table outbox_events set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000)",
+		"alter table outbox_events set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, "+
+			"autovacuum_vacuum_insert_scale_factor = 0, autovacuum_vacuum_insert_threshold = 20000, autovacuum_analyze_threshold = 1000000)",
 		"alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
 		return nil, err
 	}
@@ -102,7 +109,7 @@ func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 		if with {
 			more = append(retention, "--retention-interval", "1s")
 		}
-		w, err := r.startWalpostAt(ctx, r.pg.DSN(database), r.cluster.Addr(), name, name, more...)
+		w, err := r.startWalpostAt(ctx, r.pg.DSNAs(database, name, ""), r.cluster.Addr(), name, name, more...)
 		if err != nil {
 			return nil, err
 		}
