@@ -112,6 +112,8 @@ type fetchRequest struct {
 	client  string // its id
 	version int16
 	room    []byte // for the answer
+
+	awaitTurn func() // comes before a huge answer is read; nil: none is awaited
 }
 
 // ApiKey implements protocol.Message.

@@ -60,9 +60,14 @@ func (k *Kafka) fetch(ctx context.Context, p *ledPartition, from int64, each fun
 			p.leader = -1 // it may have moved
 		}
 	}()
+	ctx, endTurn := context.WithCancel(ctx)
+	defer endTurn()
 	answer, err := k.fetchOnce(ctx, p, from)
 	if err != nil {
 		return 0, err
+	}
+	if answer.huge {
+		defer p.records.forget()
 	}
 	partition := &answer.partitions[0]
 	if from >= partition.end {
@@ -96,7 +101,7 @@ func (k *Kafka) noRecords(ctx context.Context, p *ledPartition, from, end int64)
 }
 
 // fetchOnce finds out who leads the partition, if it must, and asks. The answer has this
-// partition.
+// partition. A huge answer has its turn until ctx ends.
 func (k *Kafka) fetchOnce(ctx context.Context, p *ledPartition, from int64) (*fetchAnswer, error) {
 	if p.leader < 0 {
 		cluster, err := k.metadata(ctx, []string{p.Topic})
@@ -111,11 +116,14 @@ func (k *Kafka) fetchOnce(ctx context.Context, p *ledPartition, from int64) (*fe
 	request := k.newFetch(leader(p.leader), fetchMaxWait<<min(p.empty, 2), most)
 	request.add(p.Partition, from, most)
 	request.room, p.room = p.room, nil
+	request.awaitTurn = func() { awaitTurn(ctx) }
 	answer, err := k.askFetch(ctx, request)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
-	p.room = answer.bytes
+	if !answer.huge {
+		p.room = answer.bytes
+	}
 	switch {
 	case answer.err != 0:
 		return nil, answer.err
@@ -127,6 +135,22 @@ func (k *Kafka) fetchOnce(ctx context.Context, p *ledPartition, from int64) (*fe
 		return nil, answer.partitions[0].err
 	}
 	return answer, nil
+}
+
+// An answer has one batch at least, however large that is, and several partitions are read at once. So huge answers take turns.
+var hugeTurn = make(chan struct{}, 1)
+
+// turnTime is how long an answer waits for its turn: the broker of the one before may hang.
+const turnTime = 5 * time.Second
+
+// awaitTurn takes the turn, and gives it back when ctx ends.
+func awaitTurn(ctx context.Context) {
+	select {
+	case hugeTurn <- struct{}{}:
+		context.AfterFunc(ctx, func() { <-hugeTurn })
+	case <-time.After(turnTime):
+	case <-ctx.Done():
+	}
 }
 
 func (k *Kafka) newFetch(from leader, wait time.Duration, maxBytes int32) *fetchRequest {
@@ -156,7 +180,7 @@ func (r *fetchRequest) Prepare(version int16) { r.version = version }
 func (*fetchRequest) Required(map[protocol.ApiKey]int16) bool { return true }
 
 // RawExchange implements protocol.RawExchanger. The connection is one of package responsecheck: what
-// it announces has arrived.
+// it announces has arrived, or megabytes of it have.
 func (r *fetchRequest) RawExchange(rw io.ReadWriter) (protocol.Message, error) {
 	if err := protocol.WriteRequest(rw, r.version, 0, r.client, r); err != nil {
 		return nil, err
@@ -169,6 +193,12 @@ func (r *fetchRequest) RawExchange(rw io.ReadWriter) (protocol.Message, error) {
 	_, err := io.ReadFull(rw, size[:])
 	if err == nil {
 		n := int(binary.BigEndian.Uint32(size[:]))
+		if answer.huge = n > int(r.MaxBytes)+maxKept; answer.huge {
+			if r.awaitTurn != nil {
+				r.awaitTurn()
+			}
+			r.room = allocate(n)
+		}
 		answer.bytes = slices.Grow(r.room[:0], n)[:n]
 		_, err = io.ReadFull(rw, answer.bytes)
 	}
@@ -183,6 +213,7 @@ type fetchAnswer struct {
 	broker     string
 	version    int16
 	bytes      []byte // after its size
+	huge       bool   // far more than was asked for
 	throttled  time.Duration
 	err        kafka.Error
 	partitions []fetched

@@ -97,6 +97,9 @@ func (r *recordReader) begin(p Partition) {
 	r.headers, r.takes, r.larger = r.headers[:0], 0, 0
 }
 
+// forget lets the garbage collector have the answer, unless the caller keeps a record of it.
+func (r *recordReader) forget() { r.record, r.headers = Scanned{}, nil }
+
 func (r *recordReader) take(n int) error {
 	if r.takes += n; r.takes > mostOfAnswer {
 		return malformed(fmt.Sprintf("its records take more than %d bytes of memory", mostOfAnswer))

@@ -16,7 +16,10 @@ func (r *Record) Cost() int64 {
 // clone copies a record that the caller will use again.
 func (r *Record) clone() *Record {
 	c := *r
-	c.Key, c.Value = slices.Clone(r.Key), slices.Clone(r.Value)
+	c.Key = slices.Clone(r.Key)
+	if r.Value != nil {
+		c.Value = append(allocate(len(r.Value))[:0], r.Value...)
+	}
 	c.Headers = slices.Clone(r.Headers)
 	for i := range c.Headers {
 		c.Headers[i].Value = slices.Clone(c.Headers[i].Value)

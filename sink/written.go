@@ -134,6 +134,9 @@ func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end 
 // hasWritten says whether a batch of ours is where it was written. What retention or compaction has removed
 // counts as there.
 func (k *Kafka) hasWritten(ctx context.Context, at *ledPartition, w written) (there bool, end int64, err error) {
+	ctx, endTurn := context.WithCancel(ctx)
+	defer endTurn()
+	defer at.records.forget()
 	answer, err := k.fetchOnce(ctx, at, w.offset)
 	if errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.offset >= answer.partitions[0].end {
 		// It is lost, or was removed. Or the leader is new, and does not know yet how far its followers are.

@@ -227,6 +227,7 @@ func (p *rowReader) query(ctx context.Context, statement string, columns int, ea
 			return err
 		}
 		each(reader.Values())
+		pg.Forget(reader.Values())
 	}
 	_, err := reader.Close()
 	if p.inside && (err == nil || TooLong(err)) {

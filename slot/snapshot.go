@@ -279,6 +279,7 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 	for reader.NextRow() {
 		if row := reader.Values(); len(row) == len(def.Columns) {
 			err = each(row, nil)
+			pg.Forget(row)
 		} else {
 			err = pg.WrongAnswer()
 		}

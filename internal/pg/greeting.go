@@ -90,6 +90,9 @@ func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context)
 		if again, ok := r.(*greeting); ok { // the configuration is that of another connection
 			return build(again, w)
 		}
+		if cfg.RuntimeParams["replication"] == "" {
+			r = &freeing{Reader: r}
+		}
 		said = &greeting{Reader: r, left: greetingBytes}
 		return build(said, w)
 	}

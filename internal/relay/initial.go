@@ -202,6 +202,9 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 			p.turns.Add(1)
 			change.Ordinal++
 			Fill(&change, row, long)
+			if isLarge(&change) {
+				defer p.forget(&change, plan)
+			}
 			var publish bool
 			var err error
 			p.rowKept = long != nil // the table has it
@@ -249,6 +252,13 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 		}
 	}
 	return n, nil
+}
+
+// forget drops what refers to a row. So a large one is not in memory any more when the next one is read.
+func (p *pump) forget(c *decoder.Change, plan route.Plan) {
+	route.Forget(plan)
+	clear(c.New)
+	p.record = sink.Record{Tag: p.record.Tag}
 }
 
 // giver takes a record.

@@ -40,6 +40,7 @@ type conn struct {
 	small [4096]byte
 	large *[]byte // from buffers, where small is not enough
 	ready []byte  // checked, and not read yet
+	rest  int     // bytes after ready that pass unchecked, see passes
 	err   error   // the last one; what comes after it has no beginning
 }
 
@@ -94,6 +95,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
+	if len(c.ready) == 0 && c.rest > 0 {
+		n, err := c.Conn.Read(b[:min(len(b), c.rest)])
+		c.rest -= n
+		return n, err
+	}
 	if len(c.ready) == 0 && c.err == nil {
 		c.ready, c.err = c.next()
 	}
@@ -113,6 +119,10 @@ func (c *conn) next() ([]byte, error) {
 	buf, have := c.small[:], 0
 	for size := 4; have < size; {
 		if have == len(buf) {
+			if c.asked.passes(buf) {
+				c.rest = size - have
+				return buf, nil
+			}
 			buf = c.grow(buf, size)
 		}
 		n, err := c.Conn.Read(buf[have:])
@@ -138,6 +148,12 @@ func (c *conn) next() ([]byte, error) {
 		return nil, c.wrong(text)
 	}
 	return buf[:have], nil
+}
+
+// passes says of the beginning of a response that the rest needs no check, and so no copy here. That is a large answer
+// to Fetch: the library does not read it.
+func (r *request) passes(begun []byte) bool {
+	return r.steps != nil && r.api == protocol.Fetch && len(begun) >= kept && int32(binary.BigEndian.Uint32(begun[4:])) == r.number
 }
 
 func (c *conn) wrong(text string) error {

@@ -3,6 +3,7 @@ package responsecheck
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/fetch"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"github.com/segmentio/kafka-go/protocol/produce"
 
@@ -78,6 +80,29 @@ func TestConnection(t *testing.T) {
 		if wrong, ok := errors.AsType[*Error](err); ok && wrong.Broker != "kafka:9092" {
 			t.Errorf("%s: the error names %q", c.name, wrong.Broker)
 		}
+	}
+}
+
+// TestLargeFetchPasses: the connection has no copy of all of it, and checks the answer after it again.
+func TestLargeFetchPasses(t *testing.T) {
+	t.Parallel()
+	answer := bytes.Repeat([]byte("records"), kept)
+	binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
+	binary.BigEndian.PutUint32(answer[4:], 7)
+	b := &broker{answer: append(bytes.Clone(answer), "\x00\x00\x00\x04\x00\x00\x00\x08"...), pieces: 100_000}
+	c := Wrap(b, "kafka")
+	must.OK(t, protocol.WriteRequest(c, 11, 7, "test", &fetch.Request{}))
+	got := make([]byte, len(answer))
+	_, err := io.ReadFull(c, got[:4])
+	must.OK(t, err)
+	if read := len(answer) - len(b.answer); read > kept {
+		t.Errorf("%d bytes were read before the first one was given", read)
+	}
+	if _, err = io.ReadFull(c, got[4:]); err != nil || !bytes.Equal(got, answer) {
+		t.Errorf("the answer is not as it was sent: %v", err)
+	}
+	if _, err = c.Read(got); err == nil || !strings.Contains(err.Error(), "request 8 instead of 7") {
+		t.Errorf("the next answer: %v", err)
 	}
 }
 

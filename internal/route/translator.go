@@ -185,6 +185,13 @@ func (p *rowPlan) Record(c *decoder.Change, rec *sink.Record) (bool, error) {
 	return err == nil, err
 }
 
+// Forget makes a plan refer to its last row no more. A connector's plan keeps it until the next one.
+func Forget(plan Plan) {
+	if p, ok := plan.(*rowPlan); ok {
+		p.rows.event = event.Event{}
+	}
+}
+
 // Columns implements LookupPlan.
 func (p *rowPlan) Columns() Columns {
 	id, aggregateType, aggregateID := p.plan.LookupColumns()

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -157,6 +158,9 @@ func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
 	columns := make([]string, len(c.New))
 	for i := range columns {
 		columns[i] = pg.QuoteIdent(c.Relation.Columns[i].Name)
+	}
+	if c.Long > checkpoint.ReleaseBytes { // the copies of the event before go first: the collector would free them too late
+		debug.FreeOSMemory()
 	}
 	read := conn.PgConn().ExecParams(ctx, "select "+strings.Join(columns, ", ")+" from "+pg.QuoteQualified(table.Schema, table.Name)+
 		" where "+columns[id]+" = "+pg.QuoteLiteral(string(c.New[id].Data)), nil, nil, nil, nil).Read()

@@ -57,3 +57,32 @@ func TestLargestRowsFillTheQuarantine(t *testing.T) {
 	r.awaitKept(4, `is_row`)
 	r.stop()
 }
+
+// TestLargestEventsFromTheTable: events of almost relay.max_event_bytes are published for a gap. The relay is killed then,
+// and the next one looks for them in Kafka, where they are in several partitions.
+func TestLargestEventsFromTheTable(t *testing.T) {
+	t.Parallel()
+	const events = 6
+	r := newRig(t)
+	r.topic("order", nil)
+	r.topic("doc", map[string]string{"max.message.bytes": "30000000"})
+	r.start()
+	r.event("order", "a", 10)
+	r.arrived("order", 1)
+	r.stop()
+	r.exec(`select pg_drop_replication_slot($1)`, r.name)
+	r.exec(fmt.Sprintf(insertMany, `'doc', n::text, 'Created', to_jsonb(repeat('x', 12500000)), null`, events))
+	r.must("init")
+	r.start()
+	r.arrived("doc", events)
+	r.measure()
+	r.relay.End(syscall.SIGKILL)
+
+	r.event("order", "b", 10)
+	r.start()
+	r.arrived("order", 2)
+	if got := r.arrived("doc", events); len(got) != events {
+		t.Errorf("%d records of %d events", len(got), events)
+	}
+	r.stop()
+}
