@@ -21,9 +21,10 @@ type bench struct {
 	began    time.Time
 	servers  *servers
 	recorder *recorder
-	first    *instance // runs all the time
-	second   *instance // comes for some faults
-	third    *instance // comes for relay-three
+	first    *instance   // runs all the time
+	second   *instance   // comes for some faults
+	third    *instance   // comes for relay-three
+	peers    []*instance // run all the time beside the first
 	writers  *writers
 	sampler  *sampler
 	judge    *judge
@@ -71,6 +72,13 @@ func newBench(ctx context.Context, o options) (*bench, error) {
 	if b.third, err = newInstance("third", b.servers.pgLine.Addr(), b); err != nil {
 		return b, err
 	}
+	for n := 1; n < o.instances; n++ {
+		peer, err := newInstance(fmt.Sprint("peer", n), b.servers.pgLine.Addr(), b)
+		if err != nil {
+			return b, err
+		}
+		b.peers = append(b.peers, peer)
+	}
 	b.sampler = newSampler(b)
 	b.judge = newJudge(b)
 	b.operator = &operator{bench: b}
@@ -80,7 +88,7 @@ func newBench(ctx context.Context, o options) (*bench, error) {
 
 // run is all rounds of a schedule, as often as it is to be repeated.
 func (b *bench) run(ctx context.Context, s schedule) error {
-	if err := b.first.start(); err != nil {
+	if err := b.startStanding(); err != nil {
 		return err
 	}
 	sampling, stopSampling := context.WithCancel(ctx)
@@ -274,11 +282,9 @@ func (b *bench) note(format string, args ...any) {
 func (b *bench) finish(failure error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	for _, i := range []*instance{b.first, b.second, b.third} {
-		if i != nil {
-			_ = i.signal(syscall.SIGCONT)
-			i.stop(ctx, syscall.SIGKILL)
-		}
+	for _, i := range b.instances() {
+		_ = i.signal(syscall.SIGCONT)
+		i.stop(ctx, syscall.SIGKILL)
 	}
 	if b.recorder != nil {
 		b.recorder.close()

@@ -33,6 +33,7 @@
 //
 // With -source poll the relay asks the table, and has no slot. The judge is the same. Half of the writers do not wait
 // for the disk then: what a crash takes back must not be in Kafka. What is confirmed is told by the relay's cursor.
+// With -shares the table has marks, and these tell it.
 //
 // What a seed fixes is the schedule, not the moment at which a process is hit:
 // a failure comes with the history of the event instead of a promise that the

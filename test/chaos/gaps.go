@@ -34,7 +34,7 @@ func (s *servers) readGaps(ctx context.Context, which string) (list []gap, err e
 			return err
 		}
 		rows, err := db.Query(ctx, `select id, (from_lsn - '0/0')::int8, (coalesce(to_lsn, '7FFFFFFF/0') - '0/0')::int8, reason
-			from walpost.gap where slot = $1 and `+which, s.store())
+			from walpost.gap where slot = any($1) and `+which, s.stores())
 		if err != nil {
 			return err
 		}

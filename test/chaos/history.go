@@ -59,8 +59,8 @@ func (b *bench) left(ctx context.Context, name string) {
 	var text string
 	err := b.servers.once(ctx, func(db *pgx.Conn) error {
 		if b.servers.polls {
-			return db.QueryRow(ctx, `select format('cursor at %s, done %s, windows %s from %s, of %s', position, done_snapshot, window_end, window_position, owner)
-				from walpost.poll_cursor where source = $1`, b.servers.store()).Scan(&text)
+			return db.QueryRow(ctx, `select string_agg(format('cursor %s at %s, done %s, windows %s from %s, of %s', source, position, done_snapshot, window_end, window_position, owner), '; ')
+				from walpost.poll_cursor where source = any($1)`, b.servers.stores()).Scan(&text)
 		}
 		return db.QueryRow(ctx, `select format('slot at %s, checkpoint at %s of %s, offsets %s', s.confirmed_flush_lsn, c.lsn, c.updated_at,
 			(select string_agg(format('%s/%s %s', topic, partition, log_offset), ', ' order by topic, partition) from walpost.checkpoint_offset))

@@ -22,6 +22,8 @@ type options struct {
 	seed       uint64
 	faults     string
 	source     string
+	shares     int
+	instances  int
 	schedule   string
 	repeat     int
 	shrink     int
@@ -49,6 +51,8 @@ func parse(args []string) (options, error) {
 	flags.Uint64Var(&o.seed, "seed", 1, "`seed` of the schedule")
 	flags.StringVar(&o.faults, "faults", "", "only these faults, as a comma-separated `list` of names or prefixes; \"help\" lists them")
 	flags.StringVar(&o.source, "source", sourceSlot, "where the relay finds events: `slot`, or poll, which asks the table; then half of the writers do not wait for the disk, and faults are left out that are about slots and publications")
+	flags.IntVar(&o.shares, "shares", 0, "with -source poll: the table has marks, and is divided into this `number` of shares, 1 to 16; 0 takes a table without marks")
+	flags.IntVar(&o.instances, "instances", 1, "with -shares: `number` of instances that run all the time, at most one for each share")
 	flags.StringVar(&o.schedule, "schedule", "", "run these `rounds` instead of drawn ones, such as 3:relay-kill+pg-cut,7:kafka-cut")
 	flags.IntVar(&o.repeat, "repeat", 1, "run the schedule so many `times`")
 	flags.IntVar(&o.shrink, "shrink", 6, "after a failure, look for a shorter schedule that fails with at most so many `runs`")
@@ -65,7 +69,8 @@ func parse(args []string) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	if flags.NArg() > 0 || o.brokers != 1 && o.brokers != 3 || o.judgeEvery < 1 || o.writers < 1 || o.rounds <= o.after || o.after < 0 || o.atMost < 0 || o.repeat < 1 || o.shrink < 0 || o.freeze < 0 || o.source != sourceSlot && o.source != sourcePoll {
+	if flags.NArg() > 0 || o.brokers != 1 && o.brokers != 3 || o.judgeEvery < 1 || o.writers < 1 || o.rounds <= o.after || o.after < 0 || o.atMost < 0 || o.repeat < 1 || o.shrink < 0 || o.freeze < 0 || o.source != sourceSlot && o.source != sourcePoll ||
+		o.shares < 0 || o.shares > 0 && o.source != sourcePoll || o.instances < 1 || o.instances > max(o.shares, 1) {
 		flags.Usage()
 		return o, errors.New("wrong flags")
 	}

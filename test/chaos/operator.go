@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,7 +39,7 @@ func (o *operator) operate(ctx context.Context) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if b.first.hasGivenUp() {
+	if slices.ContainsFunc(b.standing(), (*instance).hasGivenUp) {
 		return o.begin(ctx)
 	}
 	if ready := b.first.ready(ctx); ready.Reason != "publication" {
@@ -82,7 +83,7 @@ func (o *operator) settle(ctx context.Context) error {
 		}
 		ready := o.bench.first.ready(ctx)
 		switch {
-		case ready.code != http.StatusOK && ready.Reason != "gap":
+		case ready.code != http.StatusOK && ready.Reason != "gap" && (ready.Reason != "standby" || len(o.bench.peers) == 0):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
@@ -117,7 +118,7 @@ func (o *operator) begin(ctx context.Context) error {
 		if err := b.servers.walpost(ctx, command); err != nil {
 			return o.helpless(err)
 		}
-		return b.first.start()
+		return b.startStanding()
 	}
 	done := make(chan error, 1)
 	go func() { done <- o.fill(ctx) }()

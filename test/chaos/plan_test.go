@@ -125,3 +125,21 @@ func TestFlags(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
+
+// TestShareFlags: the command that repeats a failure has shares and instances. Both need what they rest on.
+func TestShareFlags(t *testing.T) {
+	t.Parallel()
+	const flags = "-source poll -shares 4 -instances 3"
+	o, err := parse(strings.Fields(flags + " -schedule 1:relay-kill"))
+	must.OK(t, err)
+	s, err := rounds(o)
+	must.OK(t, err)
+	if got := o.command(s); !strings.HasSuffix(got, flags) {
+		t.Errorf("got %s", got)
+	}
+	for _, wrong := range []string{"-shares 2", "-source poll -instances 2", "-source poll -shares 2 -instances 3"} {
+		if _, err := parse(strings.Fields(wrong)); err == nil {
+			t.Errorf("%s is taken", wrong)
+		}
+	}
+}

@@ -23,7 +23,10 @@ func (b *bench) writeReport(failure error) error {
 	line("")
 	line("%s; %s with %d broker(s); %s.", b.servers.primary(), b.servers.kafka, b.opt.brokers, time.Since(b.began).Round(time.Second))
 	line("")
-	j := b.judge
+	j, starts := b.judge, 0
+	for _, i := range b.instances() {
+		starts += i.starts
+	}
 	line("| | |")
 	line("|---|---:|")
 	for _, row := range []struct {
@@ -54,7 +57,7 @@ func (b *bench) writeReport(failure error) error {
 		{"replication sessions", b.recorder.sessions},
 		{"status updates checked", b.recorder.updates},
 		{"samples of position against partitions", len(b.sampler.all())},
-		{"starts of the relay", b.first.starts + b.second.starts + b.third.starts},
+		{"starts of the relay", starts},
 	} {
 		line("| %s | %d |", row.name, row.n)
 	}
@@ -62,7 +65,7 @@ func (b *bench) writeReport(failure error) error {
 		line("| %s | %d |", what, b.counts[what])
 	}
 	line("")
-	line("Exit codes of the relay (-1 is SIGKILL): %s.", exitCodes(b.first, b.second, b.third))
+	line("Exit codes of the relay (-1 is SIGKILL): %s.", exitCodes(b.instances()...))
 	var healing []time.Duration
 	for _, r := range b.rounds {
 		if !r.ended.IsZero() {

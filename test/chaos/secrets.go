@@ -54,7 +54,7 @@ func (s *secrets) postgres() string {
 // grant makes the relay's role, with the rights that "init --print" proposes.
 func (s *secrets) grant(ctx context.Context) error {
 	const tables = `select, insert, update, delete on`
-	return s.bench.servers.statements(ctx,
+	err := s.bench.servers.statements(ctx,
 		`create role `+relayRole+` login replication password '`+firstPassword+`'`,
 		`grant usage on schema walpost to `+relayRole,
 		`grant `+tables+` all tables in schema walpost to `+relayRole,
@@ -63,6 +63,10 @@ func (s *secrets) grant(ctx context.Context) error {
 		`grant select on all sequences in schema public to `+relayRole,
 		`alter default privileges in schema public grant select on sequences to `+relayRole,
 		`alter default privileges in schema public grant select on tables to `+relayRole)
+	if err != nil || s.bench.servers.shares == 0 {
+		return err
+	}
+	return s.bench.servers.statements(ctx, `grant update (published_at) on public.outbox_events to `+relayRole)
 }
 
 // secretFaults replace passwords: the old one works no longer, the new one is in the file.
@@ -92,7 +96,11 @@ func pgPassword(ctx context.Context, b *bench, r *rand.Rand) error {
 		b.secrets.mu.Lock()
 		b.secrets.password = next
 		b.secrets.mu.Unlock()
-		return errors.Join(b.first.rewriteDSN(), b.second.rewriteDSN(), b.third.rewriteDSN())
+		var errs []error
+		for _, i := range b.instances() {
+			errs = append(errs, i.rewriteDSN())
+		}
+		return errors.Join(errs...)
 	}, func() error {
 		return b.servers.statements(ctx, `alter role `+relayRole+` password '`+next+`'`)
 	})

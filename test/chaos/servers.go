@@ -51,10 +51,11 @@ type servers struct {
 	kafka  *kafkaserver.Cluster
 	binary string
 	polls  bool // the relay has no slot
+	shares int  // of a table with marks; 0: it has none
 }
 
 func startServers(ctx context.Context, o options, dir string, log func(string, ...any)) (*servers, error) {
-	s := &servers{polls: o.source == sourcePoll}
+	s := &servers{polls: o.source == sourcePoll, shares: o.shares}
 	group, starting := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		pg, err := pgserver.Start(starting, pgserver.Options{
@@ -114,7 +115,14 @@ func (s *servers) close() error {
 
 // prepare makes what the relay, the writers and the judge need in PostgreSQL.
 func (s *servers) prepare(ctx context.Context) error {
-	if err := s.walpost(ctx, "init", "--create-table"); err != nil {
+	flags := []string{"--create-table"}
+	if s.shares > 0 {
+		flags = nil
+		if err := s.statements(ctx, markedTable); err != nil {
+			return err
+		}
+	}
+	if err := s.walpost(ctx, "init", flags...); err != nil {
 		return err
 	}
 	db, err := pgx.Connect(ctx, s.primary().SocketDSN(database))

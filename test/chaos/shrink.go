@@ -116,6 +116,9 @@ func (o options) command(s schedule) string {
 	if o.source == sourcePoll {
 		text += " -source " + o.source
 	}
+	if o.shares > 0 {
+		text += fmt.Sprintf(" -shares %d -instances %d", o.shares, o.instances)
+	}
 	if o.pg != 0 {
 		text += fmt.Sprintf(" -pg %d", o.pg)
 	}

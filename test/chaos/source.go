@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // What is different where the relay asks the table, and has no slot.
@@ -25,15 +27,18 @@ func (s *servers) flags() []string {
 	if s.polls {
 		flags = append(flags, "--source", sourcePoll)
 	}
+	if s.shares > 0 {
+		flags = append(flags, "--mark-column", "published_at", "--shares", strconv.Itoa(s.shares))
+	}
 	return flags
 }
 
-// store is the name under which walpost's tables have what is kept for the relay.
-func (s *servers) store() string {
+// stores are the names under which walpost's tables have what is kept for the relay: one for each share.
+func (s *servers) stores() []string {
 	if s.polls {
-		return slotName + ".poll"
+		return checkpoint.Shares(slotName+".poll", s.shares)
 	}
-	return slotName
+	return []string{slotName}
 }
 
 // target is what was committed at a moment: all below the end of the WAL, or all that is visible in a snapshot.
@@ -63,7 +68,7 @@ func (s *servers) committed(ctx context.Context) (t target, err error) {
 const publishedSQL = `
 select done_snapshot::text, not exists (select from public.outbox_events
     where tx >= pg_snapshot_xmin(c.done_snapshot) and pg_visible_in_snapshot(tx, $1::text::pg_snapshot) and not pg_visible_in_snapshot(tx, c.done_snapshot))
-  from walpost.poll_cursor c where source = $2`
+  from walpost.poll_cursor c where source = any($2)`
 
 // reached says whether the server knows that all of it is published, and where the relay is.
 func (s *servers) reached(ctx context.Context, t target) (all bool, at target, err error) {
@@ -72,7 +77,10 @@ func (s *servers) reached(ctx context.Context, t target) (all bool, at target, e
 		return err == nil && at.lsn >= t.lsn, at, err
 	}
 	err = s.once(ctx, func(db *pgx.Conn) error {
-		return db.QueryRow(ctx, publishedSQL, t.snapshot, s.store()).Scan(&at.snapshot, &all)
+		if s.shares > 0 {
+			return db.QueryRow(ctx, allMarkedSQL, t.snapshot).Scan(&at.snapshot, &all)
+		}
+		return db.QueryRow(ctx, publishedSQL, t.snapshot, s.stores()).Scan(&at.snapshot, &all)
 	})
 	return err == nil && all, at, err
 }
@@ -124,11 +132,14 @@ func (s *sample) covers(e *event) bool {
 	return s.published.has(uint64(e.xid)) // no round has so many transactions that the ids come again
 }
 
-// polled is what the cursor says is published.
+// polled is what the cursor or the marks say is published.
 func (s *servers) polled(ctx context.Context) (*snapshot, error) {
+	if s.shares > 0 {
+		return s.marked(ctx)
+	}
 	var text string
 	err := s.once(ctx, func(db *pgx.Conn) error {
-		return db.QueryRow(ctx, `select done_snapshot::text from walpost.poll_cursor where source = $1`, s.store()).Scan(&text)
+		return db.QueryRow(ctx, `select done_snapshot::text from walpost.poll_cursor where source = any($1)`, s.stores()).Scan(&text)
 	})
 	if err != nil {
 		return nil, err

@@ -36,8 +36,8 @@ func (j *judge) readStore(ctx context.Context) error {
 		if there, err := hasStore(ctx, db); err != nil || !there {
 			return err
 		}
-		rows, err := db.Query(ctx, `select event_id, state, `+releasing+`, coalesce(resolved_because, '') = $2 from walpost.quarantine where slot = $1 order by id`,
-			j.bench.servers.store(), replacedBecause)
+		rows, err := db.Query(ctx, `select event_id, state, `+releasing+`, coalesce(resolved_because, '') = $2 from walpost.quarantine where slot = any($1) order by id`,
+			j.bench.servers.stores(), replacedBecause)
 		if err != nil {
 			return err
 		}
@@ -145,8 +145,8 @@ func (b *bench) quarantine(ctx context.Context) error {
 }
 
 const (
-	openEvents = `slot = $1 and state in ('refused', 'behind', 'topic')`
-	releasing  = `id in (select unnest(c.releasing) from walpost.checkpoint c where c.slot = $1)`
+	openEvents = `slot = any($1) and state in ('refused', 'behind', 'topic')`
+	releasing  = `id in (select unnest(c.releasing) from walpost.checkpoint c where c.slot = any($1))`
 	// followSQL counts what the relay releases by itself, and all that is held.
 	followSQL = `select count(*) filter (where ` + releasing + ` or state = 'topic' or retry_at <= now()
 		or state = 'behind' and not led), count(*)
@@ -164,7 +164,7 @@ func (o *operator) follow(ctx context.Context) (held int, err error) {
 			if there, err := hasStore(ctx, db); err != nil || !there {
 				return err
 			}
-			return db.QueryRow(ctx, followSQL, b.servers.store()).Scan(&moving, &held)
+			return db.QueryRow(ctx, followSQL, b.servers.stores()).Scan(&moving, &held)
 		})
 		if err != nil || moving == 0 {
 			return held, err
@@ -212,7 +212,7 @@ func (o *operator) decide(ctx context.Context, r *rand.Rand) error {
 			return err
 		}
 		err := db.QueryRow(ctx, `select id::text, event_id, (convert_from(value, 'UTF8')::json->>'v')::int from walpost.quarantine
-			where slot = $1 and state = 'refused' and not `+releasing+` order by md5($2 || id) limit 1`, o.bench.servers.store(), fmt.Sprint(r.Uint64())).Scan(&id, &event, &version)
+			where slot = any($1) and state = 'refused' and not `+releasing+` order by md5($2 || id) limit 1`, o.bench.servers.stores(), fmt.Sprint(r.Uint64())).Scan(&id, &event, &version)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
