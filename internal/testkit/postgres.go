@@ -204,7 +204,11 @@ func (p *PG) NewDB(t testing.TB) string {
 	name := Unique(t.Name())
 	ctx, cancel := stopContext()
 	defer cancel()
-	if err := p.exec(ctx, "create database "+pgx.Identifier{name}.Sanitize()); err != nil {
+	create := "create database " + pgx.Identifier{name}.Sanitize()
+	if p.Server != nil && p.major >= 15 {
+		create += " strategy file_copy" // as older versions do: without fsync, it costs half as much
+	}
+	if err := p.exec(ctx, create); err != nil {
 		t.Fatalf("create database %q: %v", name, err)
 	}
 	t.Cleanup(func() {

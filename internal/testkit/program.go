@@ -24,7 +24,8 @@ func Build(t testing.TB, path, pkg string, flags ...string) {
 
 // BuildFor is Build for a program that is no test.
 func BuildFor(ctx context.Context, path, pkg string, flags ...string) error {
-	args := append([]string{"build", "-o", path}, flags...)
+	// Tables for a debugger take much of the linker's time. Stack traces and profiles do not need them.
+	args := append([]string{"build", "-ldflags=-w", "-o", path}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, module+pkg)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}

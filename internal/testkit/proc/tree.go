@@ -61,7 +61,7 @@ func (p *Process) Freeze(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		processes, running := table(), 0
+		processes, running := table(pids...), 0
 		for _, pid := range pids {
 			if e, ok := processes[pid]; ok && !e.zombie && !e.stopped {
 				running = pid
@@ -84,7 +84,7 @@ func WaitGone(ctx context.Context, pids []int) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		processes, left := table(), 0
+		processes, left := table(pids...), 0
 		for _, pid := range pids {
 			if e, ok := processes[pid]; ok && !e.zombie {
 				left = pid

@@ -7,10 +7,16 @@ import (
 	"strconv"
 )
 
-// table reads parent and state of each process.
-func table() map[int]entry {
+// table reads parent and state of each process, or only of those that are wanted: a machine may have many.
+func table(wanted ...int) map[int]entry {
 	found := map[int]entry{}
-	files, _ := filepath.Glob("/proc/[0-9]*/stat")
+	var files []string
+	for _, pid := range wanted {
+		files = append(files, "/proc/"+strconv.Itoa(pid)+"/stat")
+	}
+	if len(wanted) == 0 {
+		files, _ = filepath.Glob("/proc/[0-9]*/stat")
+	}
 	for _, file := range files {
 		stat, err := os.ReadFile(file)
 		if err != nil {

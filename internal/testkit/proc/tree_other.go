@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// table reads parent and state of each process.
-func table() map[int]entry {
+// table reads parent and state of each process, also of those that are not wanted.
+func table(...int) map[int]entry {
 	found := map[int]entry{}
 	out, err := exec.Command("ps", "-axo", "pid=,ppid=,state=").Output()
 	if err != nil {
