@@ -61,6 +61,7 @@ func (r *Relay) acked(acks []sink.Ack) {
 func (r *Relay) drain(delivery context.Context, stream Stream) (complete bool) {
 	deadline, cancel := context.WithTimeout(delivery, r.opt.DrainTimeout)
 	defer cancel()
+	r.quarantine.endReleases()
 	if r.quarantine.on.Load() {
 		r.quarantine.sink.SetAside()
 	}

@@ -73,6 +73,26 @@ func TestSoftStopTakesNoMessageIn(t *testing.T) {
 	}
 }
 
+// TestNoReleaseAfterTheDrain: a release that has read its events before the stop does not begin once the drain has found nothing pending.
+// Nothing would wait for it, and the stop would fail.
+func TestNoReleaseAfterTheDrain(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.start()
+	b.await("the stream", b.relay.confirmer.onProvenStream)
+	stream, _ := b.relay.confirmer.current()
+	if !b.relay.drain(t.Context(), stream) {
+		t.Fatal("nothing is pending, and the drain is not complete")
+	}
+	if _, ok := b.relay.quarantine.beginRelease(1); ok {
+		t.Fatalf("a release begins, and the stop says: %v", b.relay.undelivered())
+	}
+	b.stop(nil)
+	if err := b.result(); err != nil {
+		t.Errorf("stop: %v", err)
+	}
+}
+
 // TestDrainWaitsForTheMessageUnderWay: one that was taken in before the stop is
 // delivered before the end.
 func TestDrainWaitsForTheMessageUnderWay(t *testing.T) {

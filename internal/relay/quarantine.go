@@ -128,6 +128,7 @@ type quarantine struct {
 	passed       checkpoint.Position         // older events may come after newer ones of their keys
 
 	// What is being released, as one transaction of the tracker.
+	ending           atomic.Bool // see endReleases
 	releaseTx        atomic.Uint32
 	releaseBatch     []checkpoint.Quarantined
 	releaseLeft      atomic.Int64

@@ -551,7 +551,7 @@ func (q *quarantine) acked(a *sink.Ack) bool {
 // no session ends in peace, before it is settled.
 func (q *quarantine) beginRelease(events int) (tx uint32, ok bool) {
 	q.confirmer.whileProven(func() {
-		if q.wentBack || q.round != q.resets.Load() {
+		if q.ending.Load() || q.wentBack || q.round != q.resets.Load() {
 			return
 		}
 		tx, ok = q.tracker.Begin(0, q.now()), true
@@ -561,6 +561,13 @@ func (q *quarantine) beginRelease(events int) (tx uint32, ok bool) {
 		q.tracker.Seal(tx, 0)
 	})
 	return tx, ok
+}
+
+// endReleases lets no release begin any more. One that has begun is pending when this returns, so a drain waits for it. One that began
+// after the drain would be cut off, and the stop would fail.
+func (q *quarantine) endReleases() {
+	q.ending.Store(true)
+	q.confirmer.whileProven(func() {}) // waits for beginRelease
 }
 
 // late marks a record of a row whose event had been discarded.
