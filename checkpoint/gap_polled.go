@@ -27,9 +27,13 @@ func (g Gap) polledHint() string {
 	} else if !g.NotedAt.IsZero() {
 		hint += "; the gap was noted at " + g.NotedAt.UTC().Format(time.RFC3339) + ", and began before"
 	}
+	if g.Reason == CheckpointMissing {
+		hint += ", as early as the oldest event in quarantine"
+	}
 	if g.Reason == AnotherKafka {
 		hint = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + hint
 	}
+	hint += ". These events come behind newer ones of their aggregates"
 	if g.Marks.Column == "" { // verify cannot read rows with marks
 		hint += `. Check that "walpost verify --settle 0s" finds no event missing`
 	}

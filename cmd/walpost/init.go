@@ -305,6 +305,10 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		p := gapProblem(g)
 		a.warn(p.Error(), p.Hint())
 	}
+	if result.Marked {
+		a.warn("rows have marks already, and count as published. If walpost has polled this table before, those that were in its quarantine have marks and are not in Kafka",
+			`if another program has set the marks, nothing is to be done. Else delete no rows yet, and take the marks away since the oldest event in quarantine: see "When walpost's tables were dropped" in docs/polling.md`)
+	}
 	if result.Older > 0 {
 		rows := "1 row is"
 		if result.Older > setup.MostOlder {

@@ -111,6 +111,10 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		}
 		older = countOlder(ctx, conn, opt.Tables)
 	}
+	lost, marked, err := lostQuarantine(ctx, conn, opt, steps[first], polled[0])
+	if err != nil {
+		return nil, err
+	}
 	err = pg.InTransaction(ctx, conn, func() error {
 		for _, s := range steps {
 			for _, statement := range s.statements {
@@ -122,17 +126,25 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 				}
 			}
 		}
-		return pg.CheckSchemaOwners(ctx, conn.PgConn())
+		if err := pg.CheckSchemaOwners(ctx, conn.PgConn()); err != nil || lost == nil {
+			return err
+		}
+		for _, cursor := range steps[first:] {
+			if err := checkpoint.NoteGap(ctx, conn, cursor.Object, *lost); err != nil {
+				return failed("note the gap", err)
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	result := &Result{Older: older}
+	result := &Result{Older: older, Marked: marked}
 	for _, cursor := range steps[first:] {
 		if err := markDatabase(ctx, conn, opt.ofShare(cursor.Object)); err != nil {
 			return nil, err
 		}
-		if cursor.State == Created {
+		if cursor.State == Created || lost != nil {
 			gaps, err := checkpoint.OpenGaps(ctx, conn, cursor.Object)
 			if err != nil {
 				return nil, failed("read the gaps", err)
@@ -149,6 +161,39 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		result.Steps = append(result.Steps, s.Step)
 	}
 	return result, nil
+}
+
+// lostQuarantine is a gap where a relay has polled the table, and walpost's tables are gone, with the events in quarantine. The cursor
+// tells of that relay, or the column tx. Marks do not: they may be those of a loop whose place walpost takes. So marked only says that
+// rows have marks of which walpost knows nothing.
+func lostQuarantine(ctx context.Context, conn *pgx.Conn, opt Options, cursor step, tx bool) (gap *checkpoint.Gap, marked bool, err error) {
+	var lost, known, rows bool
+	if err := conn.QueryRow(ctx, lostSQL).Scan(&lost); err != nil {
+		return nil, false, failed("look for the checkpoint tables", err)
+	}
+	created := cursor.State == Created
+	if created && (tx && lost || opt.Marks != "") {
+		which := "tx > '3'" // it was written when the table had that column
+		if opt.Marks != "" {
+			which = pg.QuoteIdent(opt.Marks) + " is not null"
+		}
+		t := opt.Tables[0]
+		if conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(t.Schema, t.Name)+" where "+which+")").Scan(&rows) != nil {
+			rows = true // who may not read them, cannot say that there are none
+		}
+	}
+	if lost && (!created || tx && rows) {
+		return &checkpoint.Gap{
+			Reason: checkpoint.CheckpointMissing,
+			Detail: fmt.Sprintf("table %s was polled, and walpost's tables were gone, with the events in quarantine", opt.Tables[0]),
+		}, false, nil
+	}
+	if rows && !lost {
+		if err := conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where starts_with(slot || '.', $1 || '.'))", opt.Slot).Scan(&known); err != nil {
+			return nil, false, failed("read the checkpoint", err)
+		}
+	}
+	return nil, rows && !known, nil
 }
 
 func (opt Options) ofShare(name string) Options {
@@ -257,6 +302,8 @@ func PollSQL(opt Options) (string, error) {
 	rights := "select"
 	if opt.Marks != "" {
 		rights += ", update (" + pg.QuoteIdent(opt.Marks) + ")"
+		line("", "-- Rows with a mark count as published. If walpost's tables were dropped, those that were in quarantine",
+			"-- have a mark and are not in Kafka: take their marks away.")
 	} else {
 		line("", "-- The id of the transaction tells which rows are new, and the numbers of a sequence tell",
 			"-- their order. Writes wait while the indexes are made. For a large table that is in use, make them",
@@ -289,7 +336,8 @@ func PollSQL(opt Options) (string, error) {
 	for _, grant := range grants {
 		line("--   " + grant + ";")
 	}
-	line("-- The application inserts, and nothing else:")
+	line("-- Let it also select from the sequence of that table. Else it does not notice when the sequence goes back.",
+		"-- The application inserts, and nothing else:")
 	columns := chosenColumns(opt, t)
 	if columns == "" && opt.Marks == "" {
 		line("-- Name all its columns but the one that a sequence fills, and tx: who may write these can stop the relay.")

@@ -89,6 +89,8 @@ type Result struct {
 	// Older are rows that a slot which was made does not bring either, where nothing was
 	// ever published: at most one more than MostOlder, since they are counted.
 	Older int
+	// Marked says that rows have marks, and that walpost's tables know of no relay that has set them.
+	Marked bool
 }
 
 // step is a Step and what it takes to get there.
