@@ -66,7 +66,9 @@ type Cursor struct {
 	Held       bool   // it has the lease
 	LeaseUntil time.Time
 	Windows    int // windows that are being published
-	Epoch      int64
+	// WindowAge is how long the oldest of them is open. Only the relay that has the lease tells it.
+	WindowAge time.Duration
+	Epoch     int64
 	// Published is a snapshot: what is visible in it is published, or older than the cursor. Empty: the cursor came from a
 	// dump, and tells nothing.
 	Published string

@@ -78,3 +78,14 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 	e.HintText += ", and run this again; or select other rows"
 	return e
 }
+
+// RefuseEmptiedRows is an error where such rows are among those that wait, for which waits is a condition.
+func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, column, waits string) error {
+	n, condition, err := emptied(ctx, conn, def, column, " where "+waits)
+	if err != nil || n == 0 {
+		return err
+	}
+	e := emptiedError(n, def, column)
+	e.HintText += "; the relay goes on then. This finds them: select * from " + def.from() + " where " + waits + " and " + condition
+	return e
+}

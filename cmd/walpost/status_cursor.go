@@ -75,6 +75,7 @@ type cursorView struct {
 	at          time.Time          // by PostgreSQL's clock
 	cursor      *checkpoint.Cursor // nil: there is none
 	owner       checkpoint.Worker  // has the lease; only one with shares tells more than its id
+	unfit       error              // why there is no cursor, or why its table cannot be polled; then it is not known what waits
 	waiting     int
 	since       time.Time // the oldest of them
 	quarantine  *checkpoint.QuarantineSummary
@@ -128,11 +129,15 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 	if v.cursor, err = checkpoint.ReadCursor(ctx, conn, name); err != nil {
 		return setupExit(pg.Describe(err))
 	}
-	if v.cursor != nil {
+	if v.cursor == nil {
+		v.unfit = poll.Missing(ctx, conn, name)
+	} else {
 		if _, _, of := checkpoint.ShareOf(name); of > 1 {
 			v.owner, _ = checkpoint.ReadWorker(ctx, conn, v.cursor.Owner) // without it, events that wait for long tell of a trouble
 		}
-		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting); err != nil {
+		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting); errors.Is(err, slot.ErrTable) {
+			v.unfit = err
+		} else if err != nil {
 			return setupExit(err)
 		}
 		if v.quarantine, err = checkpoint.ReadQuarantine(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -174,13 +179,13 @@ func (v *cursorView) problems() (list problems) {
 		return knownWithout(v.unreachable, v.gaps, v.kafkaOnly, v.live)
 	}
 	if c == nil {
-		return append(list, &slot.Error{
-			Kind: slot.ErrTable, Text: fmt.Sprintf("there is no cursor %q", v.cfg.Postgres.Slot), HintText: `run "walpost init --source poll", which makes it`,
-		})
+		return append(list, v.unfit)
 	}
 	owner := v.owner
 	owner.Instance = c.Owner
-	if !c.Held {
+	if v.unfit != nil {
+		list = append(list, v.unfit) // that is why nothing is published
+	} else if !c.Held {
 		list = append(list, &problem{text: "no relay has the lease of the cursor: nothing is published", hint: `start "walpost run --source poll"; if it runs, its log says why it does not poll`, passes: true})
 	} else if t, told := owner.Troubles[v.cfg.Postgres.Slot]; told && (v.live == nil || !v.live.streaming) {
 		list = append(list, &problem{text: owner.Name() + " has the lease, and is not ready: " + t.Detail, hint: t.Hint, passes: slices.Contains(explainedReasons, t.Reason)})
@@ -214,7 +219,7 @@ func (v *cursorView) report(found problems) cursorReport {
 	r.Maintenance = admin.MaintenanceFrom(v.maintenance)
 	if c := v.cursor; c != nil {
 		r.Cursor = &reportCursor{Name: v.cfg.Postgres.Slot, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: moment(c.LeaseUntil), Windows: c.Windows, Since: moment(v.since)}
-		if v.unreachable == nil {
+		if v.unreachable == nil && v.unfit == nil {
 			r.Cursor.Waiting = &v.waiting
 		}
 	}
@@ -254,7 +259,7 @@ func (v *cursorView) print(a *app) error {
 		t.Row("cursor", v.cfg.Postgres.Slot, "of "+c.Outbox+", "+lease)
 		waiting := fmt.Sprintf("%d events", v.waiting)
 		switch {
-		case v.unreachable != nil:
+		case v.unreachable != nil, v.unfit != nil:
 			waiting = "unknown"
 		case v.waiting == mostWaiting:
 			waiting = "at least " + waiting

@@ -21,7 +21,7 @@ func values(s relay.Snapshot) metrics.Values {
 		v.MaintenanceEnd = m.Until
 	}
 	if c := s.Cursor; c != nil {
-		v.Cursor = &metrics.Cursor{Held: c.Held, Windows: c.Windows}
+		v.Cursor = &metrics.Cursor{Held: c.Held, Windows: c.Windows, WindowAge: c.WindowAge}
 	}
 	if q := s.Quarantine; q != nil {
 		refused, behind := q.Events-q.Behind, q.Behind

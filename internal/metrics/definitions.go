@@ -89,6 +89,7 @@ func definitions() []definition {
 		{name: "protection_off", kind: gauge, labels: []string{"protection"}, help: "1 while fence, tail or checkpoint does not keep a restart from repeating events, or the relay of a copy of the database is not noticed; status says why."},
 		{name: "cursor_lease", kind: gauge, help: "With source poll: 1 while this instance has the lease of the cursor."},
 		{name: "cursor_windows", kind: gauge, help: "With source poll: windows that are being published. Many say that an event in the oldest one is stuck."},
+		{name: "cursor_window_age_seconds", kind: gauge, help: "With source poll: how long the oldest window is open. With marks: how long the first row in flight has been the first, and has no mark. 0 without such rows, and without the lease."},
 		{name: "received_position_bytes", kind: gauge, help: "Newest WAL position seen on the stream."},
 		{name: "low_water_position_bytes", kind: gauge, help: "WAL position below which everything is published."},
 		{name: "confirmed_position_bytes", kind: gauge, help: "The slot's confirmed_flush_lsn, as PostgreSQL shows it."},

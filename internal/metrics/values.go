@@ -53,8 +53,9 @@ type Values struct {
 
 // Cursor of a relay that polls.
 type Cursor struct {
-	Held    bool
-	Windows int
+	Held      bool
+	Windows   int
+	WindowAge time.Duration
 }
 
 // sample is one gauge's value.
@@ -115,6 +116,7 @@ func (v *Values) samples() []sample {
 	if c := v.Cursor; c != nil {
 		add("cursor_lease", truth(c.Held))
 		add("cursor_windows", float64(c.Windows))
+		add("cursor_window_age_seconds", c.WindowAge.Seconds())
 	}
 	if v.Received > 0 {
 		add("received_position_bytes", float64(v.Received))

@@ -53,14 +53,17 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 	err = s.answered(func() error {
 		return s.page.query(s.reader.PgConn().Exec(context.Background(), s.outbox.settings(within)+"; "+sql), behind, most)
 	})
-	if err != nil {
+	if err != nil && !s.page.replaced { // else the query may name a column that is gone
 		return told(err)
 	}
 	if s.page.server != s.cursor.server {
 		return errAnotherServer
 	}
 	if s.page.replaced {
-		return fmt.Errorf("table %s or its schema was altered, or another table has its name now: %w", s.outbox.table, slot.ErrClosed)
+		return &pg.Error{
+			Text: fmt.Sprintf("table %s, its sequence or its schema was altered, or another table has its name now", s.outbox.table), Err: slot.ErrClosed,
+			HintText: "nothing is to be done yet: the relay looks at the table again, and says what is wrong with it",
+		}
 	}
 	now := time.Now()
 	s.skew.Store(int64(s.page.now.Sub(now)))

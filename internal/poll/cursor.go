@@ -105,10 +105,17 @@ func SystemID(ctx context.Context, conn *pgx.Conn) (id string, err error) {
 	return id, err
 }
 
-// missing says that the cursor is not there.
-func missing(name string, cause error) error {
+// Missing says that the cursor is not there, or that it was made with another number of shares.
+func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
+	cursor, _, of := checkpoint.ShareOf(name)
+	all, _ := checkpoint.Cursors(ctx, conn) // they only make the hint better
+	for _, other := range all {
+		if same, _, was := checkpoint.ShareOf(other); same == cursor && was != of {
+			return otherNumber(name, other)
+		}
+	}
 	return &slot.Error{
-		Kind: slot.ErrTable, Err: cause, SQLState: pg.SQLState(cause),
+		Kind:     slot.ErrTable,
 		Text:     fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
 		HintText: `run "walpost init --source poll", which makes it`,
 	}
@@ -131,7 +138,7 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 	err := c.conn.QueryRow(ctx, findSQL, c.name).Scan(&outbox, &marks, &systemID, &same, &owner, &leased, &at, &strange)
 	switch state := pg.SQLState(err); {
 	case errors.Is(err, pgx.ErrNoRows), state == "42P01", state == "3F000":
-		return missing(c.name, nil)
+		return Missing(ctx, c.conn, c.name)
 	case err != nil:
 		return pg.Describe(err)
 	}
@@ -373,7 +380,7 @@ func columnsOf(ctx context.Context, conn *pgx.Conn, table slot.Table, marks stri
 	} else if o.nullable {
 		return nil, nil, withoutTx(table)
 	}
-	return &outbox{table: table, tx: o.txAt, number: o.Number, started: o.Started, unique: o.Unique, marks: marks}, def, nil
+	return &outbox{table: table, tx: o.txAt, number: o.Number, started: o.Started, unique: o.Unique, marks: marks, sequence: o.sequence}, def, nil
 }
 
 // withoutTx says that a row may have no transaction id. No look finds such a row.
@@ -400,6 +407,7 @@ type Outbox struct {
 	foreign     bool  // its column tx is something else
 	nullable    bool  // its column tx may be null
 	txAt        int16 // the place of that column
+	sequence    sequence
 }
 
 // Statements make what is missing. The rows that are there get an id that is older than all.
@@ -442,6 +450,9 @@ select coalesce((select format_type(a.atttypid, -1) from pg_attribute a where a.
 func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (o *Outbox, problem string, err error) {
 	o = &Outbox{Partitioned: def.Partitioned}
 	if o.Number, o.Started, err = slot.NumberColumns(ctx, conn, def); err != nil {
+		return nil, "", err
+	}
+	if o.sequence, err = sequenceOf(ctx, conn, def, o.Number); err != nil {
 		return nil, "", err
 	}
 	if o.Number == "" {

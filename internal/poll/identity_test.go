@@ -92,6 +92,11 @@ func TestTriggerTakesTheMark(t *testing.T) {
 	first := r.expect(t, "1")
 	r.Confirm(first.position + 1)
 	must.OK(t, r.Close(t.Context()))
+	var monitor poll.Monitor
+	monitor.Follow(r.Stream)
+	if err := monitor.Unmarked(); err == nil || !strings.HasSuffix(err.Error(), ": a trigger takes the mark away") {
+		t.Errorf("after the first attempt: %v", err)
+	}
 	if e := read(open(t, opt)).expect(t, "1"); e.position != first.position {
 		t.Errorf("%v was %v", e, first)
 	}

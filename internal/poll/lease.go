@@ -21,7 +21,23 @@ func (s *Stream) state() *checkpoint.Cursor {
 	left := s.left()
 	c.Held = s.ctx.Err() == nil && !s.opt.Unmoved && left > 0
 	c.LeaseUntil = s.serverNow().Add(left)
+	if c.Held && !s.opened.IsZero() {
+		c.WindowAge = max(s.serverNow().Sub(s.opened), 0)
+	}
 	return &c
+}
+
+// noteOpened notes when the oldest window of the cursor was opened. With marks, it notes when the first row that the cursor names
+// became the first. It needs writing and mu, and comes before flushed moves.
+func (s *Stream) noteOpened() {
+	switch c := &s.cursor; {
+	case len(c.windows) > 0:
+		s.opened = c.windows[0].end.at
+	case len(c.marking.rows) == 0:
+		s.opened = time.Time{}
+	case s.opened.IsZero() || c.position > int64(s.flushed):
+		s.opened = s.serverNow()
+	}
 }
 
 // TookOver says that the lease of another instance had run out, as when that one was killed, frozen or cut off.
@@ -142,6 +158,7 @@ func (s *Stream) write(ctx context.Context, last bool) error {
 	s.until.Store(int64(s.cursor.until.Sub(started)))
 	s.wrote.Store(int64(time.Since(started)))
 	s.mu.Lock()
+	s.noteOpened()
 	s.flushed = max(s.flushed, pglogrepl.LSN(s.cursor.position))
 	s.written = s.cursor.state(s.opt.Table)
 	before, now := s.unmarked, s.cursor.marking.problem

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,7 +104,7 @@ func (c *cursor) marked(n int, why *pg.Error, failed bool) {
 		m.most = max(len(left)/4, 1)
 	}
 	failing := now.Sub(m.failing)
-	m.retry = now.Add(min(failing/2+100*time.Millisecond, lockedLong))
+	m.retry = now.Add(rand.N(min(failing/2+100*time.Millisecond, lockedLong))) // full jitter: shares do not try at the same moment
 	if m.problem != nil || failed && !pg.IsPassing(why) || failing > lockedLong || len(m.rows) >= mostMarked {
 		m.problem = why
 	}
@@ -122,7 +123,7 @@ func arrayOf(rows []taken, of func(taken) int64) string {
 }
 
 // markSQL marks rows that no other transaction has locked, and says which have no mark then: by their digest, or null
-// where a trigger has changed that, too. The table's triggers, checks and indexes can call functions
+// where a trigger has changed that, too, and whether they were updated all the same. The table's triggers, checks and indexes can call functions
 // that need the search_path of the role. So all else here has its schema.
 func (c *cursor) markSQL() string {
 	o, column := c.outbox, pg.QuoteIdent(c.marking.column)
@@ -133,21 +134,25 @@ func (c *cursor) markSQL() string {
 	return "set local statement_timeout = " + strconv.FormatInt(c.lease.Milliseconds()/4, 10) + "; set local search_path to default; " +
 		"update " + table + " set " + column + " = pg_catalog.now() where " + these + " and " + number + " operator(pg_catalog.=) any (select " + number + without + same + " for no key update skip locked); " +
 		"set constraints all immediate; set local search_path = pg_catalog, pg_temp; " +
-		"select case when " + same + " then " + o.digest() + " end" + without + "(" + same + " or w.xmin = pg_current_xact_id()::xid)"
+		"select case when " + same + " then " + o.digest() + " end, w.xmin = pg_current_xact_id()::xid" + without + "(" + same + " or w.xmin = pg_current_xact_id()::xid)"
 }
 
 // mark marks what is published, in the transaction that is open. Where that fails, the transaction is over.
 func (c *cursor) mark(ctx context.Context) {
 	published := c.marking.published
 	n, what := len(published), "another transaction keeps it locked, or a trigger takes the mark away"
+	undone := false // by a trigger: to wait does not help, as it does with a lock
 	results, err := c.conn.PgConn().Exec(ctx, c.markSQL()).ReadAll()
-	if err == nil && (len(results) == 0 || pg.Columns(1, results[len(results)-1].Rows...) != nil) {
+	if err == nil && (len(results) == 0 || pg.Columns(2, results[len(results)-1].Rows...) != nil) {
 		err = pg.WrongAnswer()
 	}
 	if err != nil {
 		n, what = 0, pg.Describe(err).Error()
 	} else {
 		for _, row := range results[len(results)-1].Rows {
+			if string(row[1]) == "t" {
+				undone, what = true, "a trigger takes the mark away"
+			}
 			if row[0] == nil { // it would look like a new row, and be published again and again
 				_, _ = c.conn.Exec(ctx, "rollback")
 				n = 0
@@ -166,7 +171,7 @@ func (c *cursor) mark(ctx context.Context) {
 	c.marked(n, &pg.Error{
 		Text: fmt.Sprintf("published rows of %s get no mark, the first with %s: %s", name, first, what), Err: err,
 		HintText: fmt.Sprintf("see what keeps this from working, with the role of the relay: update %s set %s = now() where %s; new rows are published until %d have no mark", name, column, first, mostMarked),
-	}, err != nil || c.conn.PgConn().TxStatus() == 'I')
+	}, err != nil || undone)
 }
 
 // The columns are those of outbox.rows: no snapshot, the position in place of the number, and number and digest in place of the
@@ -242,6 +247,9 @@ func (s *Stream) nextMarked() (found bool, err error) {
 			s.writing.Unlock()
 		}
 		return false, nil
+	}
+	if err := s.watchOrder(); err != nil {
+		return false, err
 	}
 	s.pause = shortest
 	return true, s.saveRead()
@@ -348,6 +356,13 @@ func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox
 	}
 	if filled && strings.HasPrefix(kind, "timestamp") {
 		return "", markedAtBirth(def.Table, column)
+	}
+	if kind == "" {
+		return "", &slot.Error{
+			Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: it has no column %s for the marks", def.Table, column),
+			HintText: fmt.Sprintf("if the column was renamed: alter table %s rename NEW_NAME to %s; else name a column of type timestamptz that can be null with --mark-column",
+				pg.QuoteQualified(def.Table.Schema, def.Table.Name), pg.QuoteIdent(column)),
+		}
 	}
 	if !strings.HasPrefix(kind, "timestamp") || strings.HasSuffix(kind, "not null") {
 		return "it has no column " + column + " of type timestamptz that can be null", nil

@@ -98,7 +98,7 @@ func (p *page) open() bool {
 	return p.results != nil
 }
 
-// query begins to read. The first answer ends with a snapshot, the server, the table's form and the time, and the next one has the
+// query begins to read. The first answer that counts ends with a snapshot, the server, the table's form and the time, and the next one has the
 // rows. There may be a statement after them that prolongs the lease. Rows below behind are not given.
 func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int) error {
 	p.results, p.rows, p.count, p.size, p.limit, p.taken, p.held = results, nil, 0, 0, limit, "", false
@@ -106,7 +106,7 @@ func (p *page) query(results *pgconn.MultiResultReader, behind int64, limit int)
 	for results.NextResult() {
 		rows := results.ResultReader()
 		columns := rows.FieldDescriptions()
-		if len(columns) == 0 {
+		if len(columns) == 0 || columns[len(columns)-1].Name == settingsColumn {
 			_, _ = rows.Close()
 			continue
 		}

@@ -58,6 +58,8 @@ type Options struct {
 	Key Key
 	// ID names the column with the id of the event, which tells rows with marks apart; may be nil.
 	ID Key
+	// Payload names the column with the payload; may be nil.
+	Payload Key
 	// Unmoved looks without taking: no lease, and the cursor stays where it is.
 	Unmoved bool
 	// LongMessage is the size above which a row is handed over as a Reader. Zero: none is.
@@ -91,6 +93,7 @@ type Stream struct {
 	beginning edge     // of the window; what is visible there was handed over before
 	end       edge
 	number    int64 // to go on with
+	highest   int64 // number that a look has found, see watchOrder
 	next      int64 // the position after what was handed over
 	first     int64 // number with which the window began
 	shift     int64 // position - number, in this window
@@ -122,6 +125,7 @@ type Stream struct {
 	flushed   pglogrepl.LSN
 	lastSeen  time.Time
 	written   checkpoint.Cursor
+	opened    time.Time // see noteOpened
 	unmarked  *pg.Error // why published rows have no marks
 }
 
@@ -172,10 +176,13 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 		return nil, err
 	}
 	outbox.identify(def, opt.ID)
+	if opt.Payload != nil {
+		outbox.payload = opt.Payload(def)
+	}
 	s.outbox, outbox.writes = outbox, !opt.Unmoved
 	s.page.oid, s.page.table, s.page.patience = def.OID, opt.Table, opt.Lease/2
 	s.page.number, outbox.most = outbox.number, min(opt.LongMessage, longRow)
-	if err := s.reader.QueryRow(ctx, columnsSQL, int64(def.OID)).Scan(&s.page.generated, &outbox.wide, &outbox.printed); err != nil {
+	if err := s.reader.QueryRow(ctx, columnsSQL, int64(def.OID), outbox.payload).Scan(&s.page.generated, &outbox.wide, &outbox.printed, &outbox.payloadAt); err != nil {
 		return nil, pg.Describe(err)
 	}
 	if s.cursor.conn, err = pg.Connect(ctx, opt.Config, opt.Application); err != nil {
@@ -200,19 +207,25 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 		return nil, err
 	}
 	s.until.Store(int64(s.cursor.until.Sub(started)))
-	s.written = s.cursor.state(opt.Table)
+	s.written, s.opened = s.cursor.state(opt.Table), s.cursor.marking.since
+	s.noteOpened()
 	s.ctx, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	go s.keep()
 	return s, nil
 }
 
 // columnsSQL gives generated columns, those whose values can be large, and of these all but text, JSON as text, bytes and numbers.
+// Last comes the place of column $2.
 const columnsSQL = `select coalesce(array_agg(attname::text) filter (where attgenerated <> ''), '{}'), coalesce(array_agg(attname::text) filter (where attlen = -1), '{}'),
-       coalesce(array_agg(attname::text) filter (where attlen = -1 and typcategory not in ('S', 'N') and atttypid not in ('json'::regtype, 'xml'::regtype, 'bytea'::regtype)), '{}')
+       coalesce(array_agg(attname::text) filter (where attlen = -1 and typcategory not in ('S', 'N') and atttypid not in ('json'::regtype, 'xml'::regtype, 'bytea'::regtype)), '{}'),
+       coalesce(min(attnum) filter (where attname = $2::text), 0)::smallint
   from pg_attribute join pg_type t on t.oid = atttypid where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped`
 
 // begin asks where to go on. A window that is open is read from there.
 func (s *Stream) begin(ctx context.Context, def *slot.Definition) error {
+	if err := s.checkWaiting(ctx, def); err != nil {
+		return err
+	}
 	c := &s.cursor
 	s.end, s.next = c.done, c.position
 	last := c.position
@@ -541,6 +554,9 @@ func (s *Stream) look() (found bool, err error) {
 	}
 	if list := s.page.list; uint64(list[len(list)-1].number)-uint64(list[0].number) >= widest { // before the window is durable
 		return false, apart(s.opt.Table, list[0].number, list[len(list)-1].number)
+	}
+	if err := s.watchOrder(); err != nil {
+		return false, err
 	}
 	s.beginning, s.end = s.end, edge{s.page.taken, s.page.now}
 	if s.leaps {

@@ -3,6 +3,7 @@ package poll
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +50,11 @@ type outbox struct {
 	ours    string // ends a condition: the row is of our share; empty: all are
 	writes  bool   // a look at the table may also write to the cursor
 
+	sequence  sequence
+	read      snapshot // the end of the newest window; only unpublished gives it
+	payload   string   // has the payload; empty: not known
+	payloadAt int16    // the place of that column
+
 	wide    []string // columns whose values can be large
 	printed []string // those of them whose text can have thousands of times the size that they have in the table, as numbers in JSON do
 	most    int      // bytes of a row that is read as a whole; zero: any
@@ -63,12 +69,17 @@ func (o *outbox) settings(within time.Duration) string {
 	if o.writes {
 		mode = pg.Writing
 	}
-	return mode + "; " + patient + ", set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + "," +
-		" " + o.formSQL() + ", (extract(epoch from clock_timestamp()) * 1000000)::bigint as now"
+	// The table is locked before its form is read. Else the query could wait for a migration, and read what that has left.
+	return mode + "; " + patient + " as " + settingsColumn + "; select set_config('statement_timeout', '" + strconv.FormatInt(within.Milliseconds(), 10) + "', true), pg_current_snapshot()::text, " + serverSQL + "," +
+		" " + o.formSQL() + ", (extract(epoch from clock_timestamp()) * 1000000)::bigint as now where not exists (select from " + pg.QuoteQualified(o.table.Schema, o.table.Name) + " where false)"
 }
 
+// settingsColumn is the last one of an answer that says nothing.
+const settingsColumn = "walpost_settings"
+
 // formSQL gives what formOf gives, as long as the table is the one that the session began with: it is logged, has had no
-// other name, and has the same column tx, which cannot be null. A mark can be null, and has no default. Else the session ends, and the next one says why.
+// other name, and has the same column tx, which cannot be null. A mark can be null, and has no default. The column with the payload is the same,
+// and the sequence has no cache. Else the session ends, and the next one says why.
 func (o *outbox) formSQL() string {
 	tx := "0"
 	if o.tx != 0 {
@@ -76,8 +87,12 @@ func (o *outbox) formSQL() string {
 	} else if o.marks != "" {
 		tx = "(select 0 from pg_attribute a where attrelid = c.oid and attname = " + pg.QuoteLiteral(o.marks) + " and not attnotnull and not " + defaultSQL + ")"
 	}
+	same := o.sequence.oneByOne()
+	if o.payloadAt != 0 {
+		same += fmt.Sprintf(" and exists (select from pg_attribute where attrelid = c.oid and attnum = %d and attname = %s)", o.payloadAt, pg.QuoteLiteral(o.payload))
+	}
 	return "coalesce((select concat_ws(' ', c.oid, (select xmin from pg_type where oid = c.reltype), (select xmin from pg_namespace where oid = c.relnamespace), " + tx +
-		") from pg_class c where c.relpersistence = 'p' and c.oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) + ")), '')"
+		") from pg_class c where c.relpersistence = 'p' and c.oid = to_regclass(" + pg.QuoteLiteral(pg.QuoteQualified(o.table.Schema, o.table.Name)) + ")" + same + "), '')"
 }
 
 func formOf(t *slot.PublishedTable) string {
@@ -204,6 +219,9 @@ func clamp(started, done, open time.Time) time.Time {
 // Zero: nothing tells. Only a share needs key.
 func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key, most int) (rows int, since time.Time, err error) {
 	o, from, found, err := unpublished(ctx, conn, name, table, key)
+	if err == nil {
+		_, err = o.inOrder(ctx, conn, o.read, math.MaxInt64)
+	}
 	if err != nil {
 		return 0, since, err
 	}
@@ -230,11 +248,11 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 
 // unpublished gives the rows that the cursor has not passed as w, and when a relay has found the first of them.
 func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, key Key) (o *outbox, from string, found *time.Time, err error) {
-	var done snapshot
+	var done, read snapshot
 	var marks string
 	var strange bool
 	var at time.Time
-	if err := conn.QueryRow(ctx, "select done_snapshot::text, mark_column, done_at, window_at[1], "+strangeSQL+" from walpost.poll_cursor c where source = $1", name).Scan(&done, &marks, &at, &found, &strange); err != nil {
+	if err := conn.QueryRow(ctx, "select done_snapshot::text, coalesce(window_end[cardinality(window_end)], done_snapshot)::text, mark_column, done_at, window_at[1], "+strangeSQL+" from walpost.poll_cursor c where source = $1", name).Scan(&done, &read, &marks, &at, &found, &strange); err != nil {
 		return nil, "", nil, pg.Describe(err)
 	}
 	if strange {
@@ -247,7 +265,7 @@ func unpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Ta
 	if err != nil {
 		return nil, "", nil, err
 	}
-	if marks != "" {
+	if o.read = read; marks != "" {
 		return o, pg.QuoteQualified(table.Schema, table.Name) + " w where " + o.waits(), found, nil
 	}
 	from, err = o.between(done, "", 0)

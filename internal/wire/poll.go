@@ -28,7 +28,8 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
-			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
+			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Payload: payloadOf(cfg),
+			Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})
@@ -80,6 +81,16 @@ func idOf(cfg *config.Config) poll.Key {
 	return func(def *slot.Definition) string {
 		id, _ := polledColumns(cfg, def)
 		return id
+	}
+}
+
+// payloadOf names the column with their payloads.
+func payloadOf(cfg *config.Config) poll.Key {
+	return func(def *slot.Definition) string {
+		if plan := planOf(cfg, def); plan != nil {
+			return plan.PayloadColumn()
+		}
+		return ""
 	}
 }
 

@@ -61,3 +61,44 @@ func TestI9PolledRowsWithoutTx(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 15)
 }
+
+// TestPolledSequenceWithACache: the probe and status agree, and name the statement that mends it.
+func TestPolledSequenceWithACache(t *testing.T) {
+	t.Parallel()
+	o := outboxOf(t, "poll")
+	r := o.publishTen()
+	const mend = "alter sequence public.outbox_events_seq_seq cache 1"
+	o.exec(mend + "0")
+	r.await("a hint", func(s admin.Status) bool { return !s.Ready && strings.HasPrefix(value(s.Hint), mend+";") })
+	if stdout, stderr, code := o.run("status", "-o", "json"); code != 3 || !strings.Contains(stdout, mend+";") {
+		t.Errorf("status: exit %d\n%s%s", code, stdout, stderr)
+	}
+	o.exec(mend)
+	o.insertMany("order", 11, 5, 3)
+	o.awaitCount("order", 15)
+	r.stop()
+}
+
+// TestI9PolledQuarantineLost: walpost's schema is dropped while an event is in quarantine. That is a gap, and its hint publishes the event.
+func TestI9PolledQuarantineLost(t *testing.T) {
+	t.Parallel()
+	o := outboxOf(t, "poll")
+	r := o.publishTen()
+	o.insertLarge("order", "a", 11, 3_000_000)
+	o.awaitQuarantined("refused", 1)
+	r.stop()
+	o.exec(`drop schema walpost cascade`)
+	alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "20000000")
+	if _, stderr, code := o.run("init"); code != 0 || !strings.Contains(stderr, "with the events in quarantine") || !strings.Contains(stderr, "behind newer ones") {
+		t.Errorf("init: exit %d\n%s", code, stderr)
+	}
+	r = o.start()
+	r.awaitReason("gap")
+	o.must("replay", "--from", "1h")
+	if ids := o.missing("order"); len(ids) > 0 {
+		t.Errorf("%d events are missing", len(ids))
+	}
+	o.must("recover", "--give-up", "published again")
+	r.awaitReady()
+	r.stop()
+}
