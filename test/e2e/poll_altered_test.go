@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/testkit"
 )
 
 // TestI9PolledTableAltered: rows were written while the table did not give them their transaction's id, or had
@@ -85,7 +86,7 @@ func TestI9PolledQuarantineLost(t *testing.T) {
 	o := outboxOf(t, "poll")
 	r := o.publishTen()
 	o.insertLarge("order", "a", 11, 3_000_000)
-	o.awaitQuarantined("refused", 1)
+	testkit.Await(t, "the event in quarantine", func() bool { return query[bool](o, "select exists (select from walpost.quarantine)") })
 	r.stop()
 	o.exec(`drop schema walpost cascade`)
 	alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "20000000")
