@@ -35,7 +35,7 @@ instance knows is unknown without it, and the output says so.
   WAL          who else holds much WAL back: another slot, an archiver that fails, wal_keep_size
   confirmed    everything before it is delivered; lag is what has been written since
   publication  whether it publishes the outbox tables
-  older rows   whether init has found rows from before the slot on which you have not decided
+  older rows   rows from before the slot, until you decide whether the relay publishes them
   topics       whether the relay publishes to other topics than the one before, for a week
   quarantine   events that Kafka refuses, and those of their aggregates
   gap          events that may be missing in Kafka, until "walpost recover" has closed it
@@ -251,6 +251,12 @@ func gapProblem(g checkpoint.Gap) *problem {
 	return &problem{text: g.String(), hint: g.Hint()}
 }
 
+// olderProblem tells of rows that nobody has decided on. In a copy of a database without walpost's tables, they include the
+// events that the last relay had not published.
+func olderProblem(than, hint string) *problem {
+	return &problem{text: "the outbox has rows that are older than the " + than + ": they may be missing in Kafka, and nobody has decided whether to publish them", hint: hint}
+}
+
 // openGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
 // may be some. A role without any right to the tables has chosen to do without them.
 func openGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoint.Gap, denied, err error) {
@@ -330,6 +336,9 @@ func (s *statusView) problems() problems {
 			p.hint = `first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`
 		}
 		list = append(list, p)
+	}
+	if s.older {
+		list = append(list, olderProblem("slot", wire.OlderHint))
 	}
 	list = append(list, quarantineProblems(s.quarantine)...)
 	for _, e := range s.stranded {

@@ -81,6 +81,7 @@ type cursorView struct {
 	quarantine  *checkpoint.QuarantineSummary
 	gaps        []checkpoint.Gap
 	gapsDenied  error // see openGaps; nil: they are known
+	older       bool  // rows from before the cursor wait for the operator's decision
 	kafkaOnly   checkpoint.KafkaOnlySummary
 	stranded    []*slot.Error           // see setup.Stranded
 	maintenance *checkpoint.Maintenance // nil: none is announced
@@ -96,8 +97,9 @@ type cursorReport struct {
 	Cursor      *reportCursor      `json:"cursor"` // null: there is none
 	Gaps        []admin.Gap        `json:"gaps"`
 	Quarantine  *reportQuarantine  `json:"quarantine"`
-	Maintenance *admin.Maintenance `json:"maintenance"`       // null: none is announced
-	KafkaOnly   int64              `json:"kafka_only_events"` // published, and lost by the database
+	Maintenance *admin.Maintenance `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64              `json:"kafka_only_events"`    // published, and lost by the database
+	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the cursor
 }
 
 type reportCursor struct {
@@ -147,6 +149,9 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 			return setupExit(err)
 		}
 		ofSource(cfg, v.gaps)
+		if v.older, err = checkpoint.Undecided(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+			return setupExit(pg.Describe(err))
+		}
 		if v.kafkaOnly, err = checkpoint.SumKafkaOnly(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return setupExit(pg.Describe(err))
 		}
@@ -201,6 +206,9 @@ func (v *cursorView) problems() (list problems) {
 	for _, g := range v.gaps {
 		list = append(list, gapProblem(g))
 	}
+	if v.older {
+		list = append(list, olderProblem("cursor", wire.OlderPolledHint))
+	}
 	list = append(list, quarantineProblems(v.quarantine)...)
 	for _, e := range v.stranded {
 		list = append(list, e)
@@ -212,7 +220,7 @@ func (v *cursorView) problems() (list problems) {
 }
 
 func (v *cursorView) report(found problems) cursorReport {
-	r := cursorReport{Healthy: len(found) == 0, Problems: []reportProblem{}, Relay: v.live, Gaps: admin.GapsFrom(v.gaps), KafkaOnly: v.kafkaOnly.Events}
+	r := cursorReport{Healthy: len(found) == 0, Problems: []reportProblem{}, Relay: v.live, Gaps: admin.GapsFrom(v.gaps), KafkaOnly: v.kafkaOnly.Events, Older: v.older}
 	for _, err := range found {
 		r.Problems = append(r.Problems, reportProblem{Text: err.Error(), Hint: cli.Hint(err), Announced: v.maintenance != nil && explainedByMaintenance(err)})
 	}
@@ -269,6 +277,9 @@ func (v *cursorView) print(a *app) error {
 			since += ", the oldest since " + v.since.UTC().Format(time.RFC3339)
 		}
 		t.Row("waiting", waiting, since)
+	}
+	if v.older {
+		t.Row("older rows", "undecided", "the outbox had rows before the cursor was made, and the cursor does not bring them")
 	}
 	if q := v.quarantine; q != nil && q.Events > 0 {
 		t.Row("quarantine", fmt.Sprintf("%d events", q.Events), fmt.Sprintf("%d of them are held behind others", q.Behind))

@@ -182,7 +182,6 @@ func (s *statusView) print(w io.Writer) error {
 	t.Row("publication", s.cfg.Postgres.Publication, state)
 	if s.older {
 		t.Row("older rows", "undecided", "the outbox had rows before the slot was made, and the slot does not bring them")
-		t.Row("", "", wire.OlderHint)
 	}
 	if c := s.topics; c != nil {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, c.At.Format(time.RFC3339)))

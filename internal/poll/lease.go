@@ -43,6 +43,9 @@ func (s *Stream) noteOpened() {
 // TookOver says that the lease of another instance had run out, as when that one was killed, frozen or cut off.
 func (s *Stream) TookOver() bool { return s.cursor.expired }
 
+// First says that no relay has polled with the cursor before this session.
+func (s *Stream) First() bool { return s.cursor.epoch == 1 }
+
 // keep writes positions and prolongs the lease until the session ends, where look has not done it.
 func (s *Stream) keep() {
 	defer close(s.done)

@@ -152,6 +152,11 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 			result.Gaps = append(result.Gaps, gaps...)
 		}
 	}
+	if older > 0 && opt.NoteOlder && len(result.Gaps) == 0 { // a gap tells of them itself
+		if err := checkpoint.NoteUndecided(ctx, conn, steps[first].Object); err != nil {
+			return nil, failed("note that rows are older than the cursor", err)
+		}
+	}
 	if opt.Shares <= 1 {
 		if steps[first].Note, err = adoptByCursor(ctx, conn, opt); err != nil {
 			return nil, err

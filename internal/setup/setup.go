@@ -41,7 +41,7 @@ type Options struct {
 	// LaterSlot leaves a missing slot to the relay, which makes it after the
 	// snapshot of the rows that are there.
 	LaterSlot bool
-	// NoteOlder notes in the checkpoint that rows are older than a new slot: status and the relay tell of them.
+	// NoteOlder notes in the checkpoint that rows are older than a new slot or cursor: status and the relay tell of them.
 	NoteOlder bool
 	// Wider takes a publication that has more than inserts of the outbox tables: a
 	// connector's records are made of updates too.

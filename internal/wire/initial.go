@@ -140,11 +140,11 @@ func (w *wiring) initial(ctx context.Context) (_ relay.Initial, err error) {
 }
 
 // OlderHint says how to decide on rows that are older than the slot.
-const OlderHint = "start the relay with --snapshot initial to publish them, behind the newer events that are in Kafka; " +
-	"or with --snapshot none, if they are not wanted or another tool has published them"
+const OlderHint = "start the relay once with --snapshot initial to publish them, behind the newer events that are in Kafka; " +
+	"or once with --snapshot none, if they are not wanted or another tool has published them"
 
-// leaveOlder notes that the operator does not want the rows from before the slot. If that fails, only a
-// line of status stays.
+// leaveOlder notes that the operator does not want the rows from before the slot. If that fails, status
+// goes on asking.
 func (w *wiring) leaveOlder(ctx context.Context) {
 	if note, err := w.store.Snapshot(ctx); err == nil && note == checkpoint.SnapshotUndecided {
 		_, _ = w.note(ctx, checkpoint.SnapshotNone)

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
@@ -49,6 +50,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		monitor.Follow(s)
 		w.streams(at, s)
 		w.noteTopic(ctx)
+		w.decideOlderPolled(ctx, s.First())
 		return s, nil
 	}
 	opt.Cleanup = func() error { return cmp.Or(monitor.Unmarked(), w.uncleaned()) }
@@ -57,6 +59,26 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
 	opt.Reserve, opt.Polls, opt.Marks = math.MaxInt64/4, true, MarksOf(w.opt.Config)
 	opt.Initial, opt.Refill, opt.TablesSmall, opt.GrowingColumn, opt.CountMissing, opt.Timed = nil, nil, nil, nil, nil, false
+}
+
+// OlderPolledHint says how to decide on rows that are older than the cursor.
+const OlderPolledHint = `if no relay has polled yet, start it with --snapshot initial to publish them; later, "walpost replay --to TIME" publishes the rows from before that time. ` +
+	"After that replay, or if they are not wanted, start the relay once with --snapshot none"
+
+// decideOlderPolled notes what the configuration decides on the rows from before the cursor, or warns that it decides nothing.
+// Only the first session of a cursor can publish them.
+func (w *wiring) decideOlderPolled(ctx context.Context, first bool) {
+	cfg := w.opt.Config
+	if note, err := w.store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotUndecided || w.confirmsNothing() {
+		return
+	}
+	if cfg.Origin("postgres.snapshot") != "default" && (first || cfg.Postgres.Snapshot != config.SnapshotInitial) {
+		_, _ = w.note(ctx, checkpoint.SnapshotNone) // if that fails, status goes on asking
+		return
+	}
+	w.olderTold.Do(func() {
+		w.opt.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", OlderPolledHint))
+	})
 }
 
 // MarksOf are the marks of the rows that are polled; empty: they have none.

@@ -52,7 +52,7 @@ func TestSlotBeforeInit(t *testing.T) {
 				t.Fatalf("init: exit %d\n%s%s", code, stdout, stderr)
 			}
 			o.createTopic("order")
-			r := o.start()
+			r := o.start("--snapshot", "none") // as init proposes
 			o.insertMany("order", 21, 5, 3)
 			r.awaitPublished(5)
 			r.awaitReady()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -83,28 +84,84 @@ func TestRowsBeforeInit(t *testing.T) {
 	}
 }
 
-// TestRowsBeforeInitStayVisible: status and the log tell of them until the operator decides. A late snapshot
+// withOlderRows is a database that has two rows in its outbox, and nothing of walpost, as a copy without walpost's schema.
+func withOlderRows(t *testing.T) *outbox {
+	t.Helper()
+	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
+	o.createTopic("order")
+	_, err := service.Migrate(t.Context(), o.db, service.MigrateOptions{})
+	must.OK(t, err)
+	o.insertMany("order", 1, 2, 1)
+	return o
+}
+
+// wantUndecided demands that new events flow, and that status fails for the older rows.
+func (o *outbox) wantUndecided(r *relay, commands ...string) {
+	o.t.Helper()
+	o.insertMany("order", 3, 1, 1)
+	r.awaitPublished(1)
+	r.awaitReady()
+	r.awaitSaid("rows that are older than the")
+	text, stderr, code := o.run("status")
+	report, _, _ := o.run("status", "-o", "json")
+	if code != 3 || !strings.Contains(text, "older rows") || !strings.Contains(report, `"older_rows_undecided": true`) || !strings.Contains(report, `"healthy": false`) {
+		o.t.Fatalf("status: exit %d\n%s%s%s", code, text, stderr, report)
+	}
+	for _, command := range commands {
+		if !strings.Contains(stderr, command) {
+			o.t.Errorf("status does not name %s:\n%s", command, stderr)
+		}
+	}
+}
+
+func (o *outbox) awaitDecided() {
+	o.t.Helper()
+	testkit.Await(o.t, "status without the older rows", func() bool {
+		text, _, code := o.run("status")
+		return code == 0 && !strings.Contains(text, "older rows")
+	})
+}
+
+// TestRowsBeforeTheCursor: the same with source poll, where only the first relay can publish them.
+func TestRowsBeforeTheCursor(t *testing.T) {
+	t.Parallel()
+	for _, first := range []bool{true, false} {
+		t.Run(fmt.Sprint("decided at the first start: ", first), func(t *testing.T) {
+			t.Parallel()
+			o := withOlderRows(t)
+			o.polled = true
+			o.must("init")
+			decision := "initial"
+			if !first {
+				r := o.start()
+				r.awaitReady()
+				r.stop()
+				r = o.start("--snapshot", "initial") // too late, so it decides nothing
+				o.wantUndecided(r, "walpost replay", "--snapshot none")
+				r.stop()
+				o.must("replay", "--from", "1h")
+				decision = "none"
+			}
+			r := o.start("--snapshot", decision)
+			o.awaitCount("order", 2)
+			o.awaitDecided()
+			r.stop()
+		})
+	}
+}
+
+// TestRowsBeforeInitStayVisible: status fails until the operator decides, and new events flow. A late snapshot
 // says what it does to the order.
 func TestRowsBeforeInitStayVisible(t *testing.T) {
 	t.Parallel()
 	for _, decision := range []string{"initial", "none"} {
 		t.Run(decision, func(t *testing.T) {
 			t.Parallel()
-			o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
-			o.createTopic("order")
-			if _, err := service.Migrate(t.Context(), o.db, service.MigrateOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			o.insertMany("order", 1, 2, 1)
+			o := withOlderRows(t)
 			o.must("init")
-			o.insertMany("order", 3, 1, 1)
 			r := o.start()
-			r.awaitPublished(1)
+			o.wantUndecided(r, "--snapshot initial", "--snapshot none")
 			o.awaitConfirmed()
-			text, report := o.must("status"), o.must("status", "-o", "json")
-			if !strings.Contains(text, "older rows") || !strings.Contains(report, `"older_rows_undecided": true`) || !strings.Contains(r.logText(), "older than the slot") {
-				t.Fatalf("nothing tells of the older rows:\n%s%s%s", text, report, r.logText())
-			}
 			r.stop()
 			r = o.start("--snapshot", decision)
 			r.awaitReady()
@@ -112,10 +169,7 @@ func TestRowsBeforeInitStayVisible(t *testing.T) {
 				o.awaitCount("order", 3)
 				r.awaitSaid("will follow newer ones")
 			}
-			testkit.Await(t, "status without the older rows", func() bool {
-				text, _, code := o.run("status")
-				return code == 0 && !strings.Contains(text, "older rows")
-			})
+			o.awaitDecided()
 			r.stop()
 		})
 	}
