@@ -285,9 +285,15 @@ func TestKafkaOnlyCompared(t *testing.T) {
 	snapshot, err := server.Snapshot(t.Context())
 	must.OK(t, err)
 	r = blind.start()
-	o.insertMany("order", 11, 3, 3)
-	o.awaitConfirmed() // beyond the checkpoint that is restored
+	r.awaitReady()
+	// The checkpoint that is restored must not know of the next events, however long they take.
+	o.exec(`begin`)
+	o.exec(`lock table walpost.checkpoint in share mode`)
+	writer := o.at(server)
+	writer.insertMany("order", 11, 3, 3)
+	writer.awaitConfirmed()
 	until := query[string](o, `select pg_current_wal_insert_lsn()::text`)
+	o.exec(`rollback`)
 	o.insertMany("order", 101, 5, 3)
 	o.awaitCount("order", 18)
 	r.kill()
