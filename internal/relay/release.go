@@ -541,6 +541,9 @@ func (q *quarantine) acked(a *sink.Ack) bool {
 	if tx := q.releaseTx.Load(); tx == 0 || a.Tx != tx {
 		return false
 	}
+	if !a.Quarantined && !a.Replay {
+		q.status.published.Add(uint64(a.N))
+	}
 	if q.releaseLeft.Add(-int64(a.N)) == 0 {
 		q.releaseSettled <- struct{}{}
 	}

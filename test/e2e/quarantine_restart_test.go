@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -169,12 +170,19 @@ func TestQuarantineTopicGoesAtARetry(t *testing.T) {
 	o.insertLarge("doc", "a", 1, 2_000_000)
 	o.awaitQuarantined("refused", 1)
 	testkit.DeleteTopic(t, o.brokers, o.topic("doc"))
-	_, _, _ = o.run("quarantine", "retry", "--all", "--wait", "1ms")
+	// The broker learns of it later than the controller. Until then it refuses the event for its size, as before.
+	testkit.Await(t, "the broker to forget the topic", func() bool {
+		names, err := topic.List(t.Context(), o.brokers)
+		return err == nil && !slices.Contains(names, o.topic("doc"))
+	})
+	_, stderr, code := o.run("quarantine", "retry", "--all", "--wait", "1ms")
+	t.Logf("retry: exit %d\n%s", code, stderr)
 	testkit.Await(t, "an event that was tried", func() bool {
 		return query[bool](o, `select reason = 'UNKNOWN_TOPIC_OR_PARTITION' or detail like '%not tried%' from walpost.quarantine where slot = $1`, o.slot)
 	})
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
 	o.awaitCount("doc", 1)
+	r.awaitPublished(11) // what comes out of quarantine counts, too
 	o.awaitConfirmed()
 	r.stop()
 }
