@@ -54,6 +54,10 @@ func (w *wiring) refill(ctx context.Context, since string) (_ relay.Missing, err
 	if err != nil {
 		return nil, err
 	}
+	if err := s.AwaitStandbys(ctx); err != nil {
+		s.Close(context.WithoutCancel(ctx))
+		return nil, err
+	}
 	return &missing{Snapshot: s, tables: tables, cfg: w.opt.Config, all: make(map[uint32]bool)}, nil
 }
 

@@ -86,6 +86,28 @@ func TestStandbyAwayWithAGap(t *testing.T) {
 	r.stop()
 }
 
+// TestGapWaitsForAStandby: rows from the table wait for a standby of synchronized_standby_slots, as those of the stream do.
+func TestGapWaitsForAStandby(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
+	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
+	o.publishTen().stop()
+	must.OK(t, standby.Stop(t.Context(), pgserver.Fast))
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.insertMany("order", 11, 5, 3)
+	o.must("init")
+	r := o.start()
+	r.awaitReason("standby_missing")
+	if n := len(o.read("order")); n != 10 {
+		t.Fatalf("Kafka has %d events, and the standby 10", n)
+	}
+	startAgain(t, standby)
+	r.awaitPublished(5)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 15)
+}
+
 // TestSlotOnAPausedStandby: the command says why it waits, and goes on.
 func TestSlotOnAPausedStandby(t *testing.T) {
 	t.Parallel()

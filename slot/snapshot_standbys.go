@@ -1,0 +1,47 @@
+package slot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
+)
+
+// lackingSQL finds a standby of synchronized_standby_slots that lacks WAL below $2, first one that is away. As for the
+// stream, the setting counts only for a failover slot on a primary. Before 17 there is neither the setting nor that column.
+const lackingSQL = `
+select slot_name::text, active from pg_replication_slots
+ where slot_type = 'physical' and coalesce(restart_lsn, '0/0') < $2::text::pg_lsn and not pg_is_in_recovery()
+   and slot_name::text = any (regexp_split_to_array(lower(current_setting('synchronized_standby_slots', true)), '[\s,"]+'))
+   and exists (select from pg_replication_slots s where s.slot_name = $1 and to_jsonb(s) ->> 'failover' = 'true')
+ order by active limit 1`
+
+// AwaitStandbys waits until the standbys of synchronized_standby_slots have all that the snapshot sees: else a failover could
+// take back what is in Kafka. It does not wait for one that is away, because an open snapshot holds up vacuum. Then
+// the error is a pg.ErrNoStandby.
+func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
+	for {
+		var name string
+		var connected bool
+		switch err := s.conn.QueryRow(ctx, lackingSQL, s.opt.Slot, s.history.LSN.String()).Scan(&name, &connected); {
+		case errors.Is(err, pgx.ErrNoRows):
+			return nil
+		case err != nil:
+			return pg.Describe(err)
+		case !connected:
+			return &pg.Error{
+				Err:      pg.ErrNoStandby,
+				Text:     fmt.Sprintf("the relay publishes no rows that a standby of synchronized_standby_slots lacks: nobody reads slot %q", name),
+				HintText: heldError("").HintText,
+			}
+		}
+		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
