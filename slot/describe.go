@@ -14,12 +14,19 @@ import (
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pe.Code == "42501" {
-			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err}
+			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint}
 		}
 		return &pg.Error{Text: doing + ": " + err.Error(), HintText: pg.Describe(err).HintText, SQLState: pe.Code, Err: err}
 	}
 	d := pg.Describe(err)
 	return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
+}
+
+const deniedHint = `grant walpost's role the right that the server names; "walpost init --print" shows the grants`
+
+// protocolError is for a message that no PostgreSQL sends.
+func protocolError(text string) *Error {
+	return &Error{Kind: ErrProtocol, Text: text, HintText: "see that no proxy alters the replication connection; if there is none, report it with the server's version"}
 }
 
 func quote(s string) string { return strconv.Quote(s) }

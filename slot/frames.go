@@ -89,7 +89,7 @@ func (f *frames) next() error {
 		return io.ErrUnexpectedEOF
 	}
 	if head[frameHeader] != 'w' {
-		return &Error{Kind: ErrProtocol, Text: "a replication message of this size is none of PostgreSQL's"}
+		return protocolError("a replication message of this size is none of PostgreSQL's")
 	}
 	f.head = append([]byte(nil), head...)
 	binary.BigEndian.PutUint32(f.head[1:], uint32(len(head)-1))

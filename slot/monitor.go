@@ -337,7 +337,7 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, publi
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = &Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while"}
+		changed = &Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", HintText: changedHint}
 	}
 	if changed == nil {
 		m.mu.Lock()

@@ -69,7 +69,7 @@ func (s *Stream) receive() (Message, error) {
 			}
 			return Message{}, errServerEnded
 		default:
-			return Message{}, &Error{Kind: ErrProtocol, Text: fmt.Sprintf("unexpected message %T in the replication stream", msg)}
+			return Message{}, protocolError(fmt.Sprintf("unexpected message %T in the replication stream", msg))
 		}
 	}
 }
@@ -103,12 +103,12 @@ func (s *Stream) copyData(data []byte) (m Message, skip bool, err error) {
 // now.
 func parseMessage(data []byte) (m Message, reply bool, err error) {
 	if len(data) == 0 {
-		return m, false, &Error{Kind: ErrProtocol, Text: "empty replication message"}
+		return m, false, protocolError("empty replication message")
 	}
 	switch data[0] {
 	case 'w', longData:
 		if len(data) < xlogDataHeader {
-			return m, false, &Error{Kind: ErrProtocol, Text: "short XLogData message"}
+			return m, false, protocolError("short XLogData message")
 		}
 		m.WALStart = pglogrepl.LSN(binary.BigEndian.Uint64(data[1:]))
 		m.ServerWALEnd = pglogrepl.LSN(binary.BigEndian.Uint64(data[9:]))
@@ -117,14 +117,14 @@ func parseMessage(data []byte) (m Message, reply bool, err error) {
 		return m, false, nil
 	case 'k':
 		if len(data) != keepaliveLength {
-			return m, false, &Error{Kind: ErrProtocol, Text: "keepalive message of wrong length"}
+			return m, false, protocolError("keepalive message of wrong length")
 		}
 		m.Keepalive = true
 		m.ServerWALEnd = pglogrepl.LSN(binary.BigEndian.Uint64(data[1:]))
 		m.ServerTime = serverTime(data[9:])
 		return m, data[17] != 0, nil
 	default:
-		return m, false, &Error{Kind: ErrProtocol, Text: fmt.Sprintf("unknown replication message %q", data[0])}
+		return m, false, protocolError(fmt.Sprintf("unknown replication message %q", data[0]))
 	}
 }
 

@@ -138,6 +138,16 @@ func TestUnfitSlot(t *testing.T) {
 			if n := query[int](o, `select count(*) from pg_replication_slots where slot_name = $1`, o.slot); n != 1 {
 				t.Errorf("%s: %d slots", tt.name, n)
 			}
+			if tt.name == "plugin" { // the hint is the same for all
+				next := *o
+				next.slot, next.publication = testkit.Unique("e2e"), o.slot
+				next.must("init")
+				next.singleTopic("order")
+				next.debezium(next.db, "out", "a", 1)
+				r := next.start()
+				r.awaitPublished(1)
+				r.stop()
+			}
 		}
 		one, other := bareDebezium(t, testkit.Postgres(t, major).NewDB(t)), bareDebezium(t, testkit.Postgres(t, major).NewDB(t))
 		other.exec(`create publication ` + one.slot + ` for table out with (publish = 'insert')`)
