@@ -369,6 +369,11 @@ func column[E, T any](list []E, of func(*E) T) []T {
 // guarded runs a statement that does nothing when the checkpoint is not ours any more,
 // and counts whether it is.
 func (s *Store) guarded(ctx context.Context, conn *pgx.Conn, sql string, args ...any) error {
+	return s.guardedWith(ctx, conn, nil, sql, args...)
+}
+
+// guardedWith is guarded, with options for pgx.
+func (s *Store) guardedWith(ctx context.Context, conn *pgx.Conn, options []any, sql string, args ...any) error {
 	if s.epoch == 0 {
 		return errors.New("the checkpoint is not ours yet: it cannot be written")
 	}
@@ -376,7 +381,7 @@ func (s *Store) guarded(ctx context.Context, conn *pgx.Conn, sql string, args ..
 		return err
 	}
 	var mine int
-	args = append([]any{s.slot, s.epoch}, args...)
+	args = slices.Concat(options, []any{s.slot, s.epoch}, args)
 	if err := numbered(ctx, conn, func() error { return conn.QueryRow(ctx, sql, args...).Scan(&mine) }); err != nil {
 		return err
 	}

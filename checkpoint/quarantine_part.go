@@ -61,8 +61,18 @@ func (s *Store) unplace(ctx context.Context, conn *pgx.Conn, q *Quarantined) err
 // KeepPart makes a piece of a row durable. It comes before Keep of the event at that position.
 func (s *Store) KeepPart(ctx context.Context, at Position, number int, data []byte) error {
 	return s.do(ctx, "keep a large row", func(conn *pgx.Conn) error {
-		return s.guarded(ctx, conn, keepPartSQL, at.Commit.String(), int64(at.Ordinal), number, data)
+		return s.keepPiece(ctx, conn, at.Commit.String(), int64(at.Ordinal), number, data)
 	})
+}
+
+// keepPiece sends the bytes as they are. Without a description of the statement pgx sends them as hexadecimal text. That
+// takes three times as long, and the events of all others may wait for it.
+func (s *Store) keepPiece(ctx context.Context, conn *pgx.Conn, commit string, ordinal int64, number int, data []byte) error {
+	var options []any
+	if conn.Config().DescriptionCacheCapacity > 0 { // the DSN can turn it off
+		options = []any{pgx.QueryExecModeCacheDescribe}
+	}
+	return s.guardedWith(ctx, conn, options, keepPartSQL, commit, ordinal, number, data)
 }
 
 // Parts gives the whole row; nothing: it is not there.
@@ -169,7 +179,7 @@ func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantin
 		}
 		number := 0
 		for piece := range slices.Chunk(q.Value, valuePiece) {
-			if err := s.guarded(ctx, conn, keepPartSQL, "0/0", int64(-i-1), number, piece); err != nil {
+			if err := s.keepPiece(ctx, conn, "0/0", int64(-i-1), number, piece); err != nil {
 				return false, err
 			}
 			number++

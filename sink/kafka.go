@@ -330,6 +330,9 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			k.pool.used += extra
 			switch {
 			case l == nil:
+				if need > maxKept { // if its topic is missing, the next answer sets it aside, and makes room for the next huge one
+					k.askMetadata()
+				}
 			case l.noPartition && l.hold == nil:
 				k.holdMissingPartition(l)
 			default:
