@@ -126,9 +126,9 @@ func (r *rig) event(aggregateType, aggregateID string, size int) {
 func (r *rig) start(flags ...string) {
 	r.t.Helper()
 	args := append(append([]string{"run"}, r.flags()...), "--admin-listen", "127.0.0.1:0", "--log-format", "json")
-	relay, err := runner.Start(proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
+	relay, err := runner.Start(limited(r.t, proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
 		_, _ = fmt.Fprintln(&r.log, line)
-	}})
+	}}))
 	must.OK(r.t, err)
 	r.relay = relay
 	r.t.Cleanup(func() {
@@ -153,7 +153,7 @@ func (r *rig) stop() {
 func (r *rig) measure() {
 	r.t.Helper()
 	peak := r.peak()
-	r.t.Logf("peak of the relay's memory: %d MB (measured: no limit is enforced)", peak>>20)
+	r.t.Logf("peak of the relay's memory: %d MB (%s)", peak>>20, limit())
 	if peak > most {
 		r.t.Errorf("the relay took %d MB, more than %d", peak>>20, most>>20)
 	}
@@ -168,7 +168,7 @@ func (r *rig) peak() int64 {
 	var peak int64
 	_, line, _ := strings.Cut(string(status), "VmHWM:")
 	if _, err := fmt.Sscan(line, &peak); err != nil {
-		r.t.Fatal(err)
+		r.t.Fatalf("the relay has no memory, so it has ended: %v", err)
 	}
 	return peak << 10
 }
