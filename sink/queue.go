@@ -83,10 +83,15 @@ type pool struct {
 // charged is what counts against a limit when so many bytes more are taken. Huge
 // blocks have the limit once more to themselves: a huge record may be refused and
 // then wait for long, and the others must not wait with it. Also beside a
-// record of twice the limit, small ones keep an eighth of it.
+// record of twice the limit, small ones keep an eighth of it. So such a record does not wait for
+// that eighth either: it may be there for a second, as for a topic that does not exist.
 func (p *pool) charged(more, limit int64) int64 {
 	if more > maxKept+blockOverhead {
-		return p.used + more - min(p.huge+more, limit)
+		all := p.used + more - min(p.huge+more, limit)
+		if p.huge == 0 && p.used <= limit/8 {
+			return min(all, limit)
+		}
+		return all
 	}
 	above := max(p.huge-limit, 0)
 	return p.used - p.huge + more + min(above, limit-limit/8)

@@ -267,3 +267,23 @@ func TestI7LargeRecordsUseMemoryAgain(t *testing.T) {
 		t.Errorf("%d free blocks after a huge one, want none", len(same.large))
 	}
 }
+
+// TestHugeRecordPassesFewSmallOnes: a record of twice the limit does not wait until nothing else is in memory.
+func TestHugeRecordPassesFewSmallOnes(t *testing.T) {
+	t.Parallel()
+	const limit, huge = 6 << 20, 12<<20 + blockOverhead
+	for _, c := range []struct {
+		used, huge int64
+		fits       bool
+	}{
+		{used: 2000, fits: true},
+		{used: limit / 8, fits: true},
+		{used: limit/8 + 1},
+		{used: 2 << 20, huge: 2 << 20},
+	} {
+		p := pool{used: c.used, huge: c.huge}
+		if fits := p.charged(huge, limit) <= limit; fits != c.fits {
+			t.Errorf("%+v: it fits: %t", c, fits)
+		}
+	}
+}
