@@ -57,7 +57,7 @@ func CheckSlot(info *Info, database string) error {
 
 // lostSlot names cause, range and hint of an invalidated slot.
 func lostSlot(info *Info) *Error {
-	cause := info.InvalidationCause
+	cause, first := info.InvalidationCause, ""
 	switch cause {
 	case "", "wal_removed":
 		// Before 17 the server does not tell; this is the usual one.
@@ -66,6 +66,7 @@ func lostSlot(info *Info) *Error {
 		cause = "it was idle for longer than idle_replication_slot_timeout"
 	case "rows_removed":
 		cause = "a conflict with recovery removed catalog rows that it needed"
+		first = "set hot_standby_feedback = on and primary_slot_name on the standby, or this happens again. Then "
 	case "wal_level_insufficient":
 		cause = "wal_level was lowered"
 	}
@@ -77,6 +78,6 @@ func lostSlot(info *Info) *Error {
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
-		HintText: `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`,
+		HintText: first + `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`,
 	}
 }

@@ -35,7 +35,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		}
 	case pe.Code == "42704":
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
-	case TooLong(pe):
+	case tooLong(pe):
 		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, Text: "PostgreSQL cannot send a row: as text it has more than 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
@@ -43,6 +43,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 			}
 		}
 		return e
+	case failsOnRow(pe):
+		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, Text: "PostgreSQL cannot send a row: " + pe.Message}
 	case unreadable(pe):
 		e := pg.Describe(err)
 		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
@@ -61,6 +63,13 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		}
 	}
 	return fmt.Errorf("replication stream: %w", pg.Describe(err))
+}
+
+// failsOnRow says that the server fails on the values of a row in the WAL, as it will each time. A character has
+// no equivalent in UTF-8, or the row filter that the publication had then raises an error.
+func failsOnRow(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && strings.HasPrefix(pe.Code, "22") && changePosition.MatchString(pe.Where)
 }
 
 // unreadable says that the server cannot read its WAL, or cannot use the slot's folder. The classes are those of internal

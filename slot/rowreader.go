@@ -20,10 +20,10 @@ type Long struct {
 }
 
 const (
-	// longValue is the size above which a value of such a row is left out, and unprinted what is
-	// counted for one that cannot be printed.
+	// longValue is the size above which a value of such a row is left out.
 	longValue = 64 << 10
-	unprinted = 1 << 30
+	// UnprintedSize is what is counted for a value that the server cannot print.
+	UnprintedSize = 1 << 30
 )
 
 // ref is where a row is.
@@ -114,12 +114,12 @@ func (p *rowReader) all(ctx context.Context, query string, each func(row [][]byt
 func (p *rowReader) read(ctx context.Context, refs []ref, each func(row [][]byte, long *Long) error) error {
 	for len(refs) > 0 {
 		passed, failed, err := p.batch(ctx, refs, each)
-		if failed != nil || !TooLong(err) {
+		if failed != nil || !Unprintable(err) {
 			return p.result(failed, err)
 		}
 		// The next one that is still there is the one that cannot be read.
-		for refs = refs[passed:]; len(refs) > 0 && TooLong(err); refs = refs[1:] {
-			if _, failed, err = p.batch(ctx, refs[:1], each); failed != nil || err != nil && !TooLong(err) {
+		for refs = refs[passed:]; len(refs) > 0 && Unprintable(err); refs = refs[1:] {
+			if _, failed, err = p.batch(ctx, refs[:1], each); failed != nil || err != nil && !Unprintable(err) {
 				return p.result(failed, err)
 			}
 			if err != nil {
@@ -189,7 +189,7 @@ func (p *rowReader) shortened(ctx context.Context, r *ref, each func([][]byte, *
 	row, long := make([][]byte, len(p.columns)), &Long{LeftOut: make([]bool, len(p.columns))}
 	for i, c := range p.columns {
 		there := false
-		size := "octet_length((" + c + ")::text)"
+		size := "octet_length(convert_to((" + c + ")::text, pg_client_encoding()))"
 		err := p.query(ctx, fmt.Sprintf("select %s, case when %s <= %d then %s end from %s t where t.ctid = '%s' and t.tableoid = %s and t.xmin = '%s'",
 			size, size, longValue, c, p.def.from(), r.place, r.table, r.xid), 2, func(v [][]byte) {
 			var n int64
@@ -202,9 +202,9 @@ func (p *rowReader) shortened(ctx context.Context, r *ref, each func([][]byte, *
 			}
 		})
 		switch {
-		case TooLong(err):
+		case Unprintable(err):
 			long.LeftOut[i] = true
-			long.Bytes += unprinted
+			long.Bytes += UnprintedSize
 		case err != nil:
 			return describe("read "+p.def.String(), err)
 		case !there:
@@ -230,7 +230,7 @@ func (p *rowReader) query(ctx context.Context, statement string, columns int, ea
 		pg.Forget(reader.Values())
 	}
 	_, err := reader.Close()
-	if p.inside && (err == nil || TooLong(err)) {
+	if p.inside && (err == nil || Unprintable(err)) {
 		if _, back := p.conn.Exec(ctx, "rollback to walpost_row; release walpost_row"); back != nil {
 			return back
 		}
@@ -238,9 +238,14 @@ func (p *rowReader) query(ctx context.Context, statement string, columns int, ea
 	return err
 }
 
-// TooLong says that the server has refused to print something for its size. In the text of JSON a
-// control character takes six times its room, and a number up to 9,000 times.
-func TooLong(err error) bool {
+// Unprintable says that the server has refused to print a value. It is too long: in the text of JSON a
+// control character takes six times its room, and a number up to 9,000 times. Or the database has another
+// encoding than UTF-8, and the value has a character that UTF-8 lacks.
+func Unprintable(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (e.Code == "54000" || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size"))
+	return ok && (tooLong(e) || e.Code == "22P05")
+}
+
+func tooLong(e *pgconn.PgError) bool {
+	return e.Code == "54000" || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size")
 }

@@ -75,7 +75,7 @@ func PeekChanges(ctx context.Context, conn *pgx.Conn, opt ChangesOptions) (list 
 		})
 		return err
 	})
-	if pg.SQLState(err) == "57014" || TooLong(err) || unpublished(err) || unreadable(err) { // query_canceled
+	if pg.SQLState(err) == "57014" || Unprintable(err) || failsOnRow(err) || unpublished(err) || unreadable(err) { // query_canceled
 		return nil, false, nil
 	}
 	if err != nil {

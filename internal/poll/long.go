@@ -22,8 +22,6 @@ const (
 	longValue = 64 << 10
 	// pgx rounds the buffer for a message up to a power of two. A piece and its header fit into 1 MiB.
 	piece = 1<<20 - 64
-	// unprintedValue is the size that is said of a value that the server cannot print.
-	unprintedValue = 1 << 30
 )
 
 // long gives the insert of a row that is too large to be in memory, or to be printed. It has a connection of its own: the other one
@@ -51,9 +49,9 @@ func (s *Stream) long(r *row, m *slot.Message) error {
 		text := "convert_to(" + column + "::text, pg_client_encoding())" // large: "offset 0" below makes it once for a query, and not for each use
 		values, err := s.valuesOf(conn, fmt.Sprintf("select case when size > %d then size end, case when size <= %[1]d then value end from (select octet_length(%s) as size, %s as value%s offset 0) v",
 			longValue, text, column, where))
-		if slot.TooLong(err) {
+		if slot.Unprintable(err) {
 			head = append(head, 'u')
-			m.Unprinted += unprintedValue
+			m.Unprinted += slot.UnprintedSize
 			continue
 		}
 		if err != nil {

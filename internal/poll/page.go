@@ -216,7 +216,7 @@ func (p *page) read() error {
 		return nil
 	}
 	_, err := p.rows.Close()
-	if slot.TooLong(err) || p.hurried && pg.SQLState(err) == "57014" { // what came before it counts
+	if slot.Unprintable(err) || p.hurried && pg.SQLState(err) == "57014" { // what came before it counts
 		_ = p.end()
 		p.refused, p.unread, p.limit = true, true, max(p.count, 1)
 		return nil

@@ -25,6 +25,12 @@ const (
 	yield                     // end the process: another one relays
 )
 
+// With these reasons a new session begins well, and fails again at the same place of the WAL.
+const (
+	unsendableRow   = "unsendable_row"
+	postgresRefuses = "postgres_refuses"
+)
+
 type kind struct {
 	action action
 	state  State
@@ -88,7 +94,7 @@ func classify(err error) kind {
 	case errors.Is(err, slot.ErrDenied):
 		return kind{hold, Holding, "not_permitted", false}
 	case errors.Is(err, slot.ErrUnsendable):
-		return kind{holdLong, Holding, "unsendable_row", false}
+		return kind{holdLong, Holding, unsendableRow, false}
 	case errors.Is(err, slot.ErrProtocol):
 		return kind{hold, Holding, "protocol", false}
 	case errors.As(err, &notEmpty):
@@ -106,7 +112,7 @@ func classify(err error) kind {
 	case slot.IsPassing(err):
 		return kind{reconnect, Holding, "postgres_unreachable", false}
 	case ofPostgres(err):
-		return kind{hold, Holding, "postgres_refuses", false}
+		return kind{hold, Holding, postgresRefuses, false}
 	default:
 		return kind{hold, Holding, "unexpected", false}
 	}
@@ -115,10 +121,13 @@ func classify(err error) kind {
 // unsendableError names the transaction with a row that the server cannot send.
 type unsendableError struct {
 	err    error
-	commit pglogrepl.LSN
+	commit pglogrepl.LSN // zero: the server failed before it named the transaction, as it does in a row filter
 }
 
 func (e *unsendableError) Error() string {
+	if e.commit == 0 {
+		return e.err.Error()
+	}
 	return fmt.Sprintf("%v; the transaction committed at %s", e.err, e.commit)
 }
 
@@ -131,6 +140,9 @@ func (e *unsendableError) Hint() string {
 	first := ""
 	if h := pg.Hint(e.err, ""); h != "" {
 		first = h + "; if that does not help: "
+	}
+	if e.commit == 0 {
+		return first + `stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes from the table what that passes over`
 	}
 	return first + fmt.Sprintf(`stop walpost, pass this one transaction with "walpost slot advance --to %s --leave-gap", and start it again; "walpost recover" publishes its other events from the table`, e.commit+1)
 }

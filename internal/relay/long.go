@@ -160,6 +160,10 @@ func TooLarge(c *decoder.Change, plan route.Plan) error {
 	if c.Long > mostEver {
 		r.Text, r.HintText = fmt.Sprintf("%d bytes are more than any event may have", c.Long), `replace or discard the event with "walpost quarantine"`
 	}
+	if c.Long >= slot.UnprintedSize {
+		r.Text = "PostgreSQL cannot send the row: as text it has more than 1 GB, or it has a character that UTF-8 lacks"
+		r.HintText = `discard the event with "walpost quarantine", and write it again; or replace its payload, if the fault is there`
+	}
 	if found, ok := plan.(route.LookupPlan); ok {
 		column := found.Columns().ID
 		for i := range c.Relation.Columns {

@@ -295,6 +295,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 			}
 		case s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge:
 			s.State = Streaming
+		case t.failed != nil && s.LowWater <= t.failed.mark: // the server has still to get past that place
+			s.State, s.Reason = Holding, t.failed.reason
+			s.explain(t.failed.err)
 		default:
 			s.State = CatchingUp
 		}

@@ -161,10 +161,13 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 		p.receiving.Store(false)
 		p.turns.Add(1)
 		if err != nil {
-			if t := p.decoder.Ahead(0, nil).Transaction; t != nil && errors.Is(err, slot.ErrUnsendable) {
-				err = &unsendableError{err, t.CommitLSN}
+			if !errors.Is(err, slot.ErrUnsendable) {
+				return err
 			}
-			return err
+			if t := p.decoder.Ahead(0, nil).Transaction; t != nil {
+				return &unsendableError{err, t.CommitLSN}
+			}
+			return &unsendableError{err: err}
 		}
 		if discard {
 			continue

@@ -371,6 +371,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 		}
 		waiting := r.status.is(WaitingForSlot, kind.reason)
 		r.status.set(r.now(), kind.state, kind.reason, err)
+		r.status.ended(r.streamed, failure{r.tracker.Mark(), kind.reason, err})
 		var wait time.Duration
 		switch kind.action {
 		case giveUp:

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pglogrepl"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
 )
@@ -23,6 +25,8 @@ type status struct {
 	err     error
 	known   slot.History // of the last session
 	initial bool         // rows are published that come before the stream
+
+	failed *failure // of the last session; nil: it ended in another way
 
 	poison    *Poison
 	poisonErr error
@@ -46,6 +50,13 @@ type status struct {
 	rated [2]sample // of the published count, up to a minute apart
 }
 
+// failure is why the server could not send what comes behind a position.
+type failure struct {
+	mark   pglogrepl.LSN
+	reason string
+	err    error
+}
+
 type sample struct {
 	at    time.Time
 	count uint64
@@ -67,6 +78,15 @@ func (s *status) set(now time.Time, state State, reason string, err error) {
 		s.since = now
 	}
 	s.state, s.reason, s.err = state, reason, err
+}
+
+// ended notes how a session has ended.
+func (s *status) ended(streamed bool, f failure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed = nil; streamed && (f.reason == unsendableRow || f.reason == postgresRefuses) {
+		s.failed = &f
+	}
 }
 
 func (s *status) is(state State, reason string) bool {

@@ -1,9 +1,14 @@
 package relay
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -26,5 +31,19 @@ func TestUnsendableRow(t *testing.T) {
 	}
 	if b.confirmed() != end {
 		t.Errorf("confirmed %v, want %v", b.confirmed(), end)
+	}
+}
+
+// TestNotReadyAtEachNewTry: a new session begins well also where the server fails again at the same place.
+func TestNotReadyAtEachNewTry(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	status := &status{}
+	status.ended(true, failure{100, postgresRefuses, errors.New("could not read from WAL segment")})
+	for mark, ready := range map[pglogrepl.LSN]bool{100: false, 101: true} {
+		s := Snapshot{State: CatchingUp, Since: now, LowWater: mark, Sink: sink.Status{LastContact: now}}
+		if s.judge(now, status, 0, false); s.Ready != ready || !ready && s.Reason != postgresRefuses {
+			t.Errorf("at %v: ready %v, reason %q", mark, s.Ready, s.Reason)
+		}
 	}
 }

@@ -159,7 +159,7 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		_ = r.Conn.Close(context.WithoutCancel(ctx)) // the rest would have to be read
 		return failed
 	}
-	if _, err := rows.Close(); slot.TooLong(err) {
+	if _, err := rows.Close(); slot.Unprintable(err) {
 		return err
 	} else if err != nil {
 		if pg.SQLState(err) == "42501" {
@@ -203,7 +203,7 @@ func (r *comparison) readRows(ctx context.Context) error {
 		return err
 	}
 	err := r.readTables(ctx)
-	if slot.TooLong(err) { // one row: the others are read without it
+	if slot.Unprintable(err) { // one row: the others are read without it
 		r.rows.close()
 		r.rows, r.heaps, r.oneByOne = newSorter(r.TempDir, byID), nil, true
 		err = r.readTables(ctx)

@@ -1,0 +1,62 @@
+package e2e
+
+import (
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+)
+
+// passUnsendable follows the hint of a relay that holds at a row which PostgreSQL cannot send.
+func (o *outbox) passUnsendable(r *relay, says string) *relay {
+	o.t.Helper()
+	s := r.awaitReason("unsendable_row")
+	command := regexp.MustCompile(`walpost (slot advance [^"]*)"`).FindStringSubmatch(value(s.Hint))
+	if command == nil || !strings.Contains(value(s.Detail), says) {
+		o.t.Fatalf("detail %q, hint %q", value(s.Detail), value(s.Hint))
+	}
+	r.signal(syscall.SIGTERM)
+	r.wait()
+	o.must(strings.Fields(command[1])...)
+	r = o.start()
+	o.must("recover")
+	return r
+}
+
+// TestCharacterThatUTF8Lacks: the database has another encoding. Only the row with such a character is set aside.
+func TestCharacterThatUTF8Lacks(t *testing.T) {
+	t.Parallel()
+	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
+	testkit.ExecOn(t, testkit.Connect(t, server.DSN("postgres")), `create database windows encoding 'WIN1252' lc_collate 'C' lc_ctype 'C' template template0`)
+	o := newOutboxAt(t, server.DSN("windows"), testkit.Kafka(t).Addr())
+	r := o.publishTen()
+	o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+		values (gen_random_uuid(), 'order', 'odd', 'Created', to_jsonb(chr(129)), now())`)
+	o.insertMany("order", 11, 10, 3)
+	r = o.passUnsendable(r, "0x81")
+	o.awaitCount("order", 20)
+	r.awaitReady()
+	if list := o.must("quarantine", "list"); !strings.Contains(list, "odd") {
+		t.Errorf("in quarantine:\n%s", list)
+	}
+	r.stop()
+	o.noRepeats("order", 20)
+}
+
+// TestRowFilterThatFailed: the server applies a filter to the rows of its time, also after it was taken away.
+func TestRowFilterThatFailed(t *testing.T) {
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{Major: 18})
+	r := o.publishTen()
+	o.exec(`alter publication ` + o.slot + ` set table ` + o.table + ` where (payload::bool)`)
+	o.insertMany("order", 11, 10, 3)
+	o.exec(`alter publication ` + o.slot + ` set table ` + o.table)
+	r = o.passUnsendable(r, "boolean")
+	o.awaitCount("order", 20)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 20)
+}
