@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -108,6 +109,7 @@ func reasonsInCode(t *testing.T) map[string]bool {
 	t.Helper()
 	constants := map[string]string{
 		"onlyPrinted": onlyPrinted, "anotherProgram": anotherProgram, "standbyMissing": standbyMissing, "sink.Moved": sink.Moved, "sink.Unavailable": sink.Unavailable,
+		"unsendableRow": unsendableRow, "postgresRefuses": postgresRefuses,
 	}
 	reasons := make(map[string]bool)
 	for _, place := range []struct{ files, before string }{
@@ -127,7 +129,7 @@ func reasonsInCode(t *testing.T) map[string]bool {
 				reasons[reason] = true
 			} else if reason, known := constants[match[1]]; known {
 				reasons[reason] = true
-			} else if match[1] != "true" && match[1] != "held" { // of the function stands
+			} else if !slices.Contains([]string{"true", "held", "t.failed.reason"}, match[1]) { // of the function stands, and one of classify
 				t.Errorf("%s: which reason is %s?", place.files, match[1])
 			}
 		}
