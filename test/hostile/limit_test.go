@@ -1,55 +1,89 @@
 package hostile
 
 import (
+	"archive/tar"
+	"bytes"
+	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
-	"testing"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
 
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
-// cgroups is a cgroup with the memory controller, in which the tests may make their own. Empty: there is none.
-// The tests do not look for one: those of a machine belong to whoever manages it.
-var cgroups = os.Getenv("WALPOST_TEST_CGROUP")
+var containers = flag.Bool("containers", false, "run each relay in a container with a hard limit of 96 MB; a Docker engine has to run on this machine")
 
-// limited gives a process a cgroup of its own, so that the kernel kills it when it needs more than most. Cached
-// files do no harm there: the kernel drops them first. The process has to end before the cleanups of t that exist now.
-func limited(t *testing.T, spec proc.Spec) proc.Spec {
-	t.Helper()
-	if cgroups == "" {
+const emptyImage = "walpost-hostile:empty"
+
+var makeEmptyImage = sync.OnceValue(func() error {
+	var empty bytes.Buffer
+	if err := tar.NewWriter(&empty).Close(); err != nil {
+		return err
+	}
+	cmd := exec.Command("docker", "import", "-", emptyImage)
+	cmd.Stdin = &empty
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("docker import: %w: %s", err, out)
+	}
+	return nil
+})
+
+// limited puts the relay into a container, where the kernel kills it when it needs more than most.
+// Docker's client passes on its output, its exit code, and all signals but SIGKILL.
+func (r *rig) limited(spec proc.Spec) proc.Spec {
+	r.t.Helper()
+	if !*containers {
 		return spec
 	}
-	group, err := os.MkdirTemp(cgroups, "walpost-")
-	must.OK(t, err)
-	t.Cleanup(func() { must.OK(t, os.Remove(group)) })
-	set := func(name string, bytes int) bool {
-		file := filepath.Join(group, name)
-		if _, err := os.Stat(file); err != nil {
-			return false
-		}
-		must.OK(t, os.WriteFile(file, fmt.Append(nil, bytes), 0))
-		return true
+	must.OK(r.t, makeEmptyImage())
+	name, limit := testkit.Unique("relay"), strconv.Itoa(most)
+	r.container = name
+	r.t.Cleanup(func() { _ = exec.Command("docker", "rm", "--force", name).Run() })
+	args := []string{"run", "--name", name, "--network", "host", "--memory", limit, "--memory-swap", limit}
+	for _, path := range []string{spec.Path, os.TempDir(), "/lib", "/lib64"} {
+		args = append(args, "--volume", path+":"+path+":ro")
 	}
-	switch {
-	case set("memory.max", most):
-		set("memory.swap.max", 0)
-	case set("memory.limit_in_bytes", most): // version 1
-		set("memory.memsw.limit_in_bytes", most)
-	default:
-		t.Fatalf("WALPOST_TEST_CGROUP: %s gives its children no memory controller", cgroups)
-	}
-	// The shell joins the cgroup before it becomes the process. So all memory of that counts.
-	spec.Args = append([]string{"-c", `echo $$ > "$0" && exec "$@"`, filepath.Join(group, "cgroup.procs"), spec.Path}, spec.Args...)
-	spec.Path = "/bin/sh"
+	spec.Args = append(append(args, emptyImage, spec.Path), spec.Args...)
+	var err error
+	spec.Path, err = exec.LookPath("docker")
+	must.OK(r.t, err)
 	return spec
+}
+
+// kill ends the relay at once.
+func (r *rig) kill() {
+	if r.container != "" {
+		_ = exec.Command("docker", "kill", r.container).Run() // it may have ended
+	}
+	r.relay.End(syscall.SIGKILL)
+}
+
+// pid is that of the relay, and not that of Docker's client.
+func (r *rig) pid() string {
+	r.t.Helper()
+	if r.container == "" {
+		return strconv.Itoa(r.relay.PID())
+	}
+	var pid string
+	testkit.Await(r.t, "the container", func() bool {
+		out, err := exec.Command("docker", "inspect", "--format", "{{.State.Status}} {{.State.Pid}}", r.container).Output()
+		status, number, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
+		pid = number
+		return err == nil && status != "created"
+	})
+	return pid
 }
 
 // limit says for the log what holds the relay to most.
 func limit() string {
-	if cgroups == "" {
-		return "measured only: WALPOST_TEST_CGROUP is not set"
+	if *containers {
+		return fmt.Sprintf("under a hard limit of %d MB", most>>20)
 	}
-	return fmt.Sprintf("under a hard limit of %d MB", most>>20)
+	return "measured only; -containers sets a limit"
 }

@@ -31,17 +31,18 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 // rig is a database with an outbox, and a relay.
 type rig struct {
-	t        *testing.T
-	binary   string
-	dsn      string
-	brokers  []string
-	name     string // of slot and publication, and in front of the topics
-	db       *pgx.Conn
-	file     string // of a Debezium connector; empty: there is none
-	template string // of the topics; empty: the name and the aggregate type
-	more     []string
-	relay    *runner.Relay
-	log      testkit.Output
+	t         *testing.T
+	binary    string
+	dsn       string
+	brokers   []string
+	name      string // of slot and publication, and in front of the topics
+	db        *pgx.Conn
+	file      string // of a Debezium connector; empty: there is none
+	template  string // of the topics; empty: the name and the aggregate type
+	more      []string
+	relay     *runner.Relay
+	container string // in which the relay runs; empty: in none
+	log       testkit.Output
 }
 
 func newRig(t *testing.T, flags ...string) *rig {
@@ -126,7 +127,7 @@ func (r *rig) event(aggregateType, aggregateID string, size int) {
 func (r *rig) start(flags ...string) {
 	r.t.Helper()
 	args := append(append([]string{"run"}, r.flags()...), "--admin-listen", "127.0.0.1:0", "--log-format", "json")
-	relay, err := runner.Start(limited(r.t, proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
+	relay, err := runner.Start(r.limited(proc.Spec{Path: r.binary, Args: append(args, flags...), Env: os.Environ(), Dir: ".", Line: func(line string) {
 		_, _ = fmt.Fprintln(&r.log, line)
 	}}))
 	must.OK(r.t, err)
@@ -163,7 +164,7 @@ func (r *rig) measure() {
 func (r *rig) peak() int64 {
 	r.t.Helper()
 	// Not from the usage that the end gives: that begins with the memory of this process.
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.relay.PID()))
+	status, err := os.ReadFile("/proc/" + r.pid() + "/status")
 	must.OK(r.t, err)
 	var peak int64
 	_, line, _ := strings.Cut(string(status), "VmHWM:")

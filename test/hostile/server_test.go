@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -35,7 +34,7 @@ func TestEndlessRows(t *testing.T) {
 			return r.peak() > most || strings.Contains(r.log.String(), "more than any PostgreSQL")
 		})
 		r.measure()
-		r.relay.End(syscall.SIGKILL)
+		r.kill()
 	}
 }
 
@@ -89,7 +88,7 @@ func TestFalseServerGetsNoPassword(t *testing.T) {
 			r.said("the server wants the password")
 		}
 		r.said("can read the password in --dsn")
-		r.relay.End(syscall.SIGKILL)
+		r.kill()
 		if given.Load() != test.given || strings.Contains(r.log.String(), password) {
 			t.Errorf("%s, %T: the password was given: %t; or it is in the log", test.options, test.question, given.Load())
 		}

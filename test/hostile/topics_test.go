@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -67,7 +66,7 @@ func TestTopicsWithoutEnd(t *testing.T) {
 	var late string
 	for starts := 1; starts <= 2; starts++ {
 		if starts > 1 {
-			r.relay.End(syscall.SIGKILL)
+			r.kill()
 			// It is not among those that the relay looks for first.
 			must.OK(t, r.db.QueryRow(t.Context(), `select split_part(topic, '.', 2) from walpost.quarantine where state = 'topic' order by topic offset 600 limit 1`).Scan(&late))
 			r.topic(late, nil)
@@ -97,7 +96,7 @@ func TestSmallRecordThatBecomesLarge(t *testing.T) {
 	r.start()
 	r.event("order", "a", 10)
 	r.arrived("order", 1)
-	r.relay.End(syscall.SIGKILL)
+	r.kill()
 	client, err := kgo.NewClient(kgo.SeedBrokers(r.brokers...), kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(1<<28), kgo.BrokerMaxWriteBytes(1<<29))
 	must.OK(t, err)
 	defer client.Close()

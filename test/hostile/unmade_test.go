@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/topic"
@@ -51,7 +50,7 @@ func TestLargestRowsFillTheQuarantine(t *testing.T) {
 	r.event("order", "a", 10)
 	r.said("the quarantine is full")
 	r.measure()
-	r.relay.End(syscall.SIGKILL)
+	r.kill()
 	r.start("--topics-allow", "*.order")
 	r.arrived("order", 1)
 	r.awaitKept(4, `is_row`)
@@ -76,7 +75,7 @@ func TestLargestEventsFromTheTable(t *testing.T) {
 	r.start()
 	r.arrived("doc", events)
 	r.measure()
-	r.relay.End(syscall.SIGKILL)
+	r.kill()
 
 	r.event("order", "b", 10)
 	r.start()
