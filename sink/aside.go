@@ -71,6 +71,7 @@ func (k *Kafka) setTopicsAside() {
 				k.setAside(l.topic, l.hold)
 			}
 		case l.hold.Class == Poison || l.noPartition || l.state == sending:
+		case l.topic.countDoubted: // for some seconds; then its records may belong to other partitions
 		case k.late(l.hold, full), k.atFault(l) && (k.waited(l.hold) || k.inTheWay() && k.lasts(l)):
 			k.setLaneAside(l)
 		}

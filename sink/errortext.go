@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol/metadata"
 )
 
 // errorTexts replace texts of the client library that only speak of the protocol, or that are
@@ -82,4 +84,20 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 			"; or, if these addresses do not lead to them from here, correct advertised.listeners on the brokers"
 	}
 	return v
+}
+
+// toLeader says what brings back the leader of a partition.
+func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) string {
+	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
+	switch {
+	case len(replicas) == 0:
+		return noLeader.hint
+	case len(away) == 0:
+		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
+	}
+	instead := "start an empty broker with the same id"
+	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
+		instead = fmt.Sprintf("let a replica that runs lead (kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
+	}
+	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
 }

@@ -379,6 +379,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		}
 		if time.Since(t.fewer) < k.timing.metadata {
 			for len(leaders) < len(t.lanes) {
+				ways[int32(len(leaders))] = fmt.Sprintf("nothing: the cluster says that the topic has %d partitions now, and walpost believes that after some seconds", len(partitions))
 				leaders = append(leaders, -1)
 			}
 			incomplete = true
@@ -409,22 +410,6 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		k.offer(l)
 	}
 	return incomplete
-}
-
-// toLeader says what brings back the leader of a partition.
-func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) string {
-	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
-	switch {
-	case len(replicas) == 0:
-		return noLeader.hint
-	case len(away) == 0:
-		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
-	}
-	instead := "start an empty broker with the same id"
-	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
-		instead = fmt.Sprintf("let a replica that runs lead (kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
-	}
-	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
 }
 
 // isOlder says whether an answer names leaders of before those that are known, as a
@@ -501,6 +486,7 @@ func (k *Kafka) repartition(t *topic) bool {
 	}
 	t.lanes = t.lanes[:t.partCount]
 	t.repartitioning = false
+	t.partitionsBack = true // keys in quarantine may belong to another partition now, and theirs may be no more
 	for i := range queues {
 		q := &queues[i]
 		for q.count > 0 {

@@ -1,0 +1,70 @@
+package sink
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// keyIn is a key of a partition.
+func keyIn(partition int32, of int) string {
+	key := "k"
+	for partitionOf([]byte(key), of) != partition {
+		key += "k"
+	}
+	return key
+}
+
+// TestPartitionThatIsNoMore: events were set aside for a partition, and the topic is made anew without it. Their keys
+// belong to other partitions now, so all of them can be tried.
+func TestPartitionThatIsNoMore(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
+	var q kept
+	r := withQuarantine(t, c, &q, aMoment)
+	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Partitions: []int32{2}, Err: kerr.NotEnoughReplicas, Count: -1})
+	r.send(t, "t", ByKey, keyIn(2, 3))
+	r.holdOf(t, "t", 2, "NOT_ENOUGH_REPLICAS")
+	r.send(t, "t", ByKey, keyIn(0, 3))
+	r.until(t, "the record set aside", func() bool { return len(q.values()) == 1 })
+	r.PartitionsBack("t") // since the start
+	must.OK(t, c.DeleteTopic("t"))
+	must.OK(t, c.CreateTopic("t", 2, nil))
+	r.until(t, "the new number", func() bool {
+		r.Kafka.mu.Lock()
+		defer r.Kafka.mu.Unlock()
+		return len(r.topics["t"].lanes) == 2
+	})
+	if !r.PartitionsBack("t") {
+		t.Error("nobody hears that the events can be tried")
+	}
+}
+
+// TestFewerPartitionsSetNothingAside: the only topic was missing for long, and comes back with fewer partitions. While the
+// sink doubts that number, the others have no leader. That is no fault of theirs.
+func TestFewerPartitionsSetNothingAside(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
+	var q kept
+	r := withQuarantine(t, c, &q, aMoment)
+	key := keyIn(2, 3)
+	r.send(t, "t", ByKey, key)
+	r.drained(t)
+	fault := c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.UnknownTopicOrPartition, Count: -1})
+	r.send(t, "t", ByKey, key)
+	r.holdOf(t, "t", 2, "UNKNOWN_TOPIC_OR_PARTITION")
+	must.OK(t, c.DeleteTopic("t"))
+	h := r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION")
+	r.until(t, "its time", func() bool { return time.Since(h.Since) > 2*aMoment })
+	fault.Remove()
+	must.OK(t, c.CreateTopic("t", 2, nil))
+	r.until(t, "nothing in flight", func() bool { return r.Status().InFlightRecords == 0 })
+	if got := q.values(); len(got) > 0 {
+		t.Errorf("set aside: %q", got)
+	}
+}
