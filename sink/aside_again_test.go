@@ -1,11 +1,14 @@
 package sink
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -66,5 +69,42 @@ func TestFewerPartitionsSetNothingAside(t *testing.T) {
 	r.until(t, "nothing in flight", func() bool { return r.Status().InFlightRecords == 0 })
 	if got := q.values(); len(got) > 0 {
 		t.Errorf("set aside: %q", got)
+	}
+}
+
+// TestOldLoginIsNoOutage: a broker closes each connection whose login is old (connections.max.reauth.ms). The next one
+// works, so the time of a missing topic goes on. After an outage it begins again.
+func TestOldLoginIsNoOutage(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	var toClose atomic.Int32
+	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		if len(req.(*kmsg.MetadataRequest).Topics) == 0 || toClose.Load() == 0 {
+			return nil, nil, false
+		}
+		toClose.Add(-1)
+		return nil, errors.New("the login is old"), true
+	})
+	var q kept
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
+	r.timing.metadata = time.Hour // a slow machine makes no outage
+	must.OK(t, r.start(t).Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour}}))
+	r.send(t, "missing", ByKey, "a")
+	since := func(closed int32) time.Time {
+		toClose.Store(closed)
+		r.until(t, "closed connections", func() bool { return toClose.Load() == 0 })
+		h := r.holdOf(t, "missing", -1, "UNKNOWN_TOPIC_OR_PARTITION")
+		r.until(t, "an answer", func() bool { return r.holdOf(t, "missing", -1, h.Reason).Attempts > h.Attempts })
+		r.Kafka.mu.Lock()
+		defer r.Kafka.mu.Unlock()
+		return r.since(&h)
+	}
+	began := since(0)
+	if !since(1).Equal(began) {
+		t.Error("the time begins again after one closed connection")
+	}
+	if !since(10 * quietFailures).After(began) {
+		t.Error("the time goes on after an outage")
 	}
 }

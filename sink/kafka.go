@@ -454,8 +454,10 @@ const youngBroker = 12
 
 // reached notes that the cluster answers. The mutex is held.
 func (k *Kafka) reached() {
+	// A connection that the broker has closed for its age is no outage: see quietFailures.
+	away := k.outage != nil && (k.outage.loggedReason != "" || time.Since(k.lastAnswer) > 2*k.timing.metadata)
 	k.lastAnswer = time.Now()
-	if k.outage != nil || k.answersSince.IsZero() {
+	if away || k.answersSince.IsZero() {
 		k.answersSince = k.lastAnswer
 	}
 	if k.outage != nil && k.outage.loggedReason != "" {
