@@ -137,6 +137,7 @@ func classify(err error) verdict {
 	var quota *quotaError
 	var wrong *responsecheck.Error
 	var foreign *foreignError
+	var dates *datesError
 	switch {
 	case errors.As(err, &foreign):
 		return foreignCluster
@@ -152,6 +153,8 @@ func classify(err error) verdict {
 		}
 		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), unknown: true,
 			hint: "look at the broker's log for this answer, and please report it"}
+	case errors.As(err, &dates):
+		return verdict{class: Permanent, reason: "tls", unknown: true, hint: "put a valid certificate into kafka.tls.cert_file, and its key into key_file; a relay that runs reads these files again within a minute, and needs no restart"}
 	case isTLS(err):
 		return verdict{class: Permanent, reason: "tls", unknown: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
 	case errors.As(err, &dns):

@@ -103,7 +103,7 @@ func dialer(plain dial, security Security, sleeps *freezes) dial {
 		}
 		conn = socket.WrapWhile(conn, func() bool { return sleeps.noteRunning() == before })
 		if security.TLS != nil {
-			conn = tls.Client(conn, security.certificates(addr))
+			conn = withTLS(conn, security.certificates(addr))
 		}
 		return withOrigin(responsecheck.Wrap(conn, addr)), nil
 	}

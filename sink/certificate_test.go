@@ -1,0 +1,46 @@
+package sink
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestExpiredClientCertificate: where a server refuses the certificate, the error has the date that is at fault.
+func TestExpiredClientCertificate(t *testing.T) {
+	t.Parallel()
+	broker := httptest.NewUnstartedServer(nil)
+	broker.Config.ErrorLog = log.New(io.Discard, "", 0)
+	broker.TLS = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+	broker.StartTLS()
+	t.Cleanup(broker.Close)
+	past, future := time.Date(2001, 2, 3, 0, 0, 0, 0, time.UTC), time.Date(2999, 2, 3, 0, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		from, to   time.Time
+		text, hint string
+	}{
+		{past, past, "expired at 2001-02-03", "needs no restart"},
+		{future, future, "not valid before 2999-02-03", "needs no restart"},
+		{past, future, "remote error", "the CA"},
+	} {
+		pair := broker.TLS.Certificates[0]
+		pair.Leaf = &x509.Certificate{NotBefore: c.from, NotAfter: c.to}
+		config := broker.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+		conn, err := dialer(nil, Security{TLS: config}, &freezes{})(t.Context(), "tcp", broker.Listener.Addr().String())
+		must.OK(t, err)
+		_, err = conn.Read(make([]byte, 1))
+		_ = conn.Close()
+		if v := classify(err); !strings.Contains(errorText(err), c.text) || !strings.Contains(v.hint, c.hint) || v.reason != "tls" {
+			t.Errorf("%v; %s; want %q and %q", err, v.hint, c.text, c.hint)
+		}
+	}
+}
