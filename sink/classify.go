@@ -81,7 +81,7 @@ var codes = map[int16]verdict{
 	54:  {class: Permanent, reason: "SECURITY_DISABLED", hint: "the broker has no authorizer: create the topic by hand"},
 	55:  {class: Permanent, reason: "OPERATION_NOT_ATTEMPTED", hint: "another request has to succeed first: see the broker's log"},
 	56:  {class: Passing, reason: "KAFKA_STORAGE_ERROR", unknown: true, refresh: true, hint: "look at the disk of the broker that leads the partition"},
-	58:  {class: Permanent, reason: "SASL_AUTHENTICATION_FAILED", hint: "check kafka.sasl.username and the password; a relay that runs reads a password file again within a minute, and needs a restart for any other change"},
+	58:  {class: Permanent, reason: "SASL_AUTHENTICATION_FAILED", hint: "check kafka.sasl.username and the password, and that the user has a password for kafka.sasl.mechanism: each SCRAM mechanism has its own; a relay that runs reads a password file again within a minute, and needs a restart for any other change"},
 	59:  {class: Permanent, reason: "UNKNOWN_PRODUCER_ID", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
 	70:  {class: Passing, reason: "FETCH_SESSION_ID_NOT_FOUND", hint: "nothing: it is asked again"},
 	71:  {class: Passing, reason: "INVALID_FETCH_SESSION_EPOCH", hint: "nothing: it is asked again"},
@@ -165,9 +165,14 @@ func classify(err error) verdict {
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
 			hint: "if this lasts, look whether the broker hangs, or the network drops its packets; if it has never answered, " + wrongListener}
 	default:
-		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, hint: "if this lasts, " + wrongListener}
+		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, hint: "if this lasts, " + wrongListener + connectionLimit}
 	}
 }
+
+// undialed says of a reason that no connection was made.
+func undialed(reason string) bool { return reason == "dns" || reason == "connection_refused" }
+
+const connectionLimit = "; or the broker allows no more connections: raise its max.connections or max.connections.per.ip"
 
 const wrongListener = "the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl); or the port is that of a controller, and not of a broker"
 

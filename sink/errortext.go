@@ -82,6 +82,9 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 		named := k.brokerAddrs[:min(len(k.brokerAddrs), 5)]
 		v.hint = "the cluster answers, and says that its brokers are at " + strings.Join(named, ", ") + away +
 			"; or, if these addresses do not lead to them from here, correct advertised.listeners on the brokers"
+		if v.reason == "connection" {
+			v.hint += connectionLimit
+		}
 	}
 	return v
 }

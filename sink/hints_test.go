@@ -57,6 +57,9 @@ func TestWayOut(t *testing.T) {
 		"a request that gets no answer":     {classify(context.DeadlineExceeded).hint, "hangs"},
 		"the only replica is gone for good": {toLeader(Partition{"t", 2}, []int32{3}, running), "empty broker with the same id"},
 		"the last in sync is gone for good": {toLeader(Partition{"t", 2}, []int32{1, 3}, running), "--election-type unclean --topic t --partition 2"},
+		"a limit of connections":            {classify(io.EOF).hint, "max.connections"},
+		"the other SCRAM mechanism":         {codes[58].hint, "kafka.sasl.mechanism"},
+		"no way to the coordinator":         {(&noFenceError{err: syscall.ECONNREFUSED}).Error(), "advertised.listeners"},
 		"a password that was corrected":     {codes[58].hint, "reads a password file again"},
 	} {
 		if !strings.Contains(c.hint, c.want) {
@@ -71,6 +74,27 @@ func TestRefusedTopicName(t *testing.T) {
 	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
 	k.holdTopic(tp, kafka.InvalidTopic)
 	if hint := hintOf(*tp.hold); hint != verdictOf(kafka.InvalidTopic).hint {
+		t.Errorf("hint %q", hint)
+	}
+}
+
+// TestClosedConnectionHidesNoReason: no new connection can be made, and the broker closes an old one. Only when
+// that comes again is it the reason.
+func TestClosedConnectionHidesNoReason(t *testing.T) {
+	t.Parallel()
+	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
+	k.brokerAddrs = []string{"kafka:9092"}
+	for i, step := range []struct {
+		err  error
+		want string
+	}{
+		{&net.DNSError{}, "dns"}, {io.EOF, "dns"}, {syscall.ECONNREFUSED, "connection_refused"}, {io.EOF, "connection_refused"}, {io.EOF, "connection"},
+	} {
+		if k.unreached(&k.sessionHold, classify(step.err), step.err); k.sessionHold.Reason != step.want {
+			t.Errorf("failure %d: reason %s, want %s", i, k.sessionHold.Reason, step.want)
+		}
+	}
+	if hint := hintOf(*k.sessionHold); !strings.Contains(hint, "max.connections") {
 		t.Errorf("hint %q", hint)
 	}
 }

@@ -479,6 +479,11 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 		v = k.withAddresses(v)
 	}
 	h.Attempts++
+	// A broker closes an old connection now and then. That does not explain why no new one can be made.
+	h.closedOnce = !h.closedOnce && v.reason == "connection" && closedByBroker(err) && undialed(h.Reason)
+	if h.closedOnce {
+		return
+	}
 	if h.noteLogged(v, h.Attempts) {
 		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.Error(err), zap.String("hint", v.hint))
 	}

@@ -101,6 +101,8 @@ func (e *noFenceError) Error() string {
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas; " +
 			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left"
+	case undialed(classify(e.err).reason):
+		return errorText(e.err) + "; " + classify(e.err).hint
 	}
 	return errorText(e.err) + "; the cluster has to support transactions"
 }

@@ -30,12 +30,16 @@ func (b *broker) most(n int) int {
 	return n
 }
 
+func closedByBroker(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+}
+
 // unsent says what a request without an answer means, and how large a batch can be that the
 // broker reads; zero: not known.
 func (s *sender) unsent(ctx context.Context, err error, size int) (v verdict, widest int) {
 	k, b := s.kafka, s.broker
 	v = classify(err)
-	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
+	if !closedByBroker(err) {
 		return v, 0
 	}
 	k.mu.Lock()

@@ -140,6 +140,7 @@ type Hold struct {
 	Attempts  int
 	Poison    *Record // the record in the way without its value, when Class is Poison
 
+	closedOnce   bool          // the last failure was a closed connection, and Err is that of the one before
 	loggedReason string        // the reason that the log has
 	askedOther   time.Duration // how old it was when another broker was last asked for metadata because of it
 }
