@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,11 +42,8 @@ func (s *Store) goneSince(ctx context.Context, conn *pgx.Conn, g Gap) (string, e
 	if err != nil {
 		return "", err
 	}
-	switch rows, known := gaps[at].DeletedSince(d); {
-	case known && rows > 0:
-		return fmt.Sprintf("%d rows were deleted since the last checkpoint", rows), nil
-	case !known && (gaps[at].Deletes || d.Rows > 0 || d.In == ""):
-		return "nothing tells how many rows were deleted since the last checkpoint", nil
+	if gone := gaps[at].deletedText(d); gone != "" {
+		return gone, nil
 	}
 	if gone, err := tablesGone(ctx, conn, &gaps[at]); err != nil || gone != "" {
 		return gone, err
@@ -61,6 +59,31 @@ func (s *Store) goneSince(ctx context.Context, conn *pgx.Conn, g Gap) (string, e
 		}
 	}
 	return "", err
+}
+
+// deletedText says what may have been deleted since a gap that begins at the checkpoint; empty: nothing.
+func (g *Gap) deletedText(d Deletions) string {
+	switch rows, known := g.DeletedSince(d); {
+	case known && rows > 0:
+		return fmt.Sprintf("%d rows were deleted since the last checkpoint", rows)
+	case !known && (g.Deletes || d.Rows > 0 || d.In == ""):
+		return "nothing tells how many rows were deleted since the last checkpoint"
+	}
+	return ""
+}
+
+// DeletedSinceCheckpoint says what may have been deleted from the tables of a slot since its checkpoint; empty: nothing. It writes nothing.
+func DeletedSinceCheckpoint(ctx context.Context, conn *pgx.Conn, slot string) (gone string, err error) {
+	var g Gap
+	err = conn.QueryRow(ctx, `select deleted, counted_in, deletes from walpost.checkpoint where slot = $1`, slot).Scan(&g.Deleted, &g.CountedIn, &g.Deletes)
+	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
+		return "", noStore(err)
+	}
+	d, err := (&Store{slot: slot, noWALFile: refusesWALFile(ctx, conn)}).countDeleted(ctx, conn, nil)
+	if err != nil {
+		return "", noStore(err)
+	}
+	return g.deletedText(d), nil
 }
 
 // truncatedSQL gives tables that may have been truncated since a transaction: that writes their rows in pg_class anew. gonePartitions looks

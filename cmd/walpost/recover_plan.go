@@ -182,6 +182,12 @@ const countTime = 10 * time.Second
 
 // writtenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
 func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+	n, text, _ = countWritten(ctx, conn, t, timeColumn, xid)
+	return n, text
+}
+
+// countWritten is writtenSince, and says whether the rows could be counted.
+func countWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string, counted bool) {
 	at := "null::timestamptz"
 	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
 		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
@@ -208,11 +214,11 @@ func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColum
 	}
 	switch {
 	case err != nil && xid == "":
-		return 0, "all rows"
+		return 0, "all rows", false
 	case xid == "":
-		return n, fmt.Sprintf("all rows (%d)%s", n, times)
+		return n, fmt.Sprintf("all rows (%d)%s", n, times), true
 	case err != nil:
-		return 0, "the rows written since transaction " + xid
+		return 0, "the rows written since transaction " + xid, false
 	}
-	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times)
+	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times), true
 }

@@ -60,7 +60,8 @@ and sends nothing of that any more.
 It refuses to pass events that are not published, and tells how many there are.
 "walpost drain" publishes them; --skip-undelivered gives them up, which is kept in
 walpost.gap with the reason. --leave-gap passes over them, too, and shows them as a gap
-until "walpost recover" has published them from the table.
+until "walpost recover" has published them from the table. Where rows were deleted from
+the table, it says what is lost for good, and wants a --reason.
 
 No relay may run: it moves the slot by itself.`,
 		Example: `  walpost slot advance --plan

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
@@ -256,6 +257,60 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 // deletesGivenUp is what becomes of rows whose events are given up.
 const deletesGivenUp = "let the cleanup delete their rows, as it does with those of published events of the same age (retention.published)"
 
+// lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
+// is known of.
+func (r *slotRun) lost(ctx context.Context) (string, error) {
+	if r.cfg.Messages() && !r.counted && r.flags.to == "" {
+		return "these events are lost for good: logical messages are in no table", nil
+	}
+	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	if err != nil {
+		return "", err
+	}
+	since, err := checkpoint.PublishedBefore(ctx, r.checkpointConn, r.info.Name)
+	if err != nil {
+		return "", err
+	}
+	lacking := r.events
+	for _, t := range tables {
+		if lacking <= 0 {
+			break
+		}
+		rows, _, counted := countWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
+		if lacking -= rows; !counted {
+			lacking = 0
+		}
+	}
+	if lacking > 0 {
+		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, plural(int(r.events), "event")), nil
+	}
+	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.checkpointConn, r.info.Name)
+	if gone != "" {
+		gone = "events may be lost for good: " + gone
+	}
+	return gone, err
+}
+
+// acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
+func (r *slotRun) acceptLoss(op *operation) error {
+	lost, err := r.lost(r.cmd.Context())
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
+		return setupExit(pg.Describe(err))
+	}
+	if lost == "" {
+		return nil
+	}
+	op.plan, op.givesUp = append(op.plan, "accept that "+lost), true
+	if r.flags.plan || r.flags.reason != "" {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Decision, Err: errors.New(lost),
+		HintText: `nothing is lost while the slot stays where it is: mend what holds the relay, as its hint says; for a column that was renamed, give both names in the configuration. ` +
+			`If that cannot be done, pass as little as you can, with the --to of that hint, and accept the loss with --reason WHY`,
+	}
+}
+
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
 func (r *slotRun) skip(op operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
@@ -266,6 +321,9 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 	if given != "" {
 		if r.skipped.Open = r.flags.gap; r.skipped.Open {
 			op.plan = append(op.plan, "leave a gap: "+given)
+			if err := r.acceptLoss(&op); err != nil {
+				return err
+			}
 		} else {
 			op.plan = append(op.plan, "give up "+given, deletesGivenUp)
 			op.givesUp = !first

@@ -148,7 +148,10 @@ func (e *unsendableError) Hint() string {
 }
 
 // misfitError says that rows in the WAL make no events in the form that their table had then.
-type misfitError struct{ error }
+type misfitError struct {
+	error
+	commit pglogrepl.LSN
+}
 
 // Unwrap gives the cause.
 func (e *misfitError) Unwrap() error { return e.error }
@@ -156,7 +159,8 @@ func (e *misfitError) Unwrap() error { return e.error }
 // Hint leads past these rows, too: no change of the table changes them.
 func (e *misfitError) Hint() string {
 	return pg.Hint(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
-		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table`
+		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table. ` +
+		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, e.commit+1)
 }
 
 // isPassing says that an event waits for something outside, such as a schema registry.

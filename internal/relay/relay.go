@@ -183,7 +183,7 @@ type Relay struct {
 
 	// Only the goroutine of Run uses the rest.
 	gapEnd       pglogrepl.LSN // where the slot was when a gap that had no end was to be filled; the checkpoint is older
-	skipTo       pglogrepl.LSN // end of a gap that the next session leaves out; zero: none
+	skipTo       pglogrepl.LSN // where the next session begins, in a gap or at its end; zero: see decideStart
 	streamed     bool          // the last session came to stream
 	initialFound bool          // rows that come before the stream were found
 	initialDone  bool          // rows that come before the stream are delivered
@@ -356,7 +356,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 		if broken := r.confirmer.publicationError(); broken != nil {
 			err = broken // the stream was closed for this
 		}
-		r.skipTo, _ = r.publication.unpublishedUpTo(intake, r.unpublishedAt(err)) // without an answer it is asked again
+		r.skipTo = r.skipTarget(intake, err)
 		if r.skipTo > r.tracker.Mark() {
 			r.refills.took(r.skipTo) // the stream never brings what is before it
 			r.status.set(r.now(), Holding, "publication", err)

@@ -316,8 +316,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	if r.answer, err = b.decideStart(found); err != nil {
 		return 0, false, err
 	}
-	r.relay.skipGap(&r.answer)
-	if r.answer.from > found.Slot {
+	if !r.relay.skipGap(&r.answer) && r.answer.from > found.Slot {
 		r.relay.log.Info("the slot is older than what is known, as after a crash of the server",
 			zap.Stringer("slot_lsn", found.Slot), zap.Stringer("begins_at", r.answer.from))
 	}
@@ -343,12 +342,14 @@ func (r *Relay) unpublishedAt(err error) pglogrepl.LSN {
 // skipGap begins after the time in which there was no publication, or one without all
 // columns. That part of the WAL gives no events, and it is known as a gap. While events from before it
 // are in flight, the slot stays where it is. It passes the gap when they are settled.
-func (r *Relay) skipGap(answer *sessionStart) {
-	if r.skipTo > answer.from {
-		r.log.Warn("beginning behind a gap whose events come from the table", zap.Stringer("lsn", r.skipTo))
+func (r *Relay) skipGap(answer *sessionStart) (skips bool) {
+	if skips = r.skipTo > answer.from; skips {
+		r.log.Warn("beginning behind a part of the WAL that gives no events: it is in a gap, and only the table can have them",
+			zap.Stringer("from_lsn", answer.from), zap.Stringer("lsn", r.skipTo))
 		_, events, _ := r.tracker.Pending()
 		*answer = sessionStart{from: r.skipTo, delivered: events == 0, gap: answer.gap}
 	}
+	return skips
 }
 
 // priorState collects what is known from before this session.

@@ -1,0 +1,125 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/slot"
+)
+
+// A gap of the publication ends where the relay has noticed the repair. The repair itself can be much older, and the server can
+// send the events in between. Where rows are deleted, only the WAL has these events. PostgreSQL does not tell at which
+// position the repair was, so the relay searches for it. It does that with sessions that publish nothing and confirm nothing.
+// In doubt a position counts as readable: then the next session fails again, and the search goes on from there.
+
+// commitSize is the least that a commit takes in the WAL. Records begin at multiples of recordAlign.
+const (
+	commitSize  = 32
+	recordAlign = 8
+)
+
+// skipTarget is where the stream goes on after a session that ended with cause; zero: nothing is passed over.
+func (r *Relay) skipTarget(ctx context.Context, cause error) pglogrepl.LSN {
+	at := r.unpublishedAt(cause)
+	end, _ := r.publication.unpublishedUpTo(ctx, at) // without an answer it is asked again
+	if end <= r.tracker.Mark() || r.opt.Polls || r.keepsRows(ctx) {
+		return end
+	}
+	r.status.set(r.now(), Holding, "publication", cause)
+	r.log.Info("rows may be deleted from the outbox: looking for the first position from which PostgreSQL can send events again",
+		zap.Stringer("from_lsn", at), zap.Stringer("to_lsn", end))
+	first, err := firstReadable(max(at, r.pump.newest.commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })
+	if err != nil {
+		r.log.Warn("that position was not found, and nothing is passed over", zap.Error(err))
+	}
+	return first
+}
+
+// keepsRows says that the server counts deleted rows, and that nobody but walpost is known to have deleted any.
+func (r *Relay) keepsRows(ctx context.Context) bool {
+	if r.opt.Store == nil || r.gaps.update(ctx) != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	d, err := r.opt.Store.Deleted(ctx, r.publication.current().OIDs())
+	return err == nil && d.In != "" && d.Rows <= 0 && !slices.ContainsFunc(r.gaps.all(), func(g checkpoint.Gap) bool { return g.Deletes })
+}
+
+// firstReadable halves the range between a position that is not readable and one that is, until it has room for only one commit.
+func firstReadable(bad, good pglogrepl.LSN, readable func(pglogrepl.LSN) (bool, error)) (pglogrepl.LSN, error) {
+	for good > bad+commitSize {
+		middle := (bad + (good-bad)/2) / recordAlign * recordAlign
+		is, err := readable(middle)
+		switch {
+		case err != nil:
+			return 0, err
+		case is:
+			good = middle
+		default:
+			bad = middle
+		}
+	}
+	return good, nil
+}
+
+// readable says whether the server sends the first row whole that was committed between two positions.
+func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, error) {
+	stream, err := r.opt.Open(ctx, lookAt(from), r.publication.current())
+	for tries := 0; errors.Is(err, slot.ErrInUse) && tries < 100 && retry.Wait(ctx, 50*time.Millisecond) == nil; tries++ { // the session before
+		stream, err = r.opt.Open(ctx, lookAt(from), r.publication.current())
+	}
+	if err != nil {
+		return false, err
+	}
+	defer stream.Abort()
+	defer context.AfterFunc(ctx, stream.Abort)()
+	for d := decoder.New(); ; {
+		msg, err := stream.Receive()
+		if err != nil {
+			e, ok := errors.AsType[*slot.Error](err)
+			return !ok || e.At == 0 || e.At >= end, context.Cause(ctx)
+		}
+		if msg.Keepalive {
+			if msg.ServerWALEnd >= end {
+				return true, nil
+			}
+			continue
+		}
+		var c *decoder.Change
+		if msg.Rest != nil {
+			head := d.Ahead(msg.WALStart, msg.Data)
+			c = &head
+		} else if c, err = d.Decode(msg.WALStart, msg.Data); err != nil {
+			return true, nil // the session that publishes reports it
+		}
+		switch {
+		case c.Transaction != nil && c.Transaction.CommitLSN >= end:
+			return true, nil
+		case c.Kind == decoder.KindInsert && c.Relation != nil && c.Transaction != nil:
+			ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+			defer cancel()
+			_, hidden := errors.AsType[*leftOutError](r.pump.leftOut(ctx, c))
+			return !hidden, nil
+		}
+	}
+}
+
+// lookAt implements slot.Begin for a session that leaves the slot where it is.
+type lookAt pglogrepl.LSN
+
+// Before implements slot.Begin.
+func (lookAt) Before() error { return nil }
+
+// At implements slot.Begin.
+func (at lookAt) At(slot.Found) (from pglogrepl.LSN, delivered bool, err error) {
+	return pglogrepl.LSN(at), false, nil
+}
