@@ -36,20 +36,31 @@ func (r *rig) connector(more map[string]string) {
 // TestExpandedPayloads: a connector that expands JSON takes a hundred times its size for some.
 func TestExpandedPayloads(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.connector(map[string]string{"transforms.outbox.table.expand.json.payload": "true"})
-	r.topic("order", map[string]string{"max.message.bytes": "20000000"})
-	r.start()
-	const insert = `insert into out (aggregateid, payload) select $1, ('{"n": [' || string_agg('0', ',') || ']}')::json from generate_series(1, $2::int)`
-	r.exec(insert, "a", 3)
-	r.exec(insert, "b", 100_000)
-	r.exec(insert, "hostile", 2_500_000)
-	r.exec(insert, "c", 3)
-	r.arrived("order", 3)
-	if list := r.refused(1); list[0].Key != "hostile" || list[0].Reason != "row_too_large" {
-		t.Errorf("in quarantine: %+v", list)
+	for _, from := range []string{"stream", "table"} {
+		t.Run(from, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.connector(map[string]string{"transforms.outbox.table.expand.json.payload": "true"})
+			r.topic("order", map[string]string{"max.message.bytes": "20000000"})
+			if from == "stream" {
+				r.start()
+				r.said("gap refilled") // the publication is new
+			}
+			const insert = `insert into out (aggregateid, payload) select $1, ('{"n": [' || string_agg('0', ',') || ']}')::json from generate_series(1, $2::int)`
+			r.exec(insert, "a", 3)
+			r.exec(insert, "b", 100_000)
+			r.exec(insert, "hostile", 2_500_000)
+			r.exec(insert, "c", 3)
+			if from == "table" {
+				r.start()
+			}
+			r.arrived("order", 3)
+			if list := r.refused(1); list[0].Key != "hostile" || list[0].Reason != "row_too_large" {
+				t.Errorf("in quarantine: %+v", list)
+			}
+			r.stop()
+		})
 	}
-	r.stop()
 }
 
 // TestMessagesOfAnyRole: a role that may only connect sends logical messages that a connector cannot deliver: too large for

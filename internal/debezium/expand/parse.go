@@ -70,6 +70,15 @@ func (n *node) find(name string, hint int) int {
 	return -1
 }
 
+// add doubles the list when it is full. append makes a long one only a quarter longer. So it allocates five
+// times the list's size in all, faster than the collector of a busy machine frees that.
+func (n *node) add(value node) {
+	if len(n.nodes) == cap(n.nodes) {
+		n.nodes = append(make([]node, 0, max(2*len(n.nodes), 1)), n.nodes...)
+	}
+	n.nodes = append(n.nodes, value)
+}
+
 // set adds a member; one of the same name keeps its place and gets the value.
 func (n *node) set(name []byte, value node) {
 	if i := n.find(string(name), len(n.names)); i >= 0 {
@@ -77,7 +86,7 @@ func (n *node) set(name []byte, value node) {
 		return
 	}
 	n.names = append(n.names, name)
-	n.nodes = append(n.nodes, value)
+	n.add(value)
 	switch {
 	case n.index != nil:
 		n.index[string(name)] = len(n.names) - 1
@@ -200,7 +209,7 @@ func (p *parser) array(depth int) (node, error) {
 		if err != nil {
 			return n, err
 		}
-		n.nodes = append(n.nodes, value)
+		n.add(value)
 		done, err := p.comma(']')
 		if done || err != nil {
 			return n, err
