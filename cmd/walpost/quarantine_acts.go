@@ -175,6 +175,12 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 				HintText: hint + "; the relay tries them again by itself",
 			}
 		}
+		if o.Waiting == 0 && o.Refused > 0 && o.Detail == "" {
+			return 0, &cli.Exit{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are held behind another event of their key", o.Published, o.Refused),
+				HintText: `"walpost quarantine list" shows that event: they follow when it is published or discarded`,
+			}
+		}
 		if o.Waiting == 0 && o.Refused > 0 {
 			return 0, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused, oneLine(o.Detail))}
 		}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -74,6 +76,9 @@ func (f *replacing) read() (err error) {
 		if f.payload, err = os.ReadFile(r.flags.payload); err != nil {
 			return cli.UsageError(err.Error(), "name a file that can be read")
 		}
+		if looksCutOff(f.payload) {
+			r.app.warn(r.flags.payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
+		}
 	}
 	switch {
 	case f.topic == nil && f.key == nil && f.payload == nil:
@@ -82,6 +87,12 @@ func (f *replacing) read() (err error) {
 		return cli.UsageError("--key and --payload are for one event", "name its number; --to-topic is for many")
 	}
 	return nil
+}
+
+// looksCutOff is only a reason to warn: a payload may be any bytes.
+func looksCutOff(payload []byte) bool {
+	payload = bytes.TrimSpace(payload)
+	return len(payload) == 0 || (payload[0] == '{' || payload[0] == '[') && !json.Valid(payload)
 }
 
 // plan says what becomes of the events. Where none of them can be published so, it says why.
@@ -120,25 +131,25 @@ func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement
 			return n, unfit, err
 		}
 		var list []checkpoint.Replacement
-		bytes := 0
+		size := 0
 		for i := range found {
 			sel.After = found[i].ID
 			switch one, err := f.form(ctx, &found[i]); {
 			case err == nil:
-				list, bytes = append(list, one), bytes+len(one.Value)
+				list, size = append(list, one), size+len(one.Value)
 			case errors.Is(err, errNoTranslation):
 				return n, unfit, err
 			default:
 				unfit = append(unfit, err)
 			}
-			if bytes < replacedAtOnce && i < len(found)-1 {
+			if size < replacedAtOnce && i < len(found)-1 {
 				continue
 			}
 			n += len(list)
 			if err := give(list); err != nil {
 				return n, unfit, err
 			}
-			list, bytes = nil, 0
+			list, size = nil, 0
 		}
 	}
 }

@@ -126,3 +126,22 @@ func TestI9ChangedEventsLost(t *testing.T) {
 	proven("after replay")
 	r.stop()
 }
+
+// TestReplaceSaysWhatIsOdd: the file was cut off, and the new key is held.
+func TestReplaceSaysWhatIsOdd(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})
+	r := o.start()
+	o.insertLarge("doc", "a", 1, 5000)
+	id := o.insertLarge("doc", "b", 2, 5000)
+	o.awaitQuarantined("refused", 2)
+	number := query[string](o, `select coalesce(number, id)::text from walpost.quarantine where slot = $1 and event_id = $2`, o.slot, id)
+	payload := filepath.Join(t.TempDir(), "cut.json")
+	must.OK(t, os.WriteFile(payload, []byte(`{"n":`), 0o600))
+	_, stderr, code := o.run("quarantine", "replace", number, "--payload", payload, "--key", "a", "--reason", "cut")
+	if code != 3 || !strings.Contains(stderr, "begins as JSON and is none") || !strings.Contains(stderr, "1 are held behind another event of their key") {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+	r.stop()
+}
