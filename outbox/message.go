@@ -91,7 +91,7 @@ func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
 	if err != nil {
 		return m, &Error{
 			Text:     fmt.Sprintf("%s: the header id is %.60q", where, get("id")),
-			HintText: "consume topics that walpost or Debezium's event router writes, with event ids that are UUIDs; others' records are for the caller to skip",
+			HintText: "consume topics that walpost or Debezium's event router writes, with event ids that are UUIDs; others' records are for the caller to skip: with package outboxkafka, set Options.NotAnEvent",
 			Kind:     ErrNotAnEvent,
 		}
 	}
