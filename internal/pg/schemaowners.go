@@ -27,10 +27,11 @@ const SchemaOwners = `select regexp_replace(min(what || ' belongs to role ' || w
          where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member')) strange
 having count(*) > 0`
 
-// powerful is for roles that have more rights than a relay needs. Where an administrator has run the
-// SQL of init, the relay's own role writes to his tables.
-const powerful = ` and exists (select from pg_roles r, pg_database d where r.rolname = session_user and d.datname = current_database()
-  and (r.rolsuper or r.rolcreaterole or pg_has_role(r.oid, d.datdba, 'member')))`
+// powerful is for logins that have more rights than a relay needs, or can become a role that has: any function
+// can say "set role". Where an administrator has run the SQL of init, the relay's own role writes to his tables.
+const powerful = ` and exists (select from pg_roles r, pg_database d where d.datname = current_database()
+  and (r.rolsuper or r.rolcreaterole or r.oid = d.datdba or r.rolname in ('pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files'))
+  and pg_has_role(session_user, r.oid, 'member'))`
 
 // CheckSchemaOwners fails where another role could run functions with the rights of this connection.
 func CheckSchemaOwners(ctx context.Context, conn *pgconn.PgConn) error {

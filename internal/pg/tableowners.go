@@ -31,6 +31,10 @@ select exists (select from tables join pg_class c on c.oid = id join others o on
 // (where the caller turns row_security off), and triggers and rules for other statements. A part may use nothing that
 // belongs to a less trusted role. Triggers, rules and foreign keys can do harm with the server's own functions,
 // so such a role may not even be able to make them.
+//
+// A part also uses what that uses in turn: the elements of an array, the base and the checks of a domain, the columns of
+// a row type. Nothing depends on a cast, so casts are found by their types. pg_shdepend has no owner for a type that
+// comes with another object, nor for what belongs to a predefined role: types and functions are asked themselves.
 const notPlain = tablesAndOthers + `,
 reached (id, events) as (
   select id, 8 from tables
@@ -46,13 +50,31 @@ acting (class, id, rel) as (
 parts (class, id) as (
   select 'pg_class'::regclass::oid, id from reached union select class, id from acting
   union select classid, objid from parts join pg_depend on refclassid = class and refobjid = id
-   where deptype <> 'n' and classid <> all ('{pg_attrdef,pg_policy,pg_trigger,pg_rewrite,pg_type}'::regclass[]))
+   where deptype <> 'n' and classid <> all ('{pg_attrdef,pg_policy,pg_trigger,pg_rewrite,pg_type}'::regclass[])),
+used (class, id) as (
+  select refclassid, refobjid from parts join pg_depend on classid = class and objid = id
+   where refclassid <> all ('{pg_class,pg_namespace,pg_publication}'::regclass[])
+  union select more.* from used u, lateral (
+    select refclassid, refobjid from pg_depend where classid = u.class and objid = u.id and refclassid <> all ('{pg_class,pg_namespace,pg_extension}'::regclass[])
+    union all select 'pg_constraint'::regclass, k.oid from pg_constraint k where u.class = 'pg_type'::regclass and contypid = u.id
+    union all select 'pg_type'::regclass, atttypid from pg_type t join pg_attribute on attrelid = typrelid
+     where u.class = 'pg_type'::regclass and t.oid = u.id and attnum > 0 and not attisdropped) more),
+types (id) as (
+  select id from used where class = 'pg_type'::regclass
+  union select reltype from pg_class where oid = any (array(select id from reached))
+  union select atttypid from pg_attribute where attrelid = any (array(select id from reached)) and attnum > 0),
+code (class, id) as (
+  select class, id from used
+  union select 'pg_proc'::regclass, castfunc from pg_cast
+   where (castsource in (select id from types) or casttarget in (select id from types))
+     and not exists (select from pg_type t where t.oid in (castsource, casttarget) and typnamespace <> 'pg_catalog'::regnamespace and t.oid not in (select id from types)))
 select regexp_replace(o.type || ' ' || o.identity || how || quote_ident(rolname), '[\x01-\x1f\x7f-\x9f]', '?', 'g')
          || ': table ' || $1 || ' could run code of that role with the rights of ' || current_user, $2
-  from (select d.refclassid as class, d.refobjid as id, s.refobjid as role, ' belongs to role ' as how
-          from parts join pg_depend d on d.classid = class and d.objid = id
-          join pg_shdepend s on s.dbid = (select oid from pg_database where datname = current_database()) and s.classid = d.refclassid and s.objid = d.refobjid and s.deptype = 'o'
-         where d.refclassid <> all ('{pg_class,pg_namespace,pg_publication}'::regclass[])
+  from (select class, id, case class
+                 when 'pg_type'::regclass then (select typowner from pg_type where oid = id)
+                 when 'pg_proc'::regclass then (select proowner from pg_proc where oid = id)
+                 else (select refobjid from pg_shdepend where dbid = (select oid from pg_database where datname = current_database()) and classid = class and objid = id and deptype = 'o')
+               end as role, ' belongs to role ' as how from code
         union all
         select class, a.id, relowner, ' belongs to role ' from acting a join pg_class c on c.oid = rel or c.oid = any (array(select id from tables))
         union all

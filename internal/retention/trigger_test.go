@@ -46,6 +46,13 @@ func TestStrangeTrigger(t *testing.T) {
 func TestOnlyPlainTables(t *testing.T) {
 	t.Parallel()
 	const when = `create trigger x before delete on outbox_events for each row when (public.f()) execute function suppress_redundant_updates_trigger()`
+	const kind = `create type kind as enum ('acme'); `
+	tenant := func(typ string) string {
+		return `alter table outbox_events drop tenant_id, add tenant_id ` + typ + `; `
+	}
+	cast := func(typ string) string {
+		return `create function said(` + typ + `) returns text language sql as 'select public.f()::text'; create cast (` + typ + ` as text) with function said; `
+	}
 	for name, test := range map[string]struct {
 		sql                      string
 		plain, late, partitioned bool
@@ -63,6 +70,19 @@ func TestOnlyPlainTables(t *testing.T) {
 		"new partition": {sql: `create index on outbox_events ((event_type || public.constant()))`, partitioned: true},
 		"cast": {sql: `create type kind as enum ('acme'); create function said(kind) returns text language sql as 'select public.f()::text'; create cast (kind as text) with function said;
 			alter table outbox_events drop tenant_id, add tenant_id kind default 'acme'`},
+		"array":      {sql: kind + cast("kind[]") + tenant("kind[]")},
+		"row":        {sql: `create table pair (a int); ` + cast("pair") + tenant("pair")},
+		"multirange": {sql: `create type span as range (subtype = int); ` + cast("span_multirange") + tenant("span_multirange")},
+		// What follows "reset role" belongs to the superuser.
+		"in a domain":       {sql: kind + cast("kind[]") + `reset role; create domain kinds as kind[]; ` + tenant("kinds")},
+		"in a row":          {sql: kind + `reset role; create type pair as (k kind); create table pairs (p pair[]); ` + tenant("pairs")},
+		"in a range":        {sql: kind + `reset role; create type span as range (subtype = kind); ` + tenant("span")},
+		"check of a domain": {sql: `reset role; create domain word as text; ` + tenant("word") + `alter domain word add check (value <> public.constant()) not valid`},
+		"function of a cast": {sql: `reset role; ` + kind + cast("kind") + tenant("kind") +
+			`alter function said owner to OWNER`},
+		"predefined owner": {sql: `create index on outbox_events ((event_type || public.constant())); reset role; alter function constant owner to pg_monitor`},
+		"plain types": {plain: true, sql: `create type own as (a int); create function own(text) returns own language sql as 'select 1'; create cast (text as own) with function own(text);
+			reset role; ` + kind + `create domain word as text check (value <> ''); create type pair as (k kind[], w word); alter table outbox_events add p pair[]`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +97,9 @@ func TestOnlyPlainTables(t *testing.T) {
 			if test.partitioned {
 				p.exec(`do $$ declare t regclass; begin for t in select relid from pg_partition_tree('outbox_events') loop execute format('alter table %s owner to ` + role + `', t); end loop; end $$`)
 			}
-			asOwner := func(sql string) { testkit.Exec(t, p.dsn, "set role "+role+"; "+sql+"; reset role") }
+			asOwner := func(sql string) {
+				testkit.Exec(t, p.dsn, "set role "+role+"; "+strings.ReplaceAll(sql, "OWNER", role)+"; reset role")
+			}
 			asOwner(`create function f() returns boolean language plpgsql as $$ begin if current_setting('is_superuser')::boolean then raise 'the code has run'; end if; return false; end $$;
 				create function constant() returns text immutable language plpgsql as $$ begin return public.f(); end $$;
 				create function tf() returns trigger language plpgsql as $$ begin perform public.f(); return old; end $$`)
@@ -103,6 +125,32 @@ func TestOnlyPlainTables(t *testing.T) {
 				t.Errorf("not refused: %v", err)
 			}
 		})
+	}
+}
+
+// TestWhoIsPowerful: the owner's code can say "set role", so a login counts as each role that it can become.
+func TestWhoIsPowerful(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	owner, group, between, login := testkit.Unique("owner"), testkit.Unique("group"), testkit.Unique("between"), testkit.Unique("login")
+	all := strings.Join([]string{owner, group, between, login}, ", ")
+	p.exec("create role " + owner + "; create role " + group + "; create role " + between + " noinherit in role " + group + "; create role " + login + " in role pg_read_all_data, " + between)
+	defer testkit.Exec(t, p.dsn, "reassign owned by "+owner+" to current_user", "drop role "+all)
+	p.exec("create type kind as enum (); alter type kind owner to " + owner + "; alter table outbox_events add k kind")
+	for sql, refused := range map[string]bool{
+		"grant pg_monitor to ROLE":                false,
+		"alter role ROLE superuser":               true,
+		"alter role ROLE createrole":              true,
+		"grant pg_execute_server_program to ROLE": true,
+		"grant pg_write_server_files to ROLE":     true,
+		"grant pg_read_server_files to ROLE":      true,
+	} {
+		p.exec("begin; " + strings.Replace(sql, "ROLE", group, 1) + "; set local session authorization " + login)
+		err := pg.MayRead(pg.CheckingOwners(t.Context(), true), p.conn, "public.outbox_events")
+		p.exec("rollback")
+		if pg.IsNotPlain(err) != refused || !refused && err != nil {
+			t.Errorf("%s: want refused %t: %v", sql, refused, err)
+		}
 	}
 }
 
