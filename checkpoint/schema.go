@@ -48,10 +48,12 @@ const Current = `((select count(*) = 17 from pg_attribute
 // Grants are the rights that the relay's role needs on the tables.
 func Grants(role string) []string {
 	const log = "walpost.operator_log" // what is in it, stays
-	others := slices.DeleteFunc(slices.Clone(Tables), func(name string) bool { return name == log })
+	const hold = "walpost.hold"        // the relay obeys holds, and ends none
+	others := slices.DeleteFunc(slices.Clone(Tables), func(name string) bool { return name == log || name == hold })
 	return []string{
 		"grant usage on schema walpost to " + role,
 		"grant select, insert, update, delete on " + strings.Join(others, ", ") + " to " + role,
+		"grant select on " + hold + " to " + role,
 		// Not the log's id, nor its sequence: with the last number there is, no command could be logged any more.
 		"grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on " + log + " to " + role,
 		"grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to " + role,

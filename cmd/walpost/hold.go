@@ -77,7 +77,12 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
 	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+		hint := `"walpost init" makes the table; "walpost init --print" shows the grants`
+		if pg.SQLState(err) == "42501" {
+			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --print", and: ` +
+				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(conn.Config().User)
+		}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
 	}
 	return err
 }

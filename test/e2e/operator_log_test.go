@@ -8,6 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -39,6 +41,35 @@ func (o *outbox) limited(grants ...string) *outbox {
 	other.dsn = testkit.Postgres(o.t, kafkaMajor).DSNAs(query[string](o, `select current_database()`), role, "secret")
 	other.db = testkit.Connect(o.t, other.dsn)
 	return &other
+}
+
+// TestRelayEndsNoHold: the relay's role reads the holds, and changes none. The hint names the grant for a role that may.
+func TestRelayEndsNoHold(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.must("hold", "add", "--tenant", "acme", "--reason", "a lawsuit")
+	relay := o.limited()
+	role := query[string](relay, "select session_user")
+	o.exec(strings.Join(checkpoint.Grants(role), "; "))
+	for _, sql := range []string{"delete from walpost.hold", "update walpost.hold set until = now()", "truncate walpost.hold"} {
+		if _, err := relay.db.Exec(t.Context(), sql); pg.SQLState(err) != "42501" {
+			t.Errorf("%s: %v", sql, err)
+		}
+	}
+	if out := relay.must("hold", "list"); !strings.Contains(out, "a lawsuit") {
+		t.Fatalf("the hold is gone: %s", out)
+	}
+	grant := "grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(role)
+	commands := [][]string{{"hold", "add", "--tenant", "other", "--reason", "an audit"}, {"hold", "remove", "1", "--reason", "it is over"}}
+	for _, command := range commands {
+		if _, stderr, code := relay.run(command...); code != 2 || !strings.Contains(stderr, grant) {
+			t.Errorf("%s: exit %d\n%s", command, code, stderr)
+		}
+	}
+	o.exec(grant)
+	for _, command := range commands {
+		relay.must(command...)
+	}
 }
 
 // TestOperatorLog: what an operator does is written down before it, and its outcome after

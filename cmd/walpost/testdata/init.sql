@@ -347,7 +347,8 @@ reset search_path;
 -- any slot: guard this password like a superuser's. Give pg_hba.conf no other line for
 -- the role, and the relay sslmode=verify-full, so that only this server gets it.
 --   grant usage on schema walpost to walpost_relay;
---   grant select, insert, update, delete on walpost.checkpoint, walpost.checkpoint_offset, walpost.gap, walpost.quarantine, walpost.quarantine_part, walpost.maintenance, walpost.replay, walpost.kafka_only, walpost.cleaned, walpost.hold, walpost.readers to walpost_relay;
+--   grant select, insert, update, delete on walpost.checkpoint, walpost.checkpoint_offset, walpost.gap, walpost.quarantine, walpost.quarantine_part, walpost.maintenance, walpost.replay, walpost.kafka_only, walpost.cleaned, walpost.readers to walpost_relay;
+--   grant select on walpost.hold to walpost_relay;
 --   grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on walpost.operator_log to walpost_relay;
 --   grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to walpost_relay;
 -- With the right to read the tables it also publishes from them what a lost slot
