@@ -126,3 +126,22 @@ func TestNoGarbage(t *testing.T) {
 		t.Errorf("%v allocations for an answer", n)
 	}
 }
+
+// TestLargeClusters: partitions and brokers count with what the relay keeps for them, not only with what the library takes.
+func TestLargeClusters(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		brokers, partitions int
+		refused             bool
+	}{{1000, 100_000, false}, {1, 140_000, true}, {10_000, 1, true}} {
+		var b bytes.Buffer
+		must.OK(t, protocol.WriteResponse(&b, 8, 7, &metadata.Response{
+			Brokers: make([]metadata.ResponseBroker, test.brokers),
+			Topics:  []metadata.ResponseTopic{{Partitions: make([]metadata.ResponsePartition, test.partitions)}},
+		}))
+		asked := request{stepsOf(protocol.Metadata, 8), protocol.Metadata, 7}
+		if wrong := asked.check(b.Bytes()[4:]); (wrong != "") != test.refused {
+			t.Errorf("%d brokers and %d partitions: %q", test.brokers, test.partitions, wrong)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/metadata"
 )
 
 // step is what the library does next with a response.
@@ -119,6 +120,13 @@ func options(f reflect.StructField) []option {
 
 var readsItself = reflect.TypeFor[io.ReaderFrom]()
 
+// inRelay is about what an element takes where the relay keeps much more for it than the library does: a queue for
+// a partition, and goroutines for a broker.
+var inRelay = map[reflect.Type]int{
+	reflect.TypeFor[metadata.ResponsePartition](): 1 << 10,
+	reflect.TypeFor[metadata.ResponseBroker]():    16 << 10,
+}
+
 // compile gives the steps for a value; those of fixed size are put together.
 func compile(t reflect.Type, version int16, flexible bool) []step {
 	if reflect.PointerTo(t).Implements(readsItself) { // protocol.RecordSet
@@ -133,7 +141,7 @@ func compile(t reflect.Type, version int16, flexible bool) []step {
 		if t.Elem().Kind() == reflect.Uint8 {
 			return []step{{kind: either(flexible, compact, blob)}}
 		}
-		return []step{{kind: either(flexible, compactList, list), size: int(t.Elem().Size()), of: compile(t.Elem(), version, flexible)}}
+		return []step{{kind: either(flexible, compactList, list), size: max(int(t.Elem().Size()), inRelay[t.Elem()]), of: compile(t.Elem(), version, flexible)}}
 	}
 	var steps []step
 	optional := make(map[int][]step)
