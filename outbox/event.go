@@ -39,8 +39,8 @@ type Event struct {
 	OccurredAt time.Time
 	// TenantID is that of WriterOptions.Tenant if empty; at most 255 bytes.
 	TenantID string
-	// Headers become headers of the record. The names that walpost gives and
-	// names that begin with walpost- or ce_ are refused.
+	// Headers become headers of the record. The names that walpost gives, tenant, tenantId,
+	// aggregateVersion, aggregateversion, and names that begin with walpost- or ce_ are refused.
 	Headers map[string]string
 }
 
@@ -53,10 +53,12 @@ const (
 	maxAhead         = 20 * time.Hour
 )
 
-// ownHeaders are those that the relay makes of columns.
+// ownHeaders are those that the relay makes of columns, and the other names under which Parse
+// reads a column that can be NULL.
 var ownHeaders = set([]string{
 	"id", "aggregate_type", "event_type", "schema_version", "aggregate_version", "occurred_at",
 	"traceparent", "tracestate", "tenant_id",
+	"tenantId", "tenant", "aggregateVersion", "aggregateversion",
 })
 
 // row is an event as its columns hold it; nil is NULL.
@@ -141,7 +143,7 @@ func (e *Event) headerText(fault func(field, text, hint string) error) (*string,
 	if len(e.Headers) == 0 {
 		return nil, nil
 	}
-	const hint = "use names and values of UTF-8 without NUL; names that walpost gives, or that begin with walpost- or ce_, are not free"
+	const hint = "use names and values of UTF-8 without NUL; names that walpost gives, other names for the tenant or the version, and names that begin with walpost- or ce_, are not free"
 	size := 0
 	for k, v := range e.Headers {
 		field := fmt.Sprintf("Headers[%.60q]", k)

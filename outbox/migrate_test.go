@@ -307,6 +307,11 @@ func TestTableRefusesWhatHoldsOthers(t *testing.T) {
 		`'1', null, '{}'`:                        false,
 		`repeat('𠀀', 257), null, null`:           true,
 		`'1', 9223372036854775807, null`:         true,
+		`'1', null, '{"tenant": "a"}'`:           true,
+		`'1', null, '{"tenantId": "a"}'`:         true,
+		`'1', null, '{"aggregateVersion": "1"}'`: true,
+		`'1', null, '{"aggregateversion": "1"}'`: true,
+		`'1', null, '{"type": "a"}'`:             false, // consumers read event_type, which is never NULL
 		`'1', 0, null`:                           true,
 		`'1', null, '{"walpost-x": "1"}'`:        true,
 		`'1', null, '{"a": "1", "ce_id": null}'`: true,
@@ -315,6 +320,46 @@ func TestTableRefusesWhatHoldsOthers(t *testing.T) {
 			select gen_random_uuid(), 'order', 'Created', now(), '{}', `+values)
 		if e := (*pgconn.PgError)(nil); err != nil && (!errors.As(err, &e) || e.Code != "23514") || (err != nil) != refused {
 			t.Errorf("%s: %v", values, err)
+		}
+	}
+}
+
+// TestTableRefusesWhatUTF8Lacks: PostgreSQL could not send such a row, nor any behind it.
+func TestTableRefusesWhatUTF8Lacks(t *testing.T) {
+	t.Parallel()
+	admin := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+	for encoding, code := range map[string]string{"WIN1252": "22P05", "SQL_ASCII": "", "UTF8": ""} {
+		cfg := admin.Config()
+		cfg.Database += "_" + strings.ToLower(encoding)
+		name := pgx.Identifier{cfg.Database}.Sanitize()
+		if _, err := admin.Exec(t.Context(), "create database "+name+" encoding '"+encoding+"' locale 'C' template template0"); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = admin.Exec(context.Background(), "drop database "+name+" with (force)") })
+		conn, err := pgx.ConnectConfig(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close(t.Context())
+		for _, payload := range []string{"jsonb", "json", "text", "bytea"} {
+			if _, err := outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{SchemaOptions: outbox.SchemaOptions{Parts: outbox.Writing, Table: "of_" + payload, Payload: payload}}); err != nil {
+				t.Fatal(err)
+			}
+			// 0x81 is no character in WIN1252, and 0x80 is the euro sign.
+			for character, code := range map[int]string{0x81: code, 0x80: ""} {
+				for odd := range 7 {
+					if odd == 6 && payload == "bytea" {
+						continue
+					}
+					values := []any{"'a'", "'a'", "'a'", "'a'", "'a'", "'a'", "'a'"}
+					values[odd] = fmt.Sprintf("chr(%d)", character)
+					_, err := conn.Exec(t.Context(), fmt.Sprintf(`insert into of_`+payload+` (event_id, aggregate_type, occurred_at, aggregate_id, event_type, tenant_id, traceparent, tracestate, headers, payload)
+						values (gen_random_uuid(), 'order', now(), %s, %s, %s, %s, %s, jsonb_build_object('a', %s), ('"' || %s || '"')::`+payload+`)`, values...))
+					if e, _ := errors.AsType[*pgconn.PgError](err); (err == nil) != (code == "") || err != nil && (e == nil || e.Code != code) {
+						t.Errorf("%s, %s, %v: %v", encoding, payload, values, err)
+					}
+				}
+			}
 		}
 	}
 }

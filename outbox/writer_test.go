@@ -124,6 +124,8 @@ func rejected() map[string]*Event {
 		"OccurredAt tomorrow":         with(func(e *Event) { e.OccurredAt = time.Now().Add(25 * time.Hour) }),
 		"TenantID":                    with(func(e *Event) { e.TenantID = "\x00" }),
 		"Headers reserved":            with(func(e *Event) { e.Headers = map[string]string{"walpost-x": "1"} }),
+		"Headers tenant":              with(func(e *Event) { e.Headers = map[string]string{"tenant": "1"} }),
+		"Headers aggregateVersion":    with(func(e *Event) { e.Headers = map[string]string{"aggregateVersion": "1"} }),
 		"Headers id":                  with(func(e *Event) { e.Headers = map[string]string{"id": "1"} }),
 		"Headers NUL":                 with(func(e *Event) { e.Headers = map[string]string{"a": "\x00"} }),
 		"Headers size":                with(func(e *Event) { e.Headers = map[string]string{"a": strings.Repeat("x", maxHeaders)} }),

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,7 +44,7 @@ func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 		if err != nil || !isName {
 			return p.reject(c, ev, p.members, "not a JSON object", hint)
 		}
-		if p.taken(name) {
+		if p.taken(name) || p.forges(name, ev) {
 			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q, which is the name of another header", name), hint)
 		}
 		if strings.IndexByte(name, 0) >= 0 { // only the type json has such names
@@ -80,6 +81,29 @@ func (p *Plan) taken(name string) bool {
 		}
 	}
 	return name == "id" || strings.HasPrefix(name, "walpost-")
+}
+
+// synonyms are the names under which package outbox reads one header. It takes the first that a record has.
+var synonyms = [...][]string{
+	{"aggregate_type", "aggregateType", "aggregatetype"},
+	{"aggregate_version", "aggregateVersion", "aggregateversion"},
+	{"event_type", "eventType", "eventtype", "type"},
+	{"schema_version", "schemaVersion", "schemaversion"},
+	{"occurred_at", "occurredAt", "occurredat"},
+	{"tenant_id", "tenantId", "tenant"},
+}
+
+// forges says whether consumers would read a member of that name in place of a column.
+func (p *Plan) forges(name string, ev *Event) bool {
+	for _, names := range synonyms {
+		if i := slices.Index(names, name); i >= 0 && slices.ContainsFunc(names, p.taken) {
+			// The headers of columns come first, and there are no more of them than the plan has.
+			return !slices.ContainsFunc(ev.Headers[:min(len(ev.Headers), len(p.headers))], func(h Header) bool {
+				return h.Value != nil && slices.Contains(names[:i], h.Name)
+			})
+		}
+	}
+	return false
 }
 
 // emptyObject is what a default gives; it costs nothing.

@@ -32,6 +32,7 @@ func TestCharacterThatUTF8Lacks(t *testing.T) {
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	testkit.ExecOn(t, testkit.Connect(t, server.DSN("postgres")), `create database windows encoding 'WIN1252' lc_collate 'C' lc_ctype 'C' template template0`)
 	o := newOutboxAt(t, server.DSN("windows"), testkit.Kafka(t).Addr())
+	o.exec(`alter table ` + o.table + ` drop constraint walpost_utf8`) // as other tables are
 	r := o.publishTen()
 	o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'order', 'odd', 'Created', to_jsonb(chr(129)), now())`)

@@ -63,7 +63,7 @@ func TestRandomRows(t *testing.T) {
 			}
 		}
 		headers := pick(random, `null`, `[1]`, `"x"`, `{}`, `{"a": null, "b": [1, {"c": 2}], "d": "\u001b[2J", "": 1}`, `{"id": 1}`, `{"tenant_id": "x"}`, `{"occurred_at": null}`,
-			`{"walpost-x": "1"}`, `{"ce_id": "1"}`)
+			`{"walpost-x": "1"}`, `{"ce_id": "1"}`, `{"tenant": "x"}`, `{"aggregateVersion": "1"}`, `{"type": "x", "aggregateType": "x", "schemaVersion": "2", "occurredAt": "x"}`)
 		args := []any{
 			aggregateType, pick(random, "1", text(random)), pick(random, "Created", text(random)), pick[any](random, nil, int64(random.Uint64()), int64(math.MaxInt64)),
 			pick(random, `{}`, `null`, `[]`, `"\u0001\u001b"`, `1e400`, `{"n": 1}`), pick(random, "now", "infinity", "-infinity", "9999-01-01", "1969-12-31", "2020-02-29 12:00+05:30"),
