@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -398,6 +399,7 @@ func verified(r *verify.Report, gap bool) string {
 		text := map[string]string{
 			"quarantined": "are in quarantine", "discarded": "were discarded", "replaced": "were published in another form", "expired": "are older than what their topics keep",
 			"compacted": "are not in a compacted topic, which has a newer event of their key", "kafka_only": `are in Kafka and lost by the database ("walpost kafka-only")`,
+			"decided":   "were published from quarantine, perhaps in another form,",
 			"unordered": "cannot be compared in their order, because the sequence of their table has begun again",
 		}[s.What]
 		if s.What == "repeated" {
@@ -420,6 +422,9 @@ func verified(r *verify.Report, gap bool) string {
 	}
 	if r.Uncompared > 0 {
 		fmt.Fprintf(&b, "; %s more records are of another time, as their ids tell, and their rows are deleted", thousands(r.Uncompared))
+	}
+	for _, what := range slices.Sorted(maps.Keys(r.Other)) {
+		fmt.Fprintf(&b, "; %s %s were not compared", thousands(r.Other[what]), what)
 	}
 	for _, g := range r.GivenUp {
 		fmt.Fprintf(&b, "; gap %d of %s may have had events that are in no table, and was given up by %s: '%s'", g.ID, g.Noted.UTC().Format(time.DateTime), g.By, oneLine(g.Reason))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -63,7 +64,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	if !first.Before(end) {
 		return cli.UsageError("--daily compares whole days, and none has ended since --from", "name an earlier day, or leave --daily out")
 	}
-	open := 0
+	open, mend := 0, "mend the findings"
 	for day := first; day.Before(end); day = day.Add(oneDay) {
 		if proven[day] {
 			continue
@@ -74,6 +75,10 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {
 			line.Proven, line.Text = isProven(report, gaps), verified(report, len(gaps) > 0)
+			// A proven day is not compared again, so the file would never tell what has become of these events.
+			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
+				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
+			}
 			line.Events, line.Fingerprint = report.Events, fingerprint(report)
 			failed = a.printVerified(report, gaps, cfg.Source == config.SourcePoll)
 		}
@@ -92,7 +97,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	if open > 0 {
 		return &cli.Exit{
 			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, plural(open, "day")),
-			HintText: "mend the findings, and run this again; where nothing mends them, begin behind that day with --from",
+			HintText: mend + ", and run this again; where nothing mends them, begin behind that day with --from",
 		}
 	}
 	cli.PrintNote(a.stderr, "all days from "+days+" are proven; "+f.daily+" has their fingerprints")

@@ -11,28 +11,30 @@ import (
 )
 
 // Of an event that was refused more than once, the newest decision counts.
-const discardedSQL = `
+const resolvedSQL = `
 select event_id, coalesce(resolved_by, ''), coalesce(resolved_because, '') from (
   select distinct on (source_table, event_id) * from walpost.quarantine where slot = $1 and event_id <> '' order by source_table, event_id, id desc) q
- where state = 'discarded'`
+ where `
 
-// explainDiscarded is for events that an operator has discarded: no topic has them, and the ledger counts their rows if
-// cleanup has deleted them. Another program may have, so they count only where they explain a line of the ledger.
-func (r *comparison) explainDiscarded(ctx context.Context) error {
-	if !slices.ContainsFunc(r.ledger, (*balance).short) {
-		return nil
+// resolved is what was decided on an event in quarantine.
+type resolved struct{ ID, By, Reason string }
+
+// resolvedAndDeleted gives the decisions that where selects and whose events have no row, by their lines of the ledger.
+// Only the lines count that are wanted.
+func (r *comparison) resolvedAndDeleted(ctx context.Context, where string, wanted func(*balance) bool) (map[*balance][]resolved, error) {
+	if !slices.ContainsFunc(r.ledger, wanted) {
+		return nil, nil
 	}
-	type discard struct{ ID, By, Reason string }
-	var list []discard
-	rows, err := r.Conn.Query(ctx, discardedSQL, r.Slot)
+	var list []resolved
+	rows, err := r.Conn.Query(ctx, resolvedSQL+where, r.Slot)
 	if err == nil {
-		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[discard])
+		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[resolved])
 	}
 	if noTable(err) || err == nil && len(list) == 0 {
-		return nil
+		return nil, nil
 	}
 	if err != nil {
-		return pg.Describe(err)
+		return nil, pg.Describe(err)
 	}
 	ids := make([]string, len(list))
 	for i := range list {
@@ -40,13 +42,35 @@ func (r *comparison) explainDiscarded(ctx context.Context) error {
 	}
 	there, err := r.InTables(ctx, ids)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	gone := make(map[*balance][]discard)
+	gone := make(map[*balance][]resolved)
 	for _, d := range list {
-		if b := r.slices[hour(retention.SliceOf([]byte(d.ID)))]; b != nil && b.short() && !there[d.ID] {
+		if b := r.slices[hour(retention.SliceOf([]byte(d.ID)))]; b != nil && wanted(b) && !there[d.ID] {
 			gone[b] = append(gone[b], d)
 		}
+	}
+	return gone, nil
+}
+
+// nameDecided names events that an operator has had published from quarantine, and whose rows cleanup has deleted. Without
+// the row, nothing tells a replacement from a discard that was taken back.
+func (r *comparison) nameDecided(ctx context.Context) error {
+	gone, err := r.resolvedAndDeleted(ctx, `state = 'published' and resolved_by is not null and not is_row`, func(b *balance) bool { return b.part && b.whole })
+	for _, b := range r.ledger {
+		for _, d := range gone[b] {
+			r.report.settle("decided", d.By, d.Reason)
+		}
+	}
+	return err
+}
+
+// explainDiscarded is for events that an operator has discarded: no topic has them, and the ledger counts their rows if
+// cleanup has deleted them. Another program may have, so they count only where they explain a line of the ledger.
+func (r *comparison) explainDiscarded(ctx context.Context) error {
+	gone, err := r.resolvedAndDeleted(ctx, `state = 'discarded'`, (*balance).short)
+	if err != nil {
+		return err
 	}
 	for b, of := range gone {
 		found := b.found

@@ -184,6 +184,12 @@ func (r *comparison) examine(ctx context.Context) error {
 	if err := r.examineExtra(ctx); err != nil {
 		return err
 	}
+	for _, f := range r.foreign {
+		r.report.add(f, r.Limit)
+	}
+	if more := r.foreigners - int64(len(r.foreign)); more > 0 {
+		r.report.Counts[Unknown] += more
+	}
 	r.report.nameOldest(r.Limit)
 	for i := range r.report.Findings {
 		f := &r.report.Findings[i]

@@ -174,6 +174,9 @@ func (r *comparison) event(rows, records []entry) error {
 		if err := r.compared(row, rec); err != nil {
 			return err
 		}
+		if right(rec) {
+			r.compareCopies(row, rows, records)
+		}
 	}
 	for _, row := range alone {
 		if rec := take(func(e *entry) bool { return original(e) && row.flags&odd == 0 }); rec != nil {
@@ -188,6 +191,34 @@ func (r *comparison) event(rows, records []entry) error {
 		}
 	}
 	return r.left(records, taken, all-len(rows), slices.ContainsFunc(rows, func(e entry) bool { return e.flags&inside != 0 }))
+}
+
+// compareCopies looks in the topic of a row for a replayed record that says what no row with its id says. A right record
+// mends it only if that comes later.
+func (r *comparison) compareCopies(row *entry, rows, records []entry) {
+	for i := range records {
+		rec := &records[i]
+		if rec.flags&replay == 0 || rec.topic != row.topic || slices.ContainsFunc(rows, rec.says) ||
+			slices.ContainsFunc(records, func(e entry) bool { return e.topic == row.topic && row.says(e) && e.after(rec) }) {
+			continue
+		}
+		if rec.key != row.key {
+			r.doubt(WrongKey, row, rec)
+		} else {
+			r.doubt(Changed, row, rec)
+		}
+		return
+	}
+}
+
+func (e *entry) says(other entry) bool { return e.key == other.key && e.value == other.value }
+
+// after says that a record came later than a replayed one. Between partitions only their times tell.
+func (e *entry) after(replayed *entry) bool {
+	if e.at>>heapShift == replayed.at>>heapShift {
+		return e.at > replayed.at
+	}
+	return e.flags&replay != 0 && e.gap >= replayed.gap
 }
 
 // sharesID says that one of the rows with its id is another event, of the same table or for the same topic.

@@ -389,6 +389,7 @@ func (r *comparison) readRecords(ctx context.Context) (err error) {
 	if r.filled, err = checkpoint.FilledGaps(ctx, r.Conn, r.Slot); err != nil {
 		return err
 	}
+	r.ofRows = len(r.names)
 	scan := sink.ScanOptions{
 		Topics: func(name string) bool { return r.has(name) || r.Topics != nil && r.Topics(name) },
 		Show:   func(done, of int64) { r.Show("records read", done, of) },
@@ -453,14 +454,13 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		defer rooms.Put(room)
 		*room = slices.Grow(*room, len(list))
 		entries := *room
-		others := int64(0)
 		var e entry // one for all records
 		var event bool
 		for i := range list {
 			e, event = r.scanned(&list[i], number, topic)
 			switch {
 			case !event:
-				others++
+				r.withoutID(&list[i], topic)
 			case wanted(&e):
 				entries = append(entries, e)
 			}
@@ -468,9 +468,6 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.report.Records += int64(len(entries))
-		if others > 0 {
-			r.report.Other["records that are no events"] += others
-		}
 		return r.records.add(entries...)
 	})
 	if err != nil {
@@ -482,6 +479,23 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		}
 	}
 	return spans, r.records.finish()
+}
+
+// withoutID is for a record that is no event. It is a finding in a topic that is only for the events of the rows.
+// A tombstone is none: with it an operator deletes a key from a compacted topic.
+func (r *comparison) withoutID(s *sink.Scanned, topic uint16) {
+	if !r.within(s.Time) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.Shared || r.Beside || s.Value == nil || int(topic) >= r.ofRows {
+		r.report.Other["records without an id"]++
+		return
+	}
+	if r.foreigners++; len(r.foreign) < r.Limit {
+		r.foreign = append(r.foreign, Finding{Kind: Unknown, Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Key: string(s.Key), Time: s.Time})
+	}
 }
 
 func (r *comparison) has(name string) bool {
@@ -511,13 +525,13 @@ func (r *comparison) scanned(s *sink.Scanned, partition uint64, topic uint16) (e
 	if s.Home {
 		e.flags |= home
 	}
-	if header(s.Headers, sink.ReplayHeader) != nil {
-		e.flags |= replay
-	}
 	for i, g := range r.filled {
 		if !s.Time.Before(g.From) && !s.Time.After(g.To.Add(clocks)) {
-			e.gap = uint16(i + 1)
+			e.gap = uint32(i + 1)
 		}
+	}
+	if header(s.Headers, sink.ReplayHeader) != nil {
+		e.flags, e.gap = e.flags|replay, uint32(s.Time.Unix())
 	}
 	if version := header(s.Headers, "aggregate_version"); version != nil {
 		if n, err := strconv.ParseInt(string(version), 10, 64); err == nil {

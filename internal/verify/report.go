@@ -89,7 +89,7 @@ const (
 
 // Settled are events that are not in their topics exactly once, and for which there is a reason.
 type Settled struct {
-	What   string // quarantined, discarded, replaced, expired, compacted, kafka_only, repeated, unordered
+	What   string // quarantined, discarded, replaced, decided, expired, compacted, kafka_only, repeated, unordered
 	By     string // the operator who has decided it; empty: none
 	Reason string
 	Events int64
@@ -122,7 +122,8 @@ type Report struct {
 	Replay []string
 	// Overwrite says that some of these events are to be the last of their keys in compacted topics.
 	Overwrite bool
-	Other     map[string]int64
+	// Other counts the records that were not compared and are no finding, by what they are.
+	Other map[string]int64
 
 	replays map[Kind][]Finding // the oldest of each kind, in their order
 }

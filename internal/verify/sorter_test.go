@@ -14,7 +14,7 @@ func TestSorter(t *testing.T) {
 	t.Parallel()
 	var all []entry
 	for range 1000 {
-		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, rand.Uint64(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32()), uint16(rand.Uint32())})
+		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, rand.Uint64(), rand.Uint32(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32())})
 	}
 	want := slices.Clone(all)
 	slices.SortFunc(want, func(a, b entry) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.at, b.at)) })

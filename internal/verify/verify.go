@@ -63,6 +63,8 @@ type Options struct {
 	Since string
 	// Shared says that others write to the topics as well.
 	Shared bool
+	// Beside says that records without an id can belong in the topics of events, as the heartbeats and change events of a connector.
+	Beside bool
 	// Limit is how many findings of a kind are named.
 	Limit   int
 	TempDir string
@@ -109,6 +111,10 @@ type comparison struct {
 	oldest     time.Time // of the rows that Since names; zero: none has a time
 	deleted    time.Time // the oldest of the deleted rows whose ids do not tell the time, where none is from the window
 
+	ofRows     int       // so many of the first names are topics of rows
+	foreign    []Finding // the first records without an id that are findings
+	foreigners int64     // how many there are
+
 	filled []checkpoint.Filled
 	topics map[string]sink.TopicInfo // that were looked at
 	alone  []lonely                  // see settleAlone
@@ -152,7 +158,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 			s.close()
 		}
 	}()
-	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.balance} {
+	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.nameDecided, r.balance} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

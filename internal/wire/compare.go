@@ -28,6 +28,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	}
 	var err error
 	opt.Conn, opt.Translator, opt.EventID, opt.Timed = conn, t.Translator, t.EventID, t.Timed
+	opt.Beside = t.Delivered != nil // only a connector's translation has it
 	if opt.Tables, err = OutboxTables(ctx, conn, t); err != nil {
 		return nil, err
 	}

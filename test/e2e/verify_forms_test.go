@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/topic"
 	service "github.com/walpost/walpost/outbox"
 )
 
@@ -173,6 +174,40 @@ func TestVerifySharedIDs(t *testing.T) {
 	v := o.verify(3)
 	if len(v.Counts) != 1 || v.Counts["shared_id"] != 3 || len(v.Findings) != 3 || v.Findings[0].ID != query[string](o, `select md5('one')::uuid::text`) {
 		t.Errorf("%+v", v)
+	}
+	r.stop()
+}
+
+// TestVerifyDailyQuarantine: a day is not proven while one of its events waits in quarantine, for it would not be compared
+// again. Records without an id are not passed over, either.
+func TestVerifyDailyQuarantine(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.singleTopic("order")
+	r := o.start()
+	noon := time.Now().UTC().Truncate(24 * time.Hour).Add(-36 * time.Hour)
+	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
+		select gen_random_uuid(), type, 'a', 'Created', '{}', $1, $1 from unnest(array['order', 'no topic']) type`, noon)
+	o.awaitQuarantined("refused", 1)
+	o.awaitConfirmed()
+	file := filepath.Join(t.TempDir(), "days")
+	daily := []string{"verify", "--daily", file, "--from", noon.Format(time.DateOnly), "--to", noon.Add(24 * time.Hour).Format(time.DateOnly)}
+	if stdout, stderr, code := o.run(daily...); code != 3 || !strings.Contains(stderr, "walpost quarantine list") {
+		t.Errorf("with an event in quarantine: exit %d\n%s%s", code, stdout, stderr)
+	}
+	o.must("quarantine", "discard", query[string](o, `select id::text from walpost.quarantine where slot = $1`, o.slot), "--reason", "test data")
+	o.must(daily...)
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
+	if first, last, _ := strings.Cut(string(text), "\n"); !strings.Contains(first, `"proven":false`) || !strings.Contains(last, `"proven":true`) || !strings.Contains(last, "1 were discarded") {
+		t.Errorf("the file:\n%s", text)
+	}
+
+	for _, value := range [][]byte{nil, []byte("foreign")} {
+		o.produce(0, &topic.Record{Topic: o.topic("order"), Key: []byte("1"), Value: value, Time: time.Now()})
+	}
+	if v := o.verify(3); v.Counts["unknown"] != 1 || len(v.Counts) != 1 || !strings.Contains(v.Text, "; 1 records without an id were not compared") {
+		t.Errorf("with a tombstone and a record of somebody else: %+v", v)
 	}
 	r.stop()
 }

@@ -1,0 +1,131 @@
+package verify_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/sink"
+)
+
+// holding is a Kafka with these records. Their offsets are their places in the list.
+type holding struct {
+	empty
+	records []sink.Record
+}
+
+func (h holding) Scan(_ context.Context, opt sink.ScanOptions, each func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+	for i, rec := range h.records {
+		if !opt.From.IsZero() && rec.Time.Before(opt.From) || !opt.To.IsZero() && !rec.Time.Before(opt.To) {
+			continue
+		}
+		if err := each([]sink.Scanned{{Record: rec, Offset: int64(i), Home: true}}); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+func (h holding) ScanAt(_ context.Context, _ sink.Partition, offset int64) ([]sink.Scanned, error) {
+	return []sink.Scanned{{Record: h.records[offset], Offset: offset}}, nil
+}
+
+// oneEvent is an outbox with one row, and the record that the relay makes of it.
+func oneEvent(t *testing.T) (verify.Options, sink.Record) {
+	t.Helper()
+	opt, other := outbox(t)
+	id := uuid.NewString()
+	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values ($1, 'order', 'a', 'Created', '{}', now())`, id)
+	return opt, sink.Record{Topic: "order", Key: []byte("a"), Value: []byte("{}"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now()}
+}
+
+// TestReplayedCopies: a copy has to say what its row says. A right copy mends only the wrong ones before it.
+func TestReplayedCopies(t *testing.T) {
+	t.Parallel()
+	opt, own := oneEvent(t)
+	again := func(topic string, partition int32, key, value string, minute time.Duration) sink.Record {
+		return sink.Record{
+			Topic: topic, Partition: partition, Key: []byte(key), Value: []byte(value), Time: own.Time.Add(minute * time.Minute),
+			Headers: []sink.Header{own.Headers[0], {Name: sink.ReplayHeader, Value: []byte("run")}},
+		}
+	}
+	right, otherKey, otherValue := again("order", 0, "a", "{}", 2), again("order", 1, "b", "{}", 3), again("order", 0, "a", "[]", 2)
+	for name, tc := range map[string]struct {
+		records []sink.Record
+		want    map[verify.Kind]int64
+	}{
+		"right":                    {[]sink.Record{own, right}, nil},
+		"to another topic":         {[]sink.Record{own, again("rebuild", 0, "a", "{}", 1)}, nil},
+		"key":                      {[]sink.Record{own, otherKey}, map[verify.Kind]int64{verify.WrongKey: 1}},
+		"payload":                  {[]sink.Record{own, otherValue}, map[verify.Kind]int64{verify.Changed: 1}},
+		"key behind a right one":   {[]sink.Record{own, right, otherKey}, map[verify.Kind]int64{verify.WrongKey: 1}},
+		"payload behind right one": {[]sink.Record{right, otherValue}, map[verify.Kind]int64{verify.Changed: 1}},
+		"key mended":               {[]sink.Record{own, otherKey, again("order", 0, "a", "{}", 4)}, nil},
+		"payload mended":           {[]sink.Record{own, otherValue, right}, nil},
+	} {
+		opt.Kafka = holding{records: tc.records}
+		report := compare(t, opt)
+		if diff := cmp.Diff(tc.want, report.Counts); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		} else if tc.want != nil && (report.Findings[0].Offset != int64(len(tc.records)-1) || len(report.Replay) != 1) {
+			t.Errorf("%s: %+v", name, report)
+		}
+	}
+}
+
+// TestRecordsWithoutAnID: they are findings where only events may be. Elsewhere they are counted.
+func TestRecordsWithoutAnID(t *testing.T) {
+	t.Parallel()
+	base, own := oneEvent(t)
+	base.From, base.Margin, base.Limit = own.Time.Add(-time.Hour), time.Hour, 1
+	for name, tc := range map[string]struct {
+		change           func(*verify.Options, *sink.Record)
+		unknown, counted int64
+	}{
+		"foreign":       {func(*verify.Options, *sink.Record) {}, 2, 0},
+		"another time":  {func(o *verify.Options, r *sink.Record) { r.Time = o.From.Add(-time.Minute) }, 0, 0},
+		"shared":        {func(o *verify.Options, _ *sink.Record) { o.Shared = true }, 0, 2},
+		"connector":     {func(o *verify.Options, _ *sink.Record) { o.Beside = true }, 0, 2},
+		"tombstone":     {func(_ *verify.Options, r *sink.Record) { r.Value = nil }, 0, 2},
+		"another topic": {func(_ *verify.Options, r *sink.Record) { r.Topic = "heartbeat" }, 0, 2},
+	} {
+		opt, rec := base, sink.Record{Topic: "order", Key: []byte("1"), Value: []byte("foreign"), Time: own.Time}
+		tc.change(&opt, &rec)
+		opt.Kafka = holding{records: []sink.Record{own, rec, rec}}
+		report := compare(t, opt)
+		if report.Counts[verify.Unknown] != tc.unknown || report.Wrong() != (tc.unknown > 0) || report.Other["records without an id"] != tc.counted {
+			t.Errorf("%s: %+v", name, report)
+		} else if f := report.Findings; tc.unknown > 0 && (len(f) != 1 || f[0].Topic != "order" || f[0].Offset != 1 || f[0].Key != "1") {
+			t.Errorf("%s: %+v", name, f)
+		}
+	}
+}
+
+// TestReplacedAndDeleted: the decision of an operator is still named when cleanup has deleted the row of its event.
+func TestReplacedAndDeleted(t *testing.T) {
+	t.Parallel()
+	opt, other := outbox(t)
+	id := uuid.Must(uuid.NewV7()).String()
+	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by, resolved_because)
+		values ($1, 'published', '0/0', 1, gen_random_uuid(), '', '', $2, 'public.outbox_events', 'order', 0, false, '[]', now(), 'ada', 'cut')`, opt.Slot, id)
+	hash := int64(retention.Hash([]byte(id)))
+	line := checkpoint.Cleaned{Slice: retention.SliceOf([]byte(id)), Events: 1, Sum: hash, Xor: hash, Oldest: time.Now(), Newest: time.Now()}
+	must.OK(t, checkpoint.SaveCleaned(t.Context(), other, "public.outbox_events", []*checkpoint.Cleaned{&line}))
+	opt.Kafka = crowded{ids: []string{id}}
+	report := compare(t, opt)
+	if diff := cmp.Diff([]verify.Settled{{What: "decided", By: "ada", Reason: "cut", Events: 1}}, report.Settled); diff != "" || report.Wrong() {
+		t.Errorf("%v (-want +got):\n%s", report.Counts, diff)
+	}
+	opt.To = time.Now().Add(-3 * time.Hour)
+	if report := compare(t, opt); len(report.Settled) > 0 {
+		t.Errorf("in another window: %+v", report.Settled)
+	}
+}
