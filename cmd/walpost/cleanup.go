@@ -37,7 +37,8 @@ Never deleted are rows that are not published, that may be missing in Kafka, tha
 quarantine, or that "walpost hold" covers. What is published is told by the relay's
 checkpoint, not by the age of a row; each other slot of the database must have confirmed
 it, too. The newest published rows stay as well: they are the proof that lets the relay
-fill a gap by itself.
+fill a gap by itself. No row is deleted while events wait for a topic that had records
+and is missing now.
 
 It works in short transactions, and rests four times as long as it works. A partition whose time is
 over is dropped as a whole if this role owns it.`,
@@ -51,7 +52,7 @@ over is dropped as a whole if this role owns it.`,
 	flags.BoolVar(&f.yes, "yes", false, "delete, also on a terminal")
 	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long other readers of the database may take to confirm what is committed now")
 	config.AddFlags(flags, func(o *config.Option) bool {
-		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval"
+		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen"
 	})
 	return cmd
 }
@@ -86,11 +87,13 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
+	missing := missingTopics(ctx, cfg)
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(a.stderr, nil)
 		defer p.End()
 		s := wire.Retaining(cfg, conn)
 		s.Plan, s.Wait = plan, f.wait
+		s.Missing = func() []string { return missing }
 		s.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := s.Sweep(ctx, tables)
 		switch {
@@ -129,6 +132,18 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		return err
 	}
 	return blocked(done)
+}
+
+// missingTopics are those for which events wait in a relay that answers. The database tells of them only when they are in quarantine.
+func missingTopics(ctx context.Context, cfg *config.Config) (topics []string) {
+	if s := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); s != nil {
+		for _, h := range s.Holds {
+			if h.Reason == retention.TopicMissing {
+				topics = append(topics, text(h.Topic))
+			}
+		}
+	}
+	return topics
 }
 
 // blocked is the error for a table of which no row can be deleted: the operator has to know.

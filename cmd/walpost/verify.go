@@ -145,7 +145,7 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 		return err
 	}
 	a.noteSettle(cmd, f)
-	if err := a.printVerified(report, gaps, cfg.Source == config.SourcePoll); err != nil || isProven(report, gaps) {
+	if err := a.printVerified(report, gaps, mendPending(cmd.Context(), cfg, report)); err != nil || isProven(report, gaps) {
 		return err
 	}
 	return cli.SilentExit(cli.Findings)
@@ -232,6 +232,36 @@ func refilled(gaps []checkpoint.Gap) bool {
 	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary })
 }
 
+// mendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
+func mendPending(ctx context.Context, cfg *config.Config, r *verify.Report) string {
+	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
+		return pendingMend(polls, nil)
+	}
+	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	if err != nil {
+		return pendingMend(false, nil) // drain looks at the slot itself
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
+	if err != nil {
+		return pendingMend(false, nil)
+	}
+	return pendingMend(false, slot.CheckSlot(info, conn.Config().Database))
+}
+
+// pendingMend is that for a relay that polls, or for a slot of which broken says why no relay can stream from it.
+func pendingMend(polls bool, broken error) string {
+	switch {
+	case polls:
+		return "walpost run, if no relay runs: it publishes what waits"
+	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
+		return "walpost recover"
+	case broken != nil:
+		return "walpost status, which says why no relay can use the slot"
+	}
+	return "walpost drain"
+}
+
 func mendGap(g checkpoint.Gap) string {
 	switch {
 	case g.Reason == checkpoint.OldPrimary:
@@ -244,8 +274,8 @@ func mendGap(g checkpoint.Gap) string {
 	return "walpost recover"
 }
 
-// mendFinding says what to do about one. refill: see refilled. polls is true where no slot can be drained.
-func mendFinding(f *verify.Finding, refill, polls bool) string {
+// mendFinding says what to do about one. refill: see refilled. pending: see mendPending.
+func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	again := "walpost replay --event " + shell.Quote(f.ID)
 	if f.Last {
 		again += " --overwrite"
@@ -257,10 +287,7 @@ func mendFinding(f *verify.Finding, refill, polls bool) string {
 		}
 		return again
 	case verify.Pending:
-		if polls {
-			return "walpost run, if no relay runs: it publishes what waits"
-		}
-		return "walpost drain"
+		return pending
 	case verify.Changed, verify.WrongKey, verify.WrongTopic:
 		return again
 	case verify.WrongPartition, verify.OutOfOrder:
@@ -473,12 +500,12 @@ type reportFinding struct {
 	Mend      string     `json:"mend"`
 }
 
-func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool) error {
+func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending string) error {
 	gap, refill := len(gaps) > 0, refilled(gaps)
 	text := verified(r, gap)
 	var err error
 	if a.json() {
-		out := verifiedJSON(r, refill, polls, text)
+		out := verifiedJSON(r, refill, pending, text)
 		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, fingerprint(r)
 		for i := range out.Findings {
 			out.Findings[i].Mend = a.withFlags(out.Findings[i].Mend)
@@ -510,7 +537,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 			if f.Kind == verify.Unbalanced {
 				id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 			}
-			t.Row(string(f.Kind), f.Topic, partition, offset, printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, polls)))
+			t.Row(string(f.Kind), f.Topic, partition, offset, printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, pending)))
 		}
 		err = t.Flush()
 		if again := a.withFlags(replayFound(r, refill)); err == nil && again != "" {
@@ -529,7 +556,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, polls bool)
 	return err
 }
 
-func verifiedJSON(r *verify.Report, refill, polls bool, text string) reportVerified {
+func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVerified {
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Text: text,
@@ -546,7 +573,7 @@ func verifiedJSON(r *verify.Report, refill, polls bool, text string) reportVerif
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		one := reportFinding{
-			Kind: string(f.Kind), EventID: known(f.ID), Table: known(f.Table), Topic: known(f.Topic), Key: known(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: known(string(f.Why)), Mend: mendFinding(f, refill, polls),
+			Kind: string(f.Kind), EventID: known(f.ID), Table: known(f.Table), Topic: known(f.Topic), Key: known(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: known(string(f.Why)), Mend: mendFinding(f, refill, pending),
 		}
 		if f.Partition >= 0 {
 			one.Partition = &f.Partition

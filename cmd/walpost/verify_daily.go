@@ -80,7 +80,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
 			}
 			line.Events, line.Fingerprint = report.Events, fingerprint(report)
-			failed = a.printVerified(report, gaps, cfg.Source == config.SourcePoll)
+			failed = a.printVerified(report, gaps, mendPending(ctx, cfg, report))
 		}
 		// A day that has failed gets its line, too. Else tomorrow's run might begin behind it.
 		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {

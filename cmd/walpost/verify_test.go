@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/slot"
 )
 
 // TestVerifyBesideAGap: where the relay polls, "walpost recover" publishes nothing. So verify names the command that does.
@@ -16,9 +17,19 @@ func TestVerifyBesideAGap(t *testing.T) {
 	for _, polled := range []bool{false, true} {
 		gap := checkpoint.Gap{ID: 7, Polled: polled}
 		refill := refilled([]checkpoint.Gap{gap})
-		replays := strings.HasPrefix(mendFinding(missing, refill, polled), "walpost replay --event") && strings.HasPrefix(replayFound(report, refill), "walpost replay --event")
+		replays := strings.HasPrefix(mendFinding(missing, refill, ""), "walpost replay --event") && strings.HasPrefix(replayFound(report, refill), "walpost replay --event")
 		if closes := strings.Contains(mendGap(gap), "--give-up REASON --gap 7"); replays != polled || closes != polled {
-			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, polled), replayFound(report, refill), mendGap(gap))
+			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, ""), replayFound(report, refill), mendGap(gap))
+		}
+	}
+}
+
+// TestMendOfABrokenSlot: drain refuses each of these slots.
+func TestMendOfABrokenSlot(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
+		if hint := pendingMend(false, &slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
+			t.Errorf("%v: %s", kind, hint)
 		}
 	}
 }
@@ -27,7 +38,7 @@ func TestVerifyBesideAGap(t *testing.T) {
 func TestMendWithoutSlot(t *testing.T) {
 	t.Parallel()
 	for _, polls := range []bool{false, true} {
-		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, polls); strings.Contains(hint, "drain") == polls {
+		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, pendingMend(polls, nil)); strings.Contains(hint, "drain") == polls {
 			t.Errorf("polls %t: %s", polls, hint)
 		}
 	}

@@ -116,6 +116,8 @@ type Sweeper struct {
 	Wait time.Duration
 	// Ahead is how many partitions there are to be for times to come.
 	Ahead int
+	// Missing gives the topics that Kafka does not know, and whose events wait in the relay, not yet in quarantine; may be nil.
+	Missing func() []string
 	// Show tells how many blocks are done with; may be nil.
 	Show func(table string, done, of int64)
 
@@ -310,7 +312,7 @@ select coalesce((select run from walpost.replay where finished_at is null and ex
             and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
 
 // read says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
-// for a Pause. A gap that is not among those that the rule knows needs them, too.
+// for a Pause. A gap that is not among those that the rule knows needs them, too, and so does a topic that was deleted.
 func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
 	var run, begun string
 	var refills checkpoint.Gap
@@ -326,6 +328,8 @@ func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool
 		r.Blocked, r.HintText = begun+" has begun meanwhile", "the next cleanup keeps only the rows that it needs"
 	case waits != 0:
 		r.Blocked, r.HintText = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
+	case err == nil:
+		return s.lacksTopic(ctx, r)
 	}
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }

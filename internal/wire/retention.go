@@ -229,6 +229,14 @@ func (w *wiring) sweep(ctx context.Context, hurry bool) (slow bool, err error) {
 		return false, err
 	}
 	s.Hurry, s.Ahead = hurry, 0
+	s.Missing = func() (topics []string) {
+		for _, h := range w.relay.Snapshot().Sink.Holds {
+			if h.Reason == retention.TopicMissing {
+				topics = append(topics, h.Topic)
+			}
+		}
+		return topics
+	}
 	results, err := s.Sweep(ctx, tables)
 	left := metrics.Cleanup{At: time.Now(), Kept: make(map[string]int64)}
 	for _, why := range retention.Reasons {

@@ -115,6 +115,55 @@ func TestCleanup(t *testing.T) {
 	r.stop()
 }
 
+// TestI9CleanupOfADeletedTopic: the table has the last copy of the events of a topic that was deleted. Their rows stay from when the relay
+// finds the topic missing until they are in the new one. An invented topic keeps no row.
+func TestI9CleanupOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	o.insertOld("order", 1, 10, 3)
+	r := o.start("--poll-interval", "1s", "--quarantine-topic-missing-after", "1s")
+	o.awaitDeletable(10)
+	o.insertMany("invented", 1, 1, 1)
+	o.awaitQuarantined("topic", 1)
+	if plan := o.planCleanup(); plan.Rows != 10 || plan.Blocked != nil {
+		t.Errorf("beside an invented topic: %+v", plan)
+	}
+	r.stop()
+	refuses := func(when string, flags ...string) {
+		t.Helper()
+		_, stderr, code := o.run(append([]string{"cleanup", "--retention-published", "24h"}, flags...)...)
+		if code != 3 || !strings.Contains(stderr, "topic "+o.topic("order")) || !strings.Contains(stderr, "walpost recover") {
+			t.Fatalf("%s: exit %d\n%s", when, code, stderr)
+		}
+	}
+
+	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
+	o.insertMany("order", 11, 2, 3)
+	r = o.start("--quarantine-topic-missing-after", "1h", "--retention-published", "24h", "--retention-interval", "3s")
+	r.await("the missing topic", func(s admin.Status) bool {
+		_, held := holdOf(s, o.topic("order"), "UNKNOWN_TOPIC_OR_PARTITION")
+		return held
+	})
+	refuses("the events wait in the relay", "--admin-listen", r.Admin())
+	r.awaitSaid("published rows are not deleted")
+	r.stop()
+	r = o.start("--quarantine-topic-missing-after", "1s")
+	o.awaitQuarantined("topic", 3)
+	refuses("the events wait in quarantine")
+
+	o.createTopic("order")
+	o.awaitQuarantined("topic", 1)
+	refuses("the topic is there again")
+	o.wantGap(r, "kafka_lost")
+	o.must("recover", "--wait", "1m")
+	if n := len(o.read("order")); n != 12 {
+		t.Errorf("%d records, want 12", n)
+	}
+	r.stop()
+}
+
 // replayWhatIsLeft: cleanup has deleted the old rows but for so many. A replay of their time says that it is not complete.
 func (o *outbox) replayWhatIsLeft(rows int) {
 	o.t.Helper()

@@ -378,6 +378,22 @@ func TestVerifyRefilledGap(t *testing.T) {
 	r.stop()
 }
 
+// TestVerifyWithoutTheSlot: what waits does not come from a slot that is gone, also before a relay has noted the gap.
+func TestVerifyWithoutTheSlot(t *testing.T) {
+	t.Parallel()
+	o := afterTen(t, 0)
+	o.insertMany("order", 11, 1, 3)
+	mends := func(want string) {
+		t.Helper()
+		if v := o.verify(3); len(v.Findings) != 1 || v.Findings[0].Kind != "pending" || !strings.HasPrefix(v.Findings[0].Mend, want) {
+			t.Errorf("want %s: %+v", want, v)
+		}
+	}
+	mends("walpost drain")
+	o.dropSlot()
+	mends("walpost recover")
+}
+
 // TestVerifyReplay: one command publishes all that is missing, also what is not named.
 func TestVerifyReplay(t *testing.T) {
 	t.Parallel()

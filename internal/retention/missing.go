@@ -1,0 +1,58 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+)
+
+// TopicMissing is the reason for which events wait when Kafka does not know their topic.
+const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
+
+// missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.
+// When the topic is made again, its waiting events are published before the relay notes the gap. So the last of them, which
+// stays in quarantine, counts for longer than that takes. The relays of other outboxes keep no rows of this table.
+const missingSQL = `
+select slot, topic, waits from (
+  select slot, topic, state = 'topic' as waits from walpost.quarantine q
+   where reason = '` + TopicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
+     and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, unnest(c.tables) t where substr(t, strpos(t, ' ') + 1) = $2))
+  union
+  select $1, unnest($3::text[]), true) m
+ where exists (select from walpost.checkpoint_offset o where o.slot = m.slot and o.topic = m.topic and o.log_offset > 0)
+ order by waits desc, slot, topic limit 1`
+
+// lacksTopic says whether the table may have the last copy of the events of a topic that was deleted. All rows stay
+// then, as for a gap of what Kafka has lost: only the relay can tell the topic of a row.
+func (s *Sweeper) lacksTopic(ctx context.Context, r *Result) (bool, error) {
+	var held []string
+	if s.Missing != nil {
+		held = s.Missing()
+	}
+	var name, topic string
+	var waits bool
+	err := s.Conn.QueryRow(ctx, missingSQL, s.Slot, r.Table, held).Scan(&name, &topic, &waits)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	of := ""
+	if name != s.Slot {
+		of = " " + checkpoint.RelayFlags(name)
+	}
+	if !waits {
+		r.Blocked = "topic " + topic + " was missing a moment ago, and the relay looks whether it has lost records"
+		r.HintText = fmt.Sprintf(`cleanup goes on within two minutes; if "walpost status%s" shows a gap, "walpost recover%[1]s" publishes what the topic lacks`, of)
+		return true, nil
+	}
+	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
+	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table. `+
+		`If it was deleted on purpose, cleanup goes on when no event waits for it: "walpost quarantine list%[1]s" shows them, to be discarded or moved to another topic`, of)
+	return true, nil
+}
