@@ -389,3 +389,6 @@ func later(times ...time.Time) time.Time {
 	}
 	return latest
 }
+
+// Recovering says that the relay has still to read what the last instance delivered.
+func (r *Relay) Recovering() bool { return r.recovery.mustRecover() }

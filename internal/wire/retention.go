@@ -138,7 +138,7 @@ func (w *wiring) keeps(blocked *atomic.Pointer[kept], warning string, began time
 func (w *wiring) cleanup(ctx context.Context) {
 	tick := time.NewTicker(w.opt.Config.Retention.Interval)
 	defer tick.Stop()
-	first, hurry := true, false
+	first, hurry, recovered := true, false, true
 	for {
 		select {
 		case <-ctx.Done():
@@ -165,6 +165,11 @@ func (w *wiring) cleanup(ctx context.Context) {
 		}
 		if w.walIsScarce() {
 			continue // deletions are WAL, too
+		}
+		// A relay that still reads Kafka does not know which topics are missing. It finds that out a moment after it has read.
+		was := recovered
+		if recovered = !w.relay.Recovering(); !recovered || !was {
+			continue
 		}
 		hurry, err = w.sweep(ctx, hurry)
 		if ctx.Err() != nil {

@@ -148,7 +148,7 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	})
 	refuses("the events wait in the relay", "--admin-listen", r.Admin())
 	r.awaitSaid("published rows are not deleted")
-	r.stop()
+	r.kill() // a soft stop would wait for the two events, and end with code 1
 	r = o.start("--quarantine-topic-missing-after", "1s")
 	o.awaitQuarantined("topic", 3)
 	refuses("the events wait in quarantine")
