@@ -135,7 +135,7 @@ func (w *wiring) keeps(blocked *atomic.Pointer[kept], warning string, began time
 
 // cleanup makes partitions and deletes published rows again and again, as long as this instance streams. It also makes partitions
 // while it waits to fill a gap: that can take days, and without a partition the application cannot write.
-func (w *wiring) cleanup(ctx context.Context) {
+func (w *wiring) cleanup(ctx context.Context, recovering func() bool) {
 	tick := time.NewTicker(w.opt.Config.Retention.Interval)
 	defer tick.Stop()
 	first, hurry, recovered := true, false, true
@@ -168,7 +168,7 @@ func (w *wiring) cleanup(ctx context.Context) {
 		}
 		// A relay that still reads Kafka does not know which topics are missing. It finds that out a moment after it has read.
 		was := recovered
-		if recovered = !w.relay.Recovering(); !recovered || !was {
+		if recovered = !recovering(); !recovered || !was {
 			continue
 		}
 		hurry, err = w.sweep(ctx, hurry)

@@ -158,8 +158,13 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	refuses("the topic is there again")
 	o.wantGap(r, "kafka_lost")
 	o.must("recover", "--wait", "1m")
-	if n := len(o.read("order")); n != 12 {
-		t.Errorf("%d records, want 12", n)
+	// The two new events come again behind the older ones of their keys.
+	records, events := o.read("order"), make(map[string]bool)
+	for _, rec := range records {
+		events[string(rec.Value)] = true
+	}
+	if len(events) != 12 || len(records) != 14 {
+		t.Errorf("%d events in %d records, want 12 in 14", len(events), len(records))
 	}
 	r.stop()
 }
