@@ -251,7 +251,7 @@ func gapProblem(g checkpoint.Gap) *problem {
 	return &problem{text: g.String(), hint: g.Hint()}
 }
 
-// olderProblem tells of rows that nobody has decided on. In a copy of a database without walpost's tables, they include the
+// olderProblem tells of rows on which the operator has not decided. In a copy of a database without walpost's tables, they include the
 // events that the last relay had not published.
 func olderProblem(than, hint string) *problem {
 	return &problem{text: "the outbox has rows that are older than the " + than + ": they may be missing in Kafka, and nobody has decided whether to publish them", hint: hint}

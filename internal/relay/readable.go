@@ -43,7 +43,7 @@ func (r *Relay) skipTarget(ctx context.Context, cause error) pglogrepl.LSN {
 	return first
 }
 
-// keepsRows says that the server counts deleted rows, and that nobody but walpost is known to have deleted any.
+// keepsRows says that the server counts deleted rows, and that it has counted only those of walpost's cleanup.
 func (r *Relay) keepsRows(ctx context.Context) bool {
 	if r.opt.Store == nil || r.gaps.update(ctx) != nil {
 		return false

@@ -106,7 +106,7 @@ func idOf(cfg *config.Config) poll.Key {
 	}
 }
 
-// payloadOf names the column with their payloads.
+// payloadOf names the column with the payloads of the events.
 func payloadOf(cfg *config.Config) poll.Key {
 	return func(def *slot.Definition) string {
 		if plan := planOf(cfg, def); plan != nil {
