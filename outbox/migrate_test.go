@@ -355,7 +355,8 @@ func TestTableRefusesWhatUTF8Lacks(t *testing.T) {
 					values[odd] = fmt.Sprintf("chr(%d)", character)
 					_, err := conn.Exec(t.Context(), fmt.Sprintf(`insert into of_`+payload+` (event_id, aggregate_type, occurred_at, aggregate_id, event_type, tenant_id, traceparent, tracestate, headers, payload)
 						values (gen_random_uuid(), 'order', now(), %s, %s, %s, %s, %s, jsonb_build_object('a', %s), ('"' || %s || '"')::`+payload+`)`, values...))
-					if e, _ := errors.AsType[*pgconn.PgError](err); (err == nil) != (code == "") || err != nil && (e == nil || e.Code != code) {
+					var e *pgconn.PgError
+					if (err == nil) != (code == "") || err != nil && (!errors.As(err, &e) || e.Code != code) {
 						t.Errorf("%s, %s, %v: %v", encoding, payload, values, err)
 					}
 				}
