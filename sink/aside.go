@@ -59,7 +59,7 @@ func (k *Kafka) setTopicsAside() {
 		}
 		waited := t.waits()
 		// A huge record does not wait for its topic: the next one would find no room, and all others would wait behind that.
-		if k.late(t.hold, full) || others && (k.refused(t.hold) || t.hold.Class != Passing && t.waiting.hasHuge()) {
+		if k.late(t.hold, full) || others && (k.refused(t.hold) || k.leftWaiting(t.hold, &t.waiting) || t.hold.Class != Passing && t.waiting.hasHuge()) {
 			k.setAside(t, t.hold)
 		}
 		k.forgetMissing(t, waited)
@@ -67,7 +67,7 @@ func (k *Kafka) setTopicsAside() {
 	for l := range k.held {
 		switch {
 		case topicAtFault(l.hold.Reason):
-			if k.late(l.hold, full) || others && k.refused(l.hold) {
+			if k.late(l.hold, full) || others && (k.refused(l.hold) || l.state != sending && k.leftWaiting(l.hold, &l.queue)) {
 				k.setAside(l.topic, l.hold)
 			}
 		case l.hold.Class == Poison || l.noPartition || l.state == sending:
@@ -180,6 +180,18 @@ func (k *Kafka) late(h *Hold, full bool) bool {
 // refused says whether the cluster has refused a topic for too long, and not only failed to take
 // its records. The mutex is held.
 func (k *Kafka) refused(h *Hold) bool { return h.Class != Passing && k.waited(h) }
+
+// leftWaiting says whether the cluster refuses records that have waited in a predecessor, too: it has delivered later ones.
+// A stop would have set them aside, but that relay was killed. If each relay waited the whole time again, the slot would never move
+// while relays are killed often, and each start would read more. The mutex is held, and no sender has the queue.
+func (k *Kafka) leftWaiting(h *Hold, q *queue) bool {
+	if h.Class == Passing || q.count == 0 || k.outage != nil || time.Since(k.since(h)) <= shortly {
+		return false
+	}
+	oldest := q.first()
+	m, _ := oldest.next()
+	return m.tag.Commit < k.quarantine.deliveredUpTo
+}
 
 // othersTake says whether the cluster and the configuration are right, though nothing was
 // delivered lately: there is a topic that has taken records, and that is not refused now.

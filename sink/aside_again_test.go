@@ -108,3 +108,32 @@ func TestOldLoginIsNoOutage(t *testing.T) {
 		t.Error("the time goes on after an outage")
 	}
 }
+
+// TestTopicThatAPredecessorWaitedFor: a relay that is killed cannot set a refused topic aside, as a stop does. Its
+// successor does not wait the whole time again: with a kill each minute, the slot would never move. A topic that
+// is new gets its time.
+func TestTopicThatAPredecessorWaitedFor(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "closed"))
+	c.Fault(kfake.Fault{Keys: produceKey, Topic: "closed", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	stream := func(r *rig) {
+		for _, topic := range []string{"missing", "closed", "t"} {
+			r.send(t, topic, ByKey, "a")
+		}
+	}
+	before := newRig(t, c, nil).start(t)
+	stream(before)
+	before.until(t, "the last record", func() bool { return before.ackedTotal() == 1 })
+	_ = before.stop() // two records are in flight
+
+	var q kept
+	r := withQuarantine(t, c, &q, time.Hour, Partition{Topic: "t"})
+	stream(r)
+	r.send(t, "new", ByKey, "a")
+	r.until(t, "the older records set aside", func() bool { return len(q.values()) >= 2 })
+	looks := r.holdOf(t, "new", -1, "UNKNOWN_TOPIC_OR_PARTITION").Attempts
+	r.until(t, "some looks more", func() bool { return r.holdOf(t, "new", -1, "UNKNOWN_TOPIC_OR_PARTITION").Attempts > looks+2 })
+	if got := q.values(); len(got) != 2 {
+		t.Errorf("set aside: %v, want the records of the topics missing and closed", got)
+	}
+}

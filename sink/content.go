@@ -201,6 +201,17 @@ func (k *Kafka) SendBehind(is func(*Record) bool) {
 // open says whether there is anything left to be recognised.
 func (r *replay) open() bool { return r != nil && r.there.total > 0 }
 
+// isDelivered says whether a predecessor has delivered a record, and notes how far that one had come. The mutex is held.
+func (k *Kafka) isDelivered(r *Record) bool {
+	if !k.replay.open() || !k.replay.takeDelivered(r) {
+		return false
+	}
+	if !k.recovery.Rows {
+		k.quarantine.deliveredUpTo = max(k.quarantine.deliveredUpTo, r.Tag.Commit)
+	}
+	return true
+}
+
 // takeDelivered says whether a record is in its topic since before we started. Each copy
 // there stands for one record, so it takes that copy out. When there is none, the record
 // is sent, and it remembers the key.

@@ -306,7 +306,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 		}
 		fits := need == 0 || k.pool.charged(need, k.opt.LimitBytes) <= k.opt.LimitBytes || k.records == 0
 		if fits && (need <= maxKept || k.quarantine.admitsHuge()) {
-			if l != nil && k.replay.open() && k.replay.takeDelivered(r) {
+			if l != nil && k.isDelivered(r) {
 				k.mu.Unlock()
 				k.observer.AlreadyThere(1)
 				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, Replay: true}})

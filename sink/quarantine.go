@@ -79,6 +79,8 @@ type quarantine struct {
 	reserved bool   // see Reserve
 	inVain   bool   // Reserve has waited in vain, and no huge record has come since
 
+	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see leftWaiting
+
 	reason     string              // of the last refusals
 	inARow     map[uint64]struct{} // keys of the records that were refused in a row
 	inARowFrom map[uint64]struct{} // transactions of the records that were refused in a row
@@ -94,6 +96,7 @@ func (q *quarantine) begin(with Quarantine) {
 	for _, g := range with.Groups {
 		q.groups[q.name(g.Topic, g.Key, g.All)] = nil
 	}
+	q.deliveredUpTo = 0
 	q.Groups = nil // the list may be long, and is not needed any more
 }
 

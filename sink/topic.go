@@ -517,7 +517,7 @@ func (k *Kafka) repartition(t *topic) bool {
 // needsNoPlace says whether a record that has waited for its partition is in Kafka already, or goes into quarantine.
 // The mutex is held.
 func (k *Kafka) needsNoPlace(r *Record) bool {
-	if k.replay.open() && k.replay.takeDelivered(r) {
+	if k.isDelivered(r) {
 		k.records--
 		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, Replay: true})
 		return true
