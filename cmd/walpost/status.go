@@ -338,7 +338,7 @@ func (s *statusView) problems() problems {
 		list = append(list, p)
 	}
 	if s.older {
-		list = append(list, olderProblem("slot", wire.OlderHint))
+		list = append(list, olderProblem("slot", checkpoint.OlderHint))
 	}
 	list = append(list, quarantineProblems(s.quarantine)...)
 	for _, e := range s.stranded {

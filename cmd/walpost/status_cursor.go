@@ -207,7 +207,7 @@ func (v *cursorView) problems() (list problems) {
 		list = append(list, gapProblem(g))
 	}
 	if v.older {
-		list = append(list, olderProblem("cursor", wire.OlderPolledHint))
+		list = append(list, olderProblem("cursor", checkpoint.OlderPolledHint))
 	}
 	list = append(list, quarantineProblems(v.quarantine)...)
 	for _, e := range v.stranded {

@@ -94,7 +94,11 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	}
 	for _, p := range pollers {
 		gone := "if nobody polls with cursor " + p.Source + " any more: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(p.Source)
-		if r.blocked, r.hint = unpolled(&p); r.blocked != "" {
+		undecided, err := checkpoint.Undecided(ctx, s.Conn, p.Source)
+		if err != nil {
+			return r, err
+		}
+		if r.blocked, r.hint = unpolled(&p, undecided); r.blocked != "" {
 			if p.Source != s.Slot {
 				r.hint += "; " + gone
 			}
@@ -173,14 +177,19 @@ func giveUp(g checkpoint.Gap) string {
 	return fmt.Sprintf(`if nobody publishes from %s any more: "walpost recover %s --give-up REASON --gap %d"`, g.Slot, checkpoint.RelayFlags(g.Slot), g.ID)
 }
 
+// nobodyDecided keeps all rows: nothing tells the older ones from those that are published.
+const nobodyDecided = "nobody has decided whether to publish the rows that are older than "
+
 // unpolled says why a cursor does not tell what is published.
-func unpolled(p *checkpoint.Polled) (why, hint string) {
+func unpolled(p *checkpoint.Polled, undecided bool) (why, hint string) {
 	switch {
 	case p.PublishedBefore == "":
 		return "cursor " + p.Source + " was made in another database", `see "Another database" in docs/polling.md`
 	case !p.Used: // the first relay decides whether the rows from before the cursor are events
 		return "no relay has polled with cursor " + p.Source + " yet, and the first one may publish older rows, too",
 			`start "walpost run ` + checkpoint.RelayFlags(p.Source) + `"`
+	case undecided:
+		return nobodyDecided + "cursor " + p.Source, checkpoint.OlderPolledHint
 	}
 	return "", ""
 }
@@ -197,6 +206,8 @@ func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, hint string) {
 		return "it is not known whether this database is a copy: " + p.InDoubt, `"walpost init` + of + ` --original" or "--copy" says it`
 	case p.Snapshot == checkpoint.SnapshotBegun, s.Initial && p.Slot == s.Slot && (p.Snapshot == checkpoint.SnapshotNone || p.Snapshot == checkpoint.SnapshotUndecided):
 		return "the rows from before slot " + p.Slot + " are still to be published", runs
+	case p.Snapshot == checkpoint.SnapshotUndecided:
+		return nobodyDecided + "slot " + p.Slot, checkpoint.OlderHint
 	case !p.Knows || !p.Began:
 		return "no relay has published events of this table from slot " + p.Slot, runs
 	case p.PublishedBefore == "":

@@ -153,6 +153,11 @@ func TestRule(t *testing.T) {
 			p.exec(insertOld, "order", 3, "1 hour")
 			p.published()
 		}, map[Kept]int64{deletable: 2500, Young: 3}},
+		"nobody has decided on the older rows": {func(t *testing.T, p *place) {
+			p.old("order", 5)
+			must.OK(t, checkpoint.NoteUndecided(t.Context(), p.conn, p.slot))
+			p.published()
+		}, map[Kept]int64{Unpublished: 5}},
 		"no relay was there": {func(t *testing.T, p *place) { p.old("order", 5) }, map[Kept]int64{Unpublished: 5}},
 		"written since": {func(t *testing.T, p *place) {
 			p.old("order", 5)

@@ -42,7 +42,7 @@ func (w *wiring) initial(ctx context.Context) (_ relay.Initial, err error) {
 		note, err := w.store.Snapshot(ctx)
 		if note == checkpoint.SnapshotUndecided {
 			w.olderTold.Do(func() {
-				w.opt.Log.Warn("the outbox had rows that are older than the slot, and the relay does not publish them", zap.String("hint", OlderHint))
+				w.opt.Log.Warn("the outbox had rows that are older than the slot, and the relay does not publish them", zap.String("hint", checkpoint.OlderHint))
 			})
 		}
 		if err != nil || note != checkpoint.SnapshotBegun {
@@ -138,10 +138,6 @@ func (w *wiring) initial(ctx context.Context) (_ relay.Initial, err error) {
 	}
 	return &initial{Snapshot: s, w: w, tables: tables, only: only}, nil
 }
-
-// OlderHint says how to decide on rows that are older than the slot.
-const OlderHint = "start the relay once with --snapshot initial to publish them, behind the newer events that are in Kafka; " +
-	"or once with --snapshot none, if they are not wanted or another tool has published them"
 
 // leaveOlder notes that the operator does not want the rows from before the slot. If that fails, status
 // goes on asking.

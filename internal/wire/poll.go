@@ -61,10 +61,6 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	opt.Initial, opt.Refill, opt.TablesSmall, opt.GrowingColumn, opt.CountMissing, opt.Timed = nil, nil, nil, nil, nil, false
 }
 
-// OlderPolledHint says how to decide on rows that are older than the cursor.
-const OlderPolledHint = `if no relay has polled yet, start it with --snapshot initial to publish them; later, "walpost replay --to TIME" publishes the rows from before that time. ` +
-	"After that replay, or if they are not wanted, start the relay once with --snapshot none"
-
 // decideOlderPolled notes what the configuration decides on the rows from before the cursor, or warns that it decides nothing.
 // Only the first session of a cursor can publish them.
 func (w *wiring) decideOlderPolled(ctx context.Context, first bool) {
@@ -77,7 +73,7 @@ func (w *wiring) decideOlderPolled(ctx context.Context, first bool) {
 		return
 	}
 	w.olderTold.Do(func() {
-		w.opt.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", OlderPolledHint))
+		w.opt.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", checkpoint.OlderPolledHint))
 	})
 }
 

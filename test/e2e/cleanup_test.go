@@ -219,7 +219,7 @@ func TestI9CleanupBesideAnotherRelay(t *testing.T) {
 	o.insertMany("order", 1, 10, 3)
 	o.awaitConfirmed()
 	second.must("init")
-	r := second.start("--poll-interval", "1s")
+	r := second.start("--poll-interval", "1s", "--snapshot", "none")
 	o.insertMany("order", 11, 10, 3)
 	testkit.Await(t, "the relay to have counted deleted rows", func() bool {
 		return query[bool](o, `select deleted is not null from walpost.checkpoint where slot = $1`, second.slot)

@@ -95,7 +95,7 @@ func withOlderRows(t *testing.T) *outbox {
 	return o
 }
 
-// wantUndecided demands that new events flow, and that status fails for the older rows.
+// wantUndecided demands that new events flow, and that status and cleanup fail for the older rows.
 func (o *outbox) wantUndecided(r *relay, commands ...string) {
 	o.t.Helper()
 	o.insertMany("order", 3, 1, 1)
@@ -112,6 +112,9 @@ func (o *outbox) wantUndecided(r *relay, commands ...string) {
 			o.t.Errorf("status does not name %s:\n%s", command, stderr)
 		}
 	}
+	if _, stderr, code := o.run("cleanup", "--retention-published", "1h"); code != 3 || !strings.Contains(stderr, "nobody has decided") || !strings.Contains(stderr, "--snapshot none") {
+		o.t.Errorf("cleanup: exit %d\n%s", code, stderr)
+	}
 }
 
 func (o *outbox) awaitDecided() {
@@ -120,6 +123,9 @@ func (o *outbox) awaitDecided() {
 		text, _, code := o.run("status")
 		return code == 0 && !strings.Contains(text, "older rows")
 	})
+	if why := o.planCleanup().Blocked; why != nil && strings.Contains(*why, "nobody has decided") {
+		o.t.Errorf("cleanup: %s", *why)
+	}
 }
 
 // TestRowsBeforeTheCursor: the same with source poll, where only the first relay can publish them.
