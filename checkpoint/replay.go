@@ -55,6 +55,26 @@ func LoadReplay(ctx context.Context, db Executor, slot, name string) (*Replay, e
 	return r, noStore(err)
 }
 
+// ReplayRuns gives the names of the replays of all slots. The operator log also has those that could not be saved.
+// A table that is missing, or that the role may not read, has none.
+func ReplayRuns(ctx context.Context, db Executor) (map[string]bool, error) {
+	runs := make(map[string]bool)
+	for _, sql := range []string{`select run from walpost.replay`, `select run from walpost.operator_log where command = 'walpost replay'`} {
+		rows, err := db.Query(ctx, sql)
+		if err == nil {
+			var name string
+			_, err = pgx.ForEachRow(rows, []any{&name}, func() error {
+				runs[name] = true
+				return nil
+			})
+		}
+		if err != nil && !errors.Is(noStore(err), ErrNoStore) {
+			return nil, err
+		}
+	}
+	return runs, nil
+}
+
 // Withheld is what must not be published from the table, because it is in quarantine, or
 // was resolved there in another way.
 type Withheld struct {

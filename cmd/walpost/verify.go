@@ -35,6 +35,7 @@ type verifyFlags struct {
 	limit          int
 	daily          string
 	tempDir        string
+	trusted        []string
 }
 
 func newVerifyCommand(a *app) *cobra.Command {
@@ -44,7 +45,7 @@ func newVerifyCommand(a *app) *cobra.Command {
 		Short: "Prove that every committed event is in Kafka, once and in order",
 		Long: `verify reads the outbox tables and their topics, and compares them: every event that was
 committed has to be in its topic exactly once, with its payload, under its key, and behind
-the older events of its aggregate; and nothing else may be there.
+the older events of its aggregate; and nothing else may be there. Headers are not compared.
 
 It says what it has found in one sentence, and names what is wrong, with the command that
 mends it. Events in quarantine, and those that somebody has discarded, are named as such.
@@ -74,6 +75,7 @@ they have none; or how long ago: 90m, 36h.`,
 	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "how long a transaction, the relay, and differences of clocks may take")
 	flags.StringVar(&f.timeColumn, "time-column", "", "column that tells when a row was written; else the one that the server fills with its clock, or the commit")
 	flags.BoolVar(&f.shared, "shared", false, "others write to the topics too: their records are no finding")
+	flags.StringArrayVar(&f.trusted, "trust-replay", nil, "a replay of yours that the database does not know, as after a restore; repeatable")
 	flags.StringVar(&f.tempDir, "temp-dir", "", "folder for temporary files; else the system's")
 	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation")
 	addRelayFlags(cmd)
@@ -132,7 +134,7 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 	}
 	opt := verify.Options{
 		Slot: cfg.Postgres.Slot, TimeColumn: cmp.Or(f.timeColumn, cfg.Retention.TimeColumn), Margin: f.margin, Shared: f.shared, Limit: f.limit, TempDir: f.tempDir,
-		Whole: f.from == "" && f.to == "",
+		Whole: f.from == "" && f.to == "", Trusted: f.trusted,
 	}
 	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
 		return err
@@ -296,6 +298,8 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 		return "nothing: it was missing or wrong, and was published again later; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Doubled:
 		return `nothing: consumers that remember ids pass over it; "walpost status" says which protection is off`
+	case verify.UnknownReplay:
+		return "find out who writes to the topic; only if you ran this replay, as before a restore of the database: walpost verify --trust-replay " + shell.Quote(f.Run)
 	case verify.SharedID:
 		return "give each event an id of its own, and write those again that consumers have dropped as repeats"
 	case verify.Unproven:
@@ -342,8 +346,9 @@ func findingText(k verify.Kind) string {
 		verify.Missing: "missing", verify.Pending: "not published yet", verify.Changed: "with another payload", verify.WrongKey: "under another key",
 		verify.WrongTopic: "in another topic", verify.WrongPartition: "in another partition than their key", verify.OutOfOrder: "out of order",
 		verify.Doubled: "in Kafka more than once", verify.Unknown: "in Kafka without a row", verify.Unbalanced: "times at which deleted rows and records differ",
-		verify.SharedID: "with the same id as another event (consumers take them for repeats)",
-		verify.Late:     "published later, behind newer events of their aggregates",
+		verify.UnknownReplay: "that name a replay which the database does not know",
+		verify.SharedID:      "with the same id as another event (consumers take them for repeats)",
+		verify.Late:          "published later, behind newer events of their aggregates",
 	}[k]
 }
 
@@ -444,6 +449,12 @@ func verified(r *verify.Report, gap bool) string {
 	if r.Replayed > 0 {
 		fmt.Fprintf(&b, "; %s more records are there because they were published again (\"walpost replay\")", thousands(r.Replayed))
 	}
+	if r.Mended > 0 {
+		fmt.Fprintf(&b, "; %s records with another payload, key or topic are still in Kafka, and a replay has published their events again", thousands(r.Mended))
+	}
+	if len(r.Trusted) > 0 {
+		b.WriteString("; these replays count because --trust-replay names them: " + oneLine(strings.Join(r.Trusted, ", ")))
+	}
 	if r.Deleted > 0 {
 		fmt.Fprintf(&b, "; the rows of %s are deleted since, and were compared by the ledger", thousands(r.Deleted))
 	}
@@ -468,6 +479,7 @@ type reportVerified struct {
 	Deleted     int64                `json:"deleted_rows"`       // among the events
 	Uncompared  int64                `json:"uncompared_records"` // whose rows are deleted, and of another time
 	Replayed    int64                `json:"replayed_records"`
+	Mended      int64                `json:"mended_records"` // wrong ones, for which a replay has published a right copy
 	Settled     []reportSettled      `json:"settled"`
 	Counts      map[string]int64     `json:"counts"` // of findings, by kind
 	Findings    []reportFinding      `json:"findings"`
@@ -558,7 +570,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 
 func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVerified {
 	out := reportVerified{
-		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed,
+		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Text: text,
 	}
 	if !r.From.IsZero() {

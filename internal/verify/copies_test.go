@@ -51,6 +51,7 @@ func oneEvent(t *testing.T) (verify.Options, sink.Record) {
 func TestReplayedCopies(t *testing.T) {
 	t.Parallel()
 	opt, own := oneEvent(t)
+	must.OK(t, (&checkpoint.Replay{Run: "run", Slot: opt.Slot, Selection: []byte("{}")}).Save(t.Context(), opt.Conn))
 	again := func(topic string, partition int32, key, value string, minute time.Duration) sink.Record {
 		return sink.Record{
 			Topic: topic, Partition: partition, Key: []byte(key), Value: []byte(value), Time: own.Time.Add(minute * time.Minute),
@@ -77,6 +78,70 @@ func TestReplayedCopies(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		} else if tc.want != nil && (report.Findings[0].Offset != int64(len(tc.records)-1) || len(report.Replay) != 1) {
 			t.Errorf("%s: %+v", name, report)
+		}
+	}
+}
+
+// TestForgedRecords: somebody else writes to the topic. Neither a gap that was filled nor the header of a replay hides that.
+func TestForgedRecords(t *testing.T) {
+	t.Parallel()
+	base, own := oneEvent(t)
+	must.OK(t, (&checkpoint.Replay{Run: "saved", Slot: base.Slot, Selection: []byte("{}")}).Save(t.Context(), base.Conn))
+	must.OK(t, (&checkpoint.Operation{Run: "logged", Slot: base.Slot, Command: "walpost replay"}).Log(t.Context(), base.Conn, ""))
+	testkit.ExecOn(t, base.Conn, `insert into walpost.gap (slot, from_lsn, reason, detail, noted_at, closed_at, closed_because)
+		values ($1, '0/0', '', '', now() + interval '1 hour', now() + interval '2 hours', 'its rows were published from the table')`, base.Slot)
+	testkit.ExecOn(t, base.Conn, `insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain)
+		values ($1, 'order', 7, 0, 1, $2, 'a', now(), false)`, base.Slot, string(own.Headers[0].Value))
+	base.Topics = func(string) bool { return true }
+	base.Known = func(context.Context, []string) (map[string]bool, error) {
+		return map[string]bool{string(own.Headers[0].Value): true, "old": true}, nil
+	}
+	of := func(run string, rec sink.Record) sink.Record {
+		rec.Headers = []sink.Header{rec.Headers[0], {Name: sink.ReplayHeader, Value: []byte(run)}}
+		return rec
+	}
+	with := func(id string, rec sink.Record) sink.Record {
+		rec.Headers = []sink.Header{{Name: "id", Value: []byte(id)}}
+		return rec
+	}
+	filled, value, key, topic := own, own, own, own
+	filled.Time, value.Value, key.Key, topic.Topic = own.Time.Add(90*time.Minute), []byte("[]"), []byte("b"), "user"
+	lost := value
+	lost.Partition = 7
+	type records = []sink.Record
+	type counts = map[verify.Kind]int64
+	for name, tc := range map[string]struct {
+		records records
+		want    counts
+		mended  int64
+		shared  bool
+	}{
+		"gap":                   {records: records{own, filled}},
+		"payload, gap":          {records: records{value, filled}, want: counts{verify.Changed: 1}},
+		"key, gap":              {records: records{key, filled}, want: counts{verify.WrongKey: 1}},
+		"topic, gap":            {records: records{topic, filled}, want: counts{verify.WrongTopic: 1}},
+		"gap, payload":          {records: records{filled, value}, want: counts{verify.Changed: 1}},
+		"wrong replay, gap":     {records: records{of("saved", value), filled}, want: counts{verify.Changed: 1}},
+		"no row, gap":           {records: records{own, with("old", value), with("old", filled)}, want: counts{verify.Doubled: 1}},
+		"lost by the database":  {records: records{lost, own, filled}},
+		"payload, gap, replay":  {records: records{value, filled, of("saved", own)}, mended: 1},
+		"payload, replay":       {records: records{value, of("logged", own)}, mended: 1},
+		"payload, trusted":      {records: records{value, of("restored", own)}, mended: 1},
+		"replay, payload":       {records: records{of("saved", own), value}, want: counts{verify.Changed: 1}},
+		"invented":              {records: records{own, of("x", own)}, want: counts{verify.UnknownReplay: 1}},
+		"invented, shared":      {records: records{own, of("", own), of("x", with("old", own)), of("x", with("theirs", own))}, want: counts{verify.UnknownReplay: 2}, shared: true},
+		"invented alone":        {records: records{of("x", own)}, want: counts{verify.Missing: 1, verify.UnknownReplay: 1}},
+		"invented, no row":      {records: records{own, of("x", with("new", own))}, want: counts{verify.UnknownReplay: 1}},
+		"payload, invented":     {records: records{value, of("x", own)}, want: counts{verify.Changed: 1, verify.UnknownReplay: 1}},
+		"invented wrong, right": {records: records{own, of("x", value), of("x", own)}, want: counts{verify.Changed: 1, verify.UnknownReplay: 2}},
+	} {
+		opt := base
+		opt.Kafka, opt.Shared, opt.Trusted = holding{records: tc.records}, tc.shared, []string{"restored"}
+		report := compare(t, opt)
+		if diff := cmp.Diff(tc.want, report.Counts); diff != "" || report.Mended != tc.mended {
+			t.Errorf("%s: %d mended (-want +got):\n%s", name, report.Mended, diff)
+		} else if tc.want[verify.Changed]+tc.want[verify.WrongKey]+tc.want[verify.WrongTopic] > 0 && len(report.Replay) != 1 {
+			t.Errorf("%s: no replay mends it: %+v", name, report)
 		}
 	}
 }

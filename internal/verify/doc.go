@@ -7,6 +7,8 @@
 // each aggregate. What differs is few, and is looked at again by its place before it is
 // reported (examine.go): then its id is known, and whether an operator has decided on it.
 //
+// Headers are not compared. A further record of an event has to have the key and the value of its row (copies.go).
+//
 // Where an operator has changed an event in quarantine, its row stands for what was published: the
 // quarantine's entries come between those of the rows.
 //

@@ -18,6 +18,9 @@ import (
 // lookedUpAtOnce is how many records are looked up together.
 const lookedUpAtOnce = 10_000
 
+// longestRun is how much of a replay's name a finding keeps. walpost's own names are shorter.
+const longestRun = 64
+
 // decision is what the quarantine says of an event.
 type decision struct {
 	state, by, reason string
@@ -353,6 +356,10 @@ func (r *comparison) examineExtra(ctx context.Context) error {
 			continue
 		}
 		r.name(&f, &answer[0])
+		if e.flags&claimed != 0 {
+			run := header(answer[0].Headers, sink.ReplayHeader)
+			f.Kind, f.Run = UnknownReplay, string(run[:min(len(run), longestRun)])
+		}
 		if records, list = append(records, e), append(list, f); len(list) == lookedUpAtOnce {
 			if err := r.lookUp(ctx, records, list); err != nil {
 				return err
@@ -402,13 +409,20 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	for i, f := range list {
 		e, at := &records[i], place{sink.Partition{Topic: f.Topic, Number: f.Partition}, f.Offset}
 		switch {
+		case e.flags&claimed != 0:
+			if !r.Shared || e.flags&copied != 0 || known[f.ID] { // else it may be a replay of others
+				r.report.add(f, r.Limit)
+			}
 		case lost[at]:
 			r.report.settle("kafka_only", "", "")
 		case e.flags&(copied|inside) == copied:
 			r.cleaned(e).copy(e, f, r.Limit)
-		case e.flags&copied != 0 && e.gap > 0:
+		case e.wrong() != "" && (e.flags&copied == 0 || e.slice != 0 || r.cleaned(e) == nil): // else it may be of a deleted row that had this id
+			f.Kind = e.wrong()
+			r.report.add(f, r.Limit)
+		case e.flags&copied != 0 && e.gap > 0 && e.wrong() == "":
 			r.report.settle("repeated", "", "the gap of "+r.filled[e.gap-1].Noted.UTC().Format("2006-01-02 15:04:05")+" was filled")
-		case e.flags&copied != 0 && slices.ContainsFunc(decided[f.ID], func(d decision) bool { return d.topic == f.Topic && d.state == string(checkpoint.StatePublished) }):
+		case e.flags&copied != 0 && e.wrong() == "" && slices.ContainsFunc(decided[f.ID], func(d decision) bool { return d.topic == f.Topic && d.state == string(checkpoint.StatePublished) }):
 			r.report.settle("repeated", "", "they were published from quarantine")
 		case e.flags&copied != 0:
 			f.Kind = Doubled

@@ -130,12 +130,15 @@ func (r *comparison) event(rows, records []entry) error {
 	}
 	all := len(rows)
 	rows = r.uncopied(rows)
-	if len(rows) == 1 && len(records) == 1 && rows[0].topic == records[0].topic && rows[0].flags&odd == 0 {
+	if len(rows) == 1 && len(records) == 1 && rows[0].topic == records[0].topic && rows[0].flags&odd|records[0].flags&claimed == 0 {
 		r.count(&rows[0])
 		return r.compared(&rows[0], &records[0]) // as nearly always
 	}
 	r.newPlace(rows, records)
-	taken := make([]bool, len(records))
+	taken, rowInside := make([]bool, len(records)), slices.ContainsFunc(rows, func(e entry) bool { return e.flags&inside != 0 })
+	if err := r.takeClaimed(records, taken, rowInside); err != nil {
+		return err
+	}
 	take := func(fits func(*entry) bool) *entry {
 		for i := range records {
 			if !taken[i] && fits(&records[i]) {
@@ -185,40 +188,13 @@ func (r *comparison) event(rows, records []entry) error {
 			r.doubt(Missing, row, &entry{})
 		}
 	}
+	wasWrong := func(e *entry) bool { return original(e) && e.wrong() == "" }
 	for _, row := range mended { // what was wrong is still there
-		if take(func(e *entry) bool { return original(e) && e.topic == row.topic }) == nil {
-			take(original)
+		if take(func(e *entry) bool { return wasWrong(e) && e.topic == row.topic }) == nil {
+			take(wasWrong)
 		}
 	}
-	return r.left(records, taken, all-len(rows), slices.ContainsFunc(rows, func(e entry) bool { return e.flags&inside != 0 }))
-}
-
-// compareCopies looks in the topic of a row for a replayed record that says what no row with its id says. A right record
-// mends it only if that comes later.
-func (r *comparison) compareCopies(row *entry, rows, records []entry) {
-	for i := range records {
-		rec := &records[i]
-		if rec.flags&replay == 0 || rec.topic != row.topic || slices.ContainsFunc(rows, rec.says) ||
-			slices.ContainsFunc(records, func(e entry) bool { return e.topic == row.topic && row.says(e) && e.after(rec) }) {
-			continue
-		}
-		if rec.key != row.key {
-			r.doubt(WrongKey, row, rec)
-		} else {
-			r.doubt(Changed, row, rec)
-		}
-		return
-	}
-}
-
-func (e *entry) says(other entry) bool { return e.key == other.key && e.value == other.value }
-
-// after says that a record came later than a replayed one. Between partitions only their times tell.
-func (e *entry) after(replayed *entry) bool {
-	if e.at>>heapShift == replayed.at>>heapShift {
-		return e.at > replayed.at
-	}
-	return e.flags&replay != 0 && e.gap >= replayed.gap
+	return r.left(records, taken, all-len(rows), rowInside)
 }
 
 // sharesID says that one of the rows with its id is another event, of the same table or for the same topic.
@@ -270,6 +246,9 @@ func (r *comparison) newPlace(rows, records []entry) {
 // standsFor says whether a record is the event's own, so that other is only a copy of it. first says
 // that it was looked at before other.
 func (e *entry) standsFor(other *entry, first bool) bool {
+	if e.flags&claimed != 0 {
+		return false
+	}
 	published := e.flags&replay == 0
 	if other.flags&replay != 0 {
 		return first || published
@@ -295,6 +274,8 @@ func (r *comparison) left(records []entry, taken []bool, copies int, rowInside b
 		}
 		var err error
 		switch {
+		case other < 0 && rowInside && (rec.wrong() == Changed || rec.wrong() == WrongKey): // behind a replayed one
+			err = r.extra.add(*rec)
 		case other < 0:
 			err = r.withoutRow(rec)
 		case again:
@@ -302,7 +283,7 @@ func (r *comparison) left(records []entry, taken []bool, copies int, rowInside b
 				r.report.Replayed++
 			}
 		case !rowInside && rec.flags&inside == 0 && r.cleaned(rec) == nil:
-		case copies > 0:
+		case copies > 0 && rec.wrong() == "":
 			copies--
 			r.report.settle("repeated", "", "their rows were copied to another table")
 		default:
@@ -310,7 +291,11 @@ func (r *comparison) left(records []entry, taken []bool, copies int, rowInside b
 			if another.flags |= copied; rowInside {
 				another.flags |= inside
 			}
-			another.gap = cmp.Or(rec.gap, records[other].gap)
+			// A gap explains a record that says something new only together with a replay. This also holds where the row is deleted.
+			another.gap = 0
+			if repeats(records, taken, i) || slices.ContainsFunc(records, entry.replayed) {
+				another.gap = cmp.Or(rec.gap, records[other].gap)
+			}
 			err = r.extra.add(another)
 		}
 		if err != nil {

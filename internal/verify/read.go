@@ -455,13 +455,18 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		*room = slices.Grow(*room, len(list))
 		entries := *room
 		var e entry // one for all records
-		var event bool
+		var event, asked bool
 		for i := range list {
 			e, event = r.scanned(&list[i], number, topic)
 			switch {
 			case !event:
 				r.withoutID(&list[i], topic)
 			case wanted(&e):
+				if e.flags&replay != 0 {
+					if err := r.checkRun(ctx, &e, &list[i], &asked); err != nil {
+						return pg.Describe(err)
+					}
+				}
 				entries = append(entries, e)
 			}
 		}

@@ -23,6 +23,7 @@ const (
 	Doubled        Kind = "doubled"         // the event is more than once in Kafka
 	SharedID       Kind = "shared_id"       // another event has the same id, so consumers take one for a repeat
 	Unknown        Kind = "unknown"         // in a topic, and no table has its row: it was never committed, or is deleted
+	UnknownReplay  Kind = "unknown_replay"  // its header names a replay that the database does not know
 	Unbalanced     Kind = "unbalanced"      // deleted rows and the records without a row are not the same
 	Unproven       Kind = "unproven"        // nothing can tell whether the records of deleted rows are there
 	// Late is no fault of the relay, and nothing mends it: an event was published by a replay, or when
@@ -31,7 +32,7 @@ const (
 )
 
 // Kinds lists them.
-var Kinds = []Kind{Missing, Pending, Changed, WrongKey, WrongTopic, WrongPartition, OutOfOrder, Doubled, SharedID, Unknown, Unbalanced, Unproven, Late}
+var Kinds = []Kind{Missing, Pending, Changed, WrongKey, WrongTopic, WrongPartition, OutOfOrder, Doubled, SharedID, Unknown, UnknownReplay, Unbalanced, Unproven, Late}
 
 // Finding is an event that is not as it must be.
 type Finding struct {
@@ -53,6 +54,8 @@ type Finding struct {
 	Last bool
 	// Wider is where a window has to begin that tells whether the row was deleted; zero: none does.
 	Wider time.Time
+	// Run is the replay that the record names, where that is not known.
+	Run string
 
 	at  uint64 // of the record, until it is looked at
 	row rowAge
@@ -111,8 +114,12 @@ type Report struct {
 	// Uncompared are records in the window whose rows are deleted, and of another time.
 	Uncompared int64
 	Replayed   int64
-	Settled    []Settled
-	Counts     map[Kind]int64
+	// Mended are wrong records that are still in the topics, and for which a replay has published a right copy.
+	Mended int64
+	// Trusted are the replays that count because the operator says so.
+	Trusted []string
+	Settled []Settled
+	Counts  map[Kind]int64
 	// Findings are named up to a limit for each kind; of late events the first of each aggregate, and of
 	// those that a replay mends the oldest.
 	Findings []Finding
@@ -178,7 +185,9 @@ func (r *Report) nameOldest(limit int) {
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return a.compareAge(&b) })
 	for i := range all[:min(len(all), MostReplayed)] {
-		r.Replay = append(r.Replay, all[i].ID)
+		if !slices.Contains(r.Replay, all[i].ID) { // an event can have several wrong records
+			r.Replay = append(r.Replay, all[i].ID)
+		}
 		r.Overwrite = r.Overwrite || all[i].Last
 	}
 	r.Overwrite = r.Overwrite && len(r.replays) == 1 // others may be old events of their keys

@@ -65,6 +65,8 @@ type Options struct {
 	Shared bool
 	// Beside says that records without an id can belong in the topics of events, as the heartbeats and change events of a connector.
 	Beside bool
+	// Trusted are replays that count although the database does not know them, as after a restore.
+	Trusted []string
 	// Limit is how many findings of a kind are named.
 	Limit   int
 	TempDir string
@@ -116,6 +118,7 @@ type comparison struct {
 	foreigners int64     // how many there are
 
 	filled []checkpoint.Filled
+	runs   knownRuns
 	topics map[string]sink.TopicInfo // that were looked at
 	alone  []lonely                  // see settleAlone
 	again  map[int]bool              // see begunAgain
@@ -175,7 +178,7 @@ func (r *comparison) begin() {
 		}
 	}
 	r.aggregates, r.extra = newSorter(r.TempDir, byKey), newSorter(r.TempDir, byPlace)
-	r.report = Report{From: r.From, To: r.To, Records: r.report.Records, Other: r.report.Other}
+	r.report = Report{From: r.From, To: r.To, Records: r.report.Records, Other: r.report.Other, Trusted: r.Trusted}
 	for _, b := range r.ledger {
 		b.found, b.copies, b.doubled, b.doubles = checkpoint.Cleaned{}, checkpoint.Cleaned{}, nil, 0
 	}

@@ -211,3 +211,28 @@ func TestVerifyDailyQuarantine(t *testing.T) {
 	}
 	r.stop()
 }
+
+// TestVerifyUnknownReplay: the database has lost what it knew of a replay, as by a restore. Its records look like forged ones
+// then. The command that verify names lets them count, and the sentence says so.
+func TestVerifyUnknownReplay(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	r := o.start()
+	o.insertMany("order", 1, 3, 1)
+	o.awaitCount("order", 3)
+	o.awaitConfirmed()
+	o.must("replay", "--from", "1h")
+	o.exec(`delete from walpost.replay`)
+	o.verify(0) // the operator log still has it
+	o.exec(`delete from walpost.operator_log`)
+	v := o.verify(3)
+	if v.Counts["unknown_replay"] != 3 || len(v.Counts) != 1 || v.Findings[0].Offset == nil || strings.Contains(v.Text, "published again") {
+		t.Fatalf("%+v", v)
+	}
+	_, run, _ := strings.Cut(v.Findings[0].Mend, "--trust-replay ")
+	if v := o.verify(0, "--trust-replay", run); !strings.Contains(v.Text, "--trust-replay names them: "+run) {
+		t.Error(v.Text)
+	}
+	r.stop()
+}
