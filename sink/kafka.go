@@ -389,6 +389,7 @@ func (k *Kafka) Status() Status {
 		LastContact:        k.lastAnswer,
 		Beat:               k.beat,
 		Records:            k.acked,
+		Lost:               len(k.lost) > 0,
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
 	}

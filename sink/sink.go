@@ -118,6 +118,7 @@ type Status struct {
 	HoldCount          int
 	Unsent             string // why a partition is not sent, where nothing is held and no ack has come for a second; else empty
 	Records            uint64 // acked so far
+	Lost               bool   // Lost has partitions to give
 	Cluster            string // the id that the cluster gave last; empty: none
 	Moved              error  // the configured addresses lead to another cluster, and events still go to this one; nil: they do not
 	Protection         Protection

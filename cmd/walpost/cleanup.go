@@ -38,7 +38,8 @@ quarantine, or that "walpost hold" covers. What is published is told by the rela
 checkpoint, not by the age of a row; each other slot of the database must have confirmed
 it, too. The newest published rows stay as well: they are the proof that lets the relay
 fill a gap by itself. No row is deleted while events wait for a topic that had records
-and is missing now.
+and is missing now, while nobody has decided on rows from before "walpost init", or while
+the relay at admin.listen has yet to look at Kafka after its start.
 
 It works in short transactions, and rests four times as long as it works. A partition whose time is
 over is dropped as a whole if this role owns it.`,
@@ -87,13 +88,12 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
-	missing := missingTopics(ctx, cfg)
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(a.stderr, nil)
 		defer p.End()
 		s := wire.Retaining(cfg, conn)
 		s.Plan, s.Wait = plan, f.wait
-		s.Missing = func() []string { return missing }
+		s.Ask = askingRelay(ctx, cfg)
 		s.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := s.Sweep(ctx, tables)
 		switch {
@@ -134,16 +134,17 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	return blocked(done)
 }
 
-// missingTopics are those for which events wait in a relay that answers. The database tells of them only when they are in quarantine.
-func missingTopics(ctx context.Context, cfg *config.Config) (topics []string) {
-	if s := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); s != nil {
-		for _, h := range s.Holds {
-			if h.Reason == retention.TopicMissing {
-				topics = append(topics, text(h.Topic))
-			}
+// askingRelay asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
+func askingRelay(ctx context.Context, cfg *config.Config) func() retention.Live {
+	var live retention.Live
+	var at time.Time
+	return func() retention.Live {
+		if time.Since(at) >= time.Second {
+			live = wire.LiveOf(askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot))
+			at = time.Now()
 		}
+		return live
 	}
-	return topics
 }
 
 // blocked is the error for a table of which no row can be deleted: the operator has to know.

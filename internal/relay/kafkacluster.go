@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/sink"
 )
 
 // Another Kafka cluster can be where the relay publishes: the old one lost its disks, a name
@@ -82,6 +83,8 @@ func (r *recovery) noteLost(to pglogrepl.LSN) {
 	if cluster := r.sinkStatus().Cluster; r.recovered.Load() && anotherKafka(r.cluster, cluster) {
 		r.noteKafkaMoved(nil, cluster, to)
 	}
+	r.noting.Store(true)
+	defer r.noting.Store(false)
 	lost := r.sink.Lost()
 	if len(lost) == 0 {
 		return
@@ -109,6 +112,28 @@ func (r *recovery) noteLost(to pglogrepl.LSN) {
 	}
 	gap.Detail = fmt.Sprintf("Kafka has lost records that it had acknowledged, of %s: the topic was deleted and made again, a broker that lacks them leads a partition, or another cluster had answered at its address", strings.Join(names, ", "))
 	r.gaps.note(gap)
+}
+
+// cleanupWaits says why the database may not tell yet of records that Kafka lacks; empty: it tells all that the relay
+// can know. Until then the table may have the last copy of published events.
+//
+// A loss goes from the sink through noteLost to the gaps, and from there to the database. It is looked for in that
+// order, so it cannot pass unseen: kafka is read before the call, and a cleanup reads the database after it.
+func (r *recovery) cleanupWaits(kafka *sink.Status) string {
+	if r.sink == nil {
+		return ""
+	}
+	_, events, _ := r.tracker.Pending()
+	switch {
+	case r.mustRecover():
+		return "the relay has yet to look whether Kafka still has what was published"
+	case kafka.Lost || r.noting.Load() || r.gaps.unwritten():
+		return "the relay has found a gap, and has yet to note it"
+	case !r.quarantine.replayed.Load(), events > 0 && kafka.HoldCount == 0 && uint64(r.tracker.Mark()) < r.replayedTo.Load():
+		// Only an event shows that its topic is missing.
+		return "the relay has yet to look whether Kafka has the topics of the events that waited at its start"
+	}
+	return ""
 }
 
 // topicsNamed bounds the names in the text of a gap.

@@ -61,6 +61,7 @@ func (r *Relay) Snapshot() Snapshot {
 		s.Cursor = m.Cursor()
 	}
 	s.CopyOff, _ = r.copies.off()
+	s.CleanupWaits = r.recovery.cleanupWaits(&sinkStatus)
 	s.undated = r.backlog.undated()
 	s.Publication = r.publication.mark()
 	if r.opt.Cleanup != nil {
@@ -108,6 +109,7 @@ func (r *Relay) Snapshot() Snapshot {
 	}
 	if t.state == WaitingForSlot { // only the relay that has the slot keeps these up
 		s.Quarantine, s.KafkaOnly, s.CheckpointOff, s.CopyOff, s.CleanupErr, s.Sink.Protection = nil, checkpoint.KafkaOnlySummary{}, "", "", nil, sink.Protection{}
+		s.CleanupWaits = ""
 	}
 	if s.Ready && s.Quarantine != nil && len(s.Quarantine.Reasons) > 0 {
 		// An operator has to act. All other events are published meanwhile.
@@ -389,6 +391,3 @@ func later(times ...time.Time) time.Time {
 	}
 	return latest
 }
-
-// Recovering says that the relay has still to read what the last instance delivered.
-func (r *Relay) Recovering() bool { return r.recovery.mustRecover() }

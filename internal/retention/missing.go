@@ -13,6 +13,14 @@ import (
 // TopicMissing is the reason for which events wait when Kafka does not know their topic.
 const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
 
+// Live is what a running relay knows, and the database does not.
+type Live struct {
+	// Missing are the topics that Kafka does not know, and whose events wait in the relay, not yet in quarantine.
+	Missing []string
+	// Waits says why no row may be deleted at the moment; empty: the relay knows no reason.
+	Waits string
+}
+
 // missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.
 // When the topic is made again, its waiting events are published before the relay notes the gap. So the last of them, which
 // stays in quarantine, counts for longer than that takes. The relays of other outboxes keep no rows of this table.
@@ -28,11 +36,7 @@ select slot, topic, waits from (
 
 // lacksTopic says whether the table may have the last copy of the events of a topic that was deleted. All rows stay
 // then, as for a gap of what Kafka has lost: only the relay can tell the topic of a row.
-func (s *Sweeper) lacksTopic(ctx context.Context, r *Result) (bool, error) {
-	var held []string
-	if s.Missing != nil {
-		held = s.Missing()
-	}
+func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (bool, error) {
 	var name, topic string
 	var waits bool
 	err := s.Conn.QueryRow(ctx, missingSQL, s.Slot, r.Table, held).Scan(&name, &topic, &waits)

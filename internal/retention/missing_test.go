@@ -33,3 +33,27 @@ func TestI9MissingTopic(t *testing.T) {
 		}
 	}
 }
+
+// TestI9RelayCannotTellYet: no row goes while the relay says so, also where it begins to during the sweep.
+func TestI9RelayCannotTellYet(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	p.old("order", 5)
+	p.published()
+	for _, from := range []int{1, 2} {
+		s, asked := p.sweeper(false), 0
+		s.Ask = func() (live Live) {
+			if asked++; asked >= from {
+				live.Waits = "it looks at Kafka"
+			}
+			return live
+		}
+		results, err := s.Sweep(t.Context(), p.tables())
+		if err != nil || results[0].Deleted.Rows != 0 || results[0].Blocked != "it looks at Kafka" || results[0].HintText == "" {
+			t.Fatalf("from answer %d on: %+v, %v", from, results[0], err)
+		}
+	}
+	if r := p.sweep(false); r.Deleted.Rows != 5 {
+		t.Errorf("afterwards: %+v", r)
+	}
+}

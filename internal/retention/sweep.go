@@ -116,8 +116,8 @@ type Sweeper struct {
 	Wait time.Duration
 	// Ahead is how many partitions there are to be for times to come.
 	Ahead int
-	// Missing gives the topics that Kafka does not know, and whose events wait in the relay, not yet in quarantine; may be nil.
-	Missing func() []string
+	// Ask gives what only the running relay knows; may be nil. It is called before each deletion.
+	Ask func() Live
 	// Show tells how many blocks are done with; may be nil.
 	Show func(table string, done, of int64)
 
@@ -312,8 +312,13 @@ select coalesce((select run from walpost.replay where finished_at is null and ex
             and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
 
 // read says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
-// for a Pause. A gap that is not among those that the rule knows needs them, too, and so does a topic that was deleted.
+// for a Pause. A gap that is not among those that the rule knows needs them, too.
+// So do a topic that was deleted, and a relay that cannot tell yet.
 func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
+	var live Live
+	if s.Ask != nil { // first: a gap that the relay writes meanwhile is in the database then
+		live = s.Ask()
+	}
 	var run, begun string
 	var refills checkpoint.Gap
 	var waits int32 // a PID
@@ -329,7 +334,11 @@ func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool
 	case waits != 0:
 		r.Blocked, r.HintText = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
 	case err == nil:
-		return s.lacksTopic(ctx, r)
+		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks || live.Waits == "" {
+			return lacks, err
+		}
+		r.Blocked, r.HintText = live.Waits, `the next cleanup goes on when the relay has done that; if it lasts, "walpost status" says why`
+		return true, nil
 	}
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }

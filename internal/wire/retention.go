@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/metrics"
 	"github.com/walpost/walpost/internal/pg"
@@ -59,6 +60,22 @@ func Retaining(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
 		Conn: conn, Slot: cfg.Postgres.Slot, Initial: cfg.Postgres.Snapshot == config.SnapshotInitial,
 		Keep: cfg.Retention.Published, Ahead: cfg.Retention.PartitionsAhead,
 	}
+}
+
+// LiveOf reads from a relay's status what a cleanup has to know, in the relay and by command. nil: no relay has answered.
+func LiveOf(s *admin.Status) (live retention.Live) {
+	if s == nil {
+		return live
+	}
+	for _, h := range s.Holds {
+		if h.Reason == retention.TopicMissing && h.Topic != nil {
+			live.Missing = append(live.Missing, *h.Topic)
+		}
+	}
+	if s.CleanupWaits != nil {
+		live.Waits = *s.CleanupWaits
+	}
+	return live
 }
 
 // kept is why published rows are not deleted, and since when.
@@ -135,10 +152,10 @@ func (w *wiring) keeps(blocked *atomic.Pointer[kept], warning string, began time
 
 // cleanup makes partitions and deletes published rows again and again, as long as this instance streams. It also makes partitions
 // while it waits to fill a gap: that can take days, and without a partition the application cannot write.
-func (w *wiring) cleanup(ctx context.Context, recovering func() bool) {
+func (w *wiring) cleanup(ctx context.Context) {
 	tick := time.NewTicker(w.opt.Config.Retention.Interval)
 	defer tick.Stop()
-	first, hurry, recovered := true, false, true
+	first, hurry := true, false
 	for {
 		select {
 		case <-ctx.Done():
@@ -165,11 +182,6 @@ func (w *wiring) cleanup(ctx context.Context, recovering func() bool) {
 		}
 		if w.walIsScarce() {
 			continue // deletions are WAL, too
-		}
-		// A relay that still reads Kafka does not know which topics are missing. It finds that out a moment after it has read.
-		was := recovered
-		if recovered = !recovering(); !recovered || !was {
-			continue
 		}
 		hurry, err = w.sweep(ctx, hurry)
 		if ctx.Err() != nil {
@@ -234,13 +246,8 @@ func (w *wiring) sweep(ctx context.Context, hurry bool) (slow bool, err error) {
 		return false, err
 	}
 	s.Hurry, s.Ahead = hurry, 0
-	s.Missing = func() (topics []string) {
-		for _, h := range w.relay.Snapshot().Sink.Holds {
-			if h.Reason == retention.TopicMissing {
-				topics = append(topics, h.Topic)
-			}
-		}
-		return topics
+	s.Ask = func() retention.Live {
+		return LiveOf(new(admin.StatusFrom(w.relay.Snapshot(), func(hint string) string { return hint })))
 	}
 	results, err := s.Sweep(ctx, tables)
 	left := metrics.Cleanup{At: time.Now(), Kept: make(map[string]int64)}

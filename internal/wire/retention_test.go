@@ -89,7 +89,7 @@ func TestCleanupThatNeverSucceeds(t *testing.T) {
 	w.stream.Store(&s)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { w.cleanup(ctx, func() bool { return false }); close(ended) }()
+	go func() { w.cleanup(ctx); close(ended) }()
 	<-tried
 	families, err := w.metrics.Registry().Gather()
 	if err != nil || !slices.ContainsFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "walpost_cleanup_last_success_timestamp_seconds" }) {

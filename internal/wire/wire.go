@@ -271,7 +271,7 @@ func (w *wiring) run(intake, hard context.Context) error {
 	}
 	var cleanup func(context.Context)
 	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
-		cleanup = func(ctx context.Context) { w.cleanup(ctx, w.relay.Recovering) }
+		cleanup = w.cleanup
 	}
 	return runBeside(intake, hard, w.relay, cleanup, beside...)
 }

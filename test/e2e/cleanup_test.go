@@ -169,6 +169,32 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	r.stop()
 }
 
+// TestI9CleanupWhileTheRelayRecovers: a topic is made again while no relay runs. From the start of the next one until it has noted
+// the gap, neither its own cleanup nor the command deletes a row.
+func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	o.insertOld("order", 1, 10, 3)
+	r := o.start("--poll-interval", "1s")
+	o.awaitDeletable(10)
+	r.stop()
+	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
+	o.createTopic("order")
+	before := o.rows()
+	r = o.start("--retention-published", "24h", "--retention-interval", "1s")
+	r.await("the slot", func(s admin.Status) bool { return s.Slot.Streaming })
+	testkit.Await(t, "the gap", func() bool {
+		_, stderr, code := o.run("cleanup", "--retention-published", "24h", "--admin-listen", r.Admin())
+		if code == 0 || o.rows() != before {
+			t.Fatalf("exit %d, and %d of %d rows are left\n%s", code, o.rows(), before, stderr)
+		}
+		return strings.Contains(stderr, "all rows may be missing in Kafka")
+	})
+	r.stop()
+}
+
 // replayWhatIsLeft: cleanup has deleted the old rows but for so many. A replay of their time says that it is not complete.
 func (o *outbox) replayWhatIsLeft(rows int) {
 	o.t.Helper()
