@@ -180,6 +180,9 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		return nil, nil, err
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
+	if err == nil && cfg.Source != config.SourcePoll {
+		gaps, err = withLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
+	}
 	if err == nil {
 		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
 	}
@@ -187,6 +190,45 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		return nil, nil, verifyExit(err, conn)
 	}
 	return report, gaps, nil
+}
+
+// withLostSlot adds the gap of a slot that is lost or gone, where no relay has noted it yet.
+func withLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
+	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
+		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
+	}) {
+		return gaps, nil
+	}
+	info, err := slot.Inspect(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	left, err := checkpoint.Read(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	if gap := gapOfSlot(info, left, conn.Config().Database); gap != nil {
+		gaps = append(gaps, *gap)
+	}
+	return gaps, nil
+}
+
+// gapOfSlot is nil where the slot is sound, or nothing tells that it should be there: another tool may have written
+// the topics, a standby has slots of its own, and "walpost slot drop" leaves a checkpoint without a publication.
+func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
+	gap, broken := checkpoint.Gap{NotedAt: time.Now()}, slot.CheckSlot(info, database)
+	switch {
+	case errors.Is(broken, slot.ErrLost):
+		gap.Reason = checkpoint.SlotLost
+	case errors.Is(broken, slot.ErrNotFound) && !info.InRecovery && left.Known() && left.Publication != "":
+		gap.Reason = checkpoint.SlotMissing
+	default:
+		return nil
+	}
+	if gap.Detail = broken.Error(); left != nil {
+		gap.From = max(left.LSN, left.Began)
+	}
+	return &gap
 }
 
 // compared reads the tables and the topics. The connection is for it alone.

@@ -390,8 +390,17 @@ func TestVerifyWithoutTheSlot(t *testing.T) {
 		}
 	}
 	mends("walpost drain")
+	before := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
+	o.verify(0, "--to", before)
 	o.dropSlot()
 	mends("walpost recover")
+	if v := o.verify(3, "--to", before); len(v.Gaps) != 1 || v.Gaps[0].Reason != "slot_missing" {
+		t.Errorf("in a window without events: %+v", v)
+	}
+	o.must("recover", "--offline")
+	o.verify(0)
+	o.must("slot", "drop", "--reason", "retired")
+	o.verify(0)
 }
 
 // TestVerifyReplay: one command publishes all that is missing, also what is not named.
