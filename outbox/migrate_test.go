@@ -375,6 +375,7 @@ func TestTableRefusesWhatPrintsLarge(t *testing.T) {
 			`('{"a":[' || repeat('[-1e1001],', 2000) || '1]}')::jsonb, null`:               "22036",
 			`(select v from compressed), null`:                                             "23514",
 			`'{}', (select jsonb_object_agg(n, 1e131071) from generate_series(1, 3000) n)`: "22036",
+			`'{}', ('{"a":[' || repeat('1e-16383,', 100) || '1]}')::jsonb`:                 "23514",
 			`'{}', jsonb_build_object('a', repeat('x', 70000))`:                            "23514",
 			`('[' || repeat('1e999,', 2000) || '-1e999]')::jsonb, '{"a": "b"}'`:            "",
 			`jsonb_build_object('a', repeat('x', 1000000)), null`:                          "",

@@ -165,6 +165,21 @@ func (s *Sweeper) MakePartitions(ctx context.Context, tables []*slot.Definition)
 	return made, err
 }
 
+// makePartition gives the new partition to the owner of the table. PostgreSQL builds an index on a partition with the rights
+// of that partition's owner. If it stayed ours, the table's owner could run code with our rights at any later time.
+func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, from, to string) error {
+	if _, err := tx.Exec(ctx, "create table "+name+" partition of "+pg.QuoteQualified(def.Schema, def.Name)+
+		" for values from ("+pg.QuoteLiteral(from)+") to ("+pg.QuoteLiteral(to)+")"); err != nil {
+		return err
+	}
+	var owner string
+	if err := tx.QueryRow(ctx, `select pg_get_userbyid(relowner) from pg_class where oid = $1::bigint::oid`, int64(def.OID)).Scan(&owner); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, "alter table "+name+" owner to "+pg.QuoteIdent(owner))
+	return err
+}
+
 func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition) (made []string, err error) {
 	if !def.Partitioned || s.Ahead <= 0 {
 		return nil, nil
@@ -185,9 +200,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		if !s.Plan {
 			err = s.again(ctx, func() error {
 				return work.Do(ctx, s.Conn, func(tx pgx.Tx) error {
-					_, err := tx.Exec(ctx, "create table "+pg.QuoteQualified(def.Schema, name)+" partition of "+work.Table+
-						" for values from ("+pg.QuoteLiteral(first)+") to ("+pg.QuoteLiteral(last)+")")
-					return err
+					return makePartition(ctx, tx, def, pg.QuoteQualified(def.Schema, name), first, last)
 				})
 			})
 		}

@@ -121,6 +121,13 @@ func TestOnlyPlainTables(t *testing.T) {
 				if err != nil || results[0].Deleted.Rows != 5 || test.partitioned && len(results[0].Made) == 0 {
 					t.Errorf("%v, %+v", err, results[0])
 				}
+				// The owner can add an index later, and PostgreSQL builds it on each partition with the rights of that partition's owner.
+				var others string
+				must.OK(t, p.conn.QueryRow(t.Context(), `select coalesce(string_agg(relname, ', '), '') from pg_partition_tree('outbox_events') join pg_class c on c.oid = relid
+					where relowner <> $1::text::regrole`, role).Scan(&others))
+				if others != "" {
+					t.Errorf("partitions that do not belong to the table's owner: %s", others)
+				}
 			case err == nil || strings.Contains(err.Error(), "the code has run") || !strings.Contains(err.Error(), "could run code") || !strings.Contains(pg.Hint(err, ""), "owner"):
 				t.Errorf("not refused: %v", err)
 			}
