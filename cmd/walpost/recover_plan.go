@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -148,19 +149,24 @@ func (r *recovering) print(ctx context.Context) error {
 			Steps   []string    `json:"steps"`
 		}{admin.GapsFrom(r.gaps), lacking, steps})
 	}
-	for _, g := range r.gaps {
-		fmt.Fprintf(r.app.stdout, "gap %d, noted %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), g)
+	printRecovery(r.app.stdout, r.gaps, lacking, steps)
+	return nil
+}
+
+// printRecovery gives each text one line: the relay's role writes the words of a gap.
+func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []string) {
+	for _, g := range gaps {
+		fmt.Fprintf(w, "gap %d, noted %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
 		if g.Problem != "" {
-			fmt.Fprintf(r.app.stdout, "  it could not be refilled: %s\n", g.Problem)
+			fmt.Fprintf(w, "  it could not be refilled: %s\n", cli.OneLine(g.Problem))
 		}
 	}
 	if lacking != "" {
-		fmt.Fprintln(r.app.stdout, lacking)
+		fmt.Fprintln(w, cli.OneLine(lacking))
 	}
 	for i, step := range steps {
-		fmt.Fprintf(r.app.stdout, "%d. %s\n", i+1, step)
+		fmt.Fprintf(w, "%d. %s\n", i+1, cli.OneLine(step))
 	}
-	return nil
 }
 
 // warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.

@@ -39,14 +39,14 @@ func PrintWarning(w io.Writer, text, hint string) { printLines(w, "warning", tex
 func PrintNote(w io.Writer, text string) { printLines(w, "note", text, "") }
 
 func printLines(w io.Writer, kind, text, hint string) {
-	fmt.Fprintf(w, "%s: %s\n", kind, Cut(oneLine(text)))
+	fmt.Fprintf(w, "%s: %s\n", kind, Cut(OneLine(text)))
 	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", Cut(oneLine(hint)))
+		fmt.Fprintf(w, "hint: %s\n", Cut(OneLine(hint)))
 	}
 }
 
-// oneLine keeps the promise of two lines, whatever a server or driver wrote.
-func oneLine(s string) string {
+// OneLine joins the lines of a text. So what a server, a driver or another role wrote cannot pass for a line of ours.
+func OneLine(s string) string {
 	lines := strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' })
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])
