@@ -384,6 +384,10 @@ func optional(ctx context.Context, conn *pgx.Conn, f func() error) error {
 	if err != nil {
 		_, _ = conn.Exec(ctx, "rollback to savepoint optional")
 	}
+	// Else what follows is written by a subtransaction. Its id is not that of written_by: the checkpoint would seem to be from a dump.
+	if _, failed := conn.Exec(ctx, "release savepoint optional"); err == nil {
+		return failed
+	}
 	return err
 }
 
