@@ -45,9 +45,10 @@ const CreateCursor = `create table if not exists walpost.poll_cursor (
 
 // AnewSQL is the end of a statement that makes a cursor, which is called made there. Where a checkpoint tells of an older
 // cursor, it notes that events may be missing, and has the checkpoint go on where the new one begins. Marks tell what is
-// published, whatever the cursor says: with them nothing is missing.
+// published, whatever the cursor says: with them nothing is missing. After a dump the table has another OID: that is no second gap.
 const AnewSQL = `anew as (
-  select slot, lsn, (to_hex(made.position >> 32) || '/' || to_hex(made.position & 4294967295))::pg_lsn as begins, made.mark_column, tables,
+  select slot, lsn, (to_hex(made.position >> 32) || '/' || to_hex(made.position & 4294967295))::pg_lsn as begins, made.mark_column,
+         array(select ` + entryOfGap + ` from unnest(tables) t where ` + concernsGap + `) as tables,
          case when ` + notFromDump + ` then published_before end as published_before,
          coalesce('; a relay was at work last at ' || to_char(saved_at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'), '') as last
     from made join walpost.checkpoint on slot = made.source and checkpoint.system_identifier in ('', made.system_identifier)
@@ -56,7 +57,8 @@ noted as (
   insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables, published_before)
   select slot, lsn, begins, 'slot_moved', 'the cursor was made anew, and does not bring what waited for the old one' || last, tables, published_before
     from anew where mark_column = '')
-update walpost.checkpoint set lsn = anew.begins, ` + setWrittenBy + `
+update walpost.checkpoint set lsn = anew.begins,
+       publication = case when ` + notFromDump + ` or anew.mark_column <> '' then publication else '' end, ` + setWrittenBy + `
   from anew where checkpoint.slot = anew.slot and checkpoint.lsn > '0/0'`
 
 // Cursor is how far a relay is that polls.

@@ -141,9 +141,17 @@ func (g *Gap) takeEntries() (err error) {
 	return err
 }
 
+// HasRange says that From and To tell people where the events are. The positions of a cursor do not, nor do those of two servers.
+func (g Gap) HasRange() bool {
+	return !g.Polled && g.Reason != OldPrimary && g.Reason != AnotherCluster && (g.To == 0 || g.From < g.To)
+}
+
 // String says in one sentence what may be missing.
 func (g Gap) String() string {
-	if g.Reason == OldPrimary { // its positions are none of this server
+	if unseen := g.Unseen(); unseen != "" {
+		g.Detail += "; " + unseen
+	}
+	if !g.HasRange() {
 		return "events may be missing in Kafka: " + g.Detail
 	}
 	to := "now"
@@ -205,7 +213,12 @@ func (g Gap) hint() string {
 			`) and restart walpost; if not: "walpost recover --give-up REASON"`
 	}
 	if g.Messages {
-		return `logical messages are in no table, so that walpost cannot publish them again: compare with what the services know, let them write again what is missing, and then close the gap: "walpost recover --give-up REASON"`
+		const again = `logical messages are in no table, so that walpost cannot publish them again: compare with what the services know, let them write again what is missing, and then close the gap: "walpost recover --give-up REASON"`
+		if g.Reason == Upgraded {
+			return `nothing is missing if you have stopped the services, "walpost drain" has ended with code 0 after that, and they wrote again only when the new cluster had the slot. ` +
+				`Then close the gap: "walpost recover --give-up REASON". If that is not so: ` + again
+		}
+		return again
 	}
 	if g.Polled {
 		return g.polledHint()
@@ -295,6 +308,13 @@ const createGap = `create table if not exists walpost.gap (
 // notFromDump says that the checkpoint did not come from a dump, as far as that is known.
 const notFromDump = `(written_by is null or written_by::xid = checkpoint.xmin)`
 
+// entryOfGap is how a gap keeps the table t of a checkpoint, and concernsGap says whether it does. See noteGap.
+const (
+	entryOfGap  = `case when ` + notFromDump + ` then t else '00 ' || regexp_replace(t, '^[0-9]+ ', '') end`
+	concernsGap = `(not ` + notFromDump + ` or exists (select from pg_class where pg_class.oid::bigint = split_part(t, ' ', 1)::bigint)
+       or nullif(publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', split_part(t, ' ', 1)::bigint)))`
+)
+
 // noteGap keeps one row for a gap that is found again and again: from the same
 // position, for the same reason, as long as it is open. It has the outbox tables that
 // exist, and those that were published when the relay last looked. After a dump all tables have
@@ -323,9 +343,8 @@ select $1, $2::pg_lsn, nullif($3::pg_lsn, '0/0'), $4, $5,
        coalesce(e.counted_in, ''), coalesce(e.deletes, false),
        case when $10 then ` + partitionsOf("select split_part(t, ' ', 1)::oid from unnest($8::text[]) t") + ` else e.parts end,
        coalesce(e.dropped, false),
-       $8::text[] || array(select case when ` + notFromDump + ` then t else '00 ' || regexp_replace(t, '^[0-9]+ ', '') end from walpost.checkpoint, unnest(checkpoint.tables) t, lateral (select split_part(t, ' ', 1)::bigint) was (oid)
-              where slot = $1 and not $10 and t <> all ($8::text[]) and (not ` + notFromDump + ` or exists (select from pg_class where pg_class.oid::bigint = was.oid)
-                                   or nullif(publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', was.oid)))),
+       $8::text[] || array(select ` + entryOfGap + ` from walpost.checkpoint, unnest(checkpoint.tables) t
+              where slot = $1 and not $10 and t <> all ($8::text[]) and ` + concernsGap + `),
        coalesce(nullif($9, '')::jsonb, (select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(older_offset, log_offset))) from walpost.checkpoint_offset where slot = $1 and $4 <> 'kafka_lost'))
   from (select) one left join evidence e on true
  where not $7 and not exists (select from known)

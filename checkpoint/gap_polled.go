@@ -34,10 +34,39 @@ func (g Gap) polledHint() string {
 		hint = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + hint
 	}
 	hint += ". These events come behind newer ones of their aggregates"
-	if g.Marks.Column == "" { // verify cannot read rows with marks
-		hint += `. Check that "walpost verify --settle 0s" finds no event missing`
+	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+}
+
+// check says how an operator finds out that nothing is missing any more. "walpost verify" is no proof for rows that it cannot read.
+// A gap that is not written yet does not know of such rows, and none knows of all.
+func (g Gap) check() string {
+	const compare = "compare with what the application knows, and let it write again what is missing"
+	switch {
+	case len(g.Replaced) > 0:
+		return "No command of walpost reads the other table that had the name: copy its rows into the outbox, without the columns that the server fills. If it is gone, " + compare
+	case g.Unseen() != "":
+		return "No command of walpost can publish the rows of a table that is gone, or tell whether they are in Kafka: " + compare
+	case g.Marks.Column != "": // verify cannot read rows with marks
+		return "If rows of the gap were deleted, or their table was dropped, " + compare
 	}
-	return hint + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+	return `"walpost verify --settle 0s" must find no event missing, but it sees only the rows that the outbox still has. ` +
+		"If rows of the gap were deleted, or were in a table or database that it does not read, " + compare
+}
+
+// Unseen tells of events of a polled gap that neither "walpost replay" nor "walpost verify" can read; empty: none are known.
+func (g Gap) Unseen() string {
+	var list []string
+	tell := func(format string, tables []string) {
+		if g.Polled && len(tables) > 0 {
+			list = append(list, fmt.Sprintf(format, strings.Join(slices.Compact(slices.Sorted(slices.Values(tables))), ", ")))
+		}
+	}
+	tell("what was written to another table while that had the name %s is not in the outbox", g.Replaced)
+	if !g.FromDump() { // there each table has another OID
+		tell("what waited in %s when it was dropped is missing", g.Dropped)
+		tell("%s is younger than the gap, and another table may have had its name before", g.Younger)
+	}
+	return strings.Join(list, "; ")
 }
 
 // lackingTopics is the value of --in-topic for the topics that lack records.

@@ -61,6 +61,34 @@ func TestHintOfWhatKafkaLacks(t *testing.T) {
 	}
 }
 
+// TestI9HintOffersNoBlindCheck: "walpost verify" reads only the rows that are there. No hint takes it for a proof of others.
+func TestI9HintOffersNoBlindCheck(t *testing.T) {
+	t.Parallel()
+	tables := []string{"public.t"}
+	for _, marks := range []checkpoint.Marks{{}, {Table: "t", Column: "sent"}} {
+		for _, g := range []checkpoint.Gap{{}, {Dropped: tables}, {Replaced: tables}, {Younger: tables}} {
+			g.Polled, g.Marks, g.Reason = true, marks, checkpoint.PublicationChanged
+			known := len(g.Dropped)+len(g.Replaced)+len(g.Younger) > 0
+			if hint := g.Hint(); !strings.Contains(hint, "what the application knows") || known && strings.Contains(hint, "verify") || known != strings.Contains(g.String(), "public.t") {
+				t.Errorf("%s\n%s", g, hint)
+			}
+		}
+	}
+}
+
+// TestGapNamesOnlyATrueRange: people take a range that is empty, or goes backward, for one without events.
+func TestGapNamesOnlyATrueRange(t *testing.T) {
+	t.Parallel()
+	for _, g := range []checkpoint.Gap{{From: 1, To: 2, Polled: true}, {From: 2, To: 2}, {From: 3, To: 2}, {From: 1, To: 2, Reason: checkpoint.AnotherCluster}} {
+		if strings.Contains(g.String(), "0/") {
+			t.Error(g)
+		}
+	}
+	if g := (checkpoint.Gap{From: 1, To: 2}); !strings.Contains(g.String(), "between 0/1 and 0/2") {
+		t.Error(g)
+	}
+}
+
 // TestI9GapStaysUntilItIsClosed: a gap that is found again is the same one, it learns
 // where it ends, and it stays until it is refilled or given up.
 func TestI9GapStaysUntilItIsClosed(t *testing.T) {

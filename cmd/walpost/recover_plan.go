@@ -30,7 +30,11 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		steps = append(steps, r.making())
 	}
 	if r.cfg.Messages() {
-		steps = append(steps, "leave the gap open: "+checkpoint.Gap{Messages: true}.Hint())
+		gap := checkpoint.Gap{Messages: true}
+		if len(r.gaps) == 1 && r.gaps[0].Reason == checkpoint.Upgraded {
+			gap = r.gaps[0]
+		}
+		steps = append(steps, "leave the gap open: "+gap.Hint())
 	}
 	var here []checkpoint.Gap // whose events this server has
 	for _, g := range r.gaps {

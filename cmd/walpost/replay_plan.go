@@ -334,6 +334,9 @@ func (r *replaying) steps() []string {
 		steps = append(steps, fmt.Sprintf("leave out %d events whose rows PostgreSQL cannot print, such as %s", n, strings.Join(p.tooLarge, ", ")))
 	}
 	for i := range p.gaps {
+		if unseen := p.gaps[i].Unseen(); unseen != "" {
+			steps = append(steps, fmt.Sprintf("gap %d may have events that this does not publish: %s", p.gaps[i].ID, unseen))
+		}
 		if p.gaps[i].Polled {
 			continue // "walpost recover" publishes nothing there
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/guard"
@@ -199,7 +198,7 @@ func (s *statusView) print(w io.Writer) error {
 			to = g.To.String()
 		}
 		between := g.From.String() + " to " + to
-		if g.Reason == checkpoint.OldPrimary { // its positions are none of this server
+		if !g.HasRange() {
 			between = ""
 		}
 		t.Row("gap", between, g.Detail)

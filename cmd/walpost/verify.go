@@ -308,10 +308,10 @@ func pendingMend(polls bool, broken error) string {
 
 func mendGap(g checkpoint.Gap) string {
 	switch {
-	case g.Reason == checkpoint.OldPrimary:
+	case g.Reason == checkpoint.OldPrimary, g.Unseen() != "":
 		return g.Hint()
 	case g.Polled:
-		return fmt.Sprintf("once nothing is missing: walpost recover --source poll --give-up REASON --gap %d", g.ID)
+		return fmt.Sprintf("once nothing is missing, also of rows that the outbox does not have any more: walpost recover --source poll --give-up REASON --gap %d", g.ID)
 	case g.Apart:
 		return fmt.Sprintf("walpost recover --gap %d", g.ID)
 	}

@@ -164,10 +164,9 @@ func noteGap(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, 
 	if err != nil {
 		return false, failed("read the gaps", err)
 	}
-	for _, g := range open {
-		if g.To == 0 && !g.Unconfigured() && !another {
-			return true, nil // the relay has noted it
-		}
+	noted := slices.IndexFunc(open, func(g checkpoint.Gap) bool { return g.To == 0 && !g.Unconfigured() }) // by the relay
+	if noted >= 0 && !another {
+		return true, nil
 	}
 	gap := checkpoint.Gap{
 		From: max(c.LSN, c.Began), Reason: checkpoint.SlotMissing, PublishedBefore: c.PublishedBefore,
@@ -186,6 +185,9 @@ func noteGap(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, 
 	case another:
 		gap.Reason, gap.PublishedBefore = checkpoint.AnotherCluster, "" // transaction ids say nothing here
 		gap.Detail = fmt.Sprintf("walpost has published up to %s of another database cluster (system identifier %s), as before a dump", c.LSN, c.SystemID)
+	}
+	if noted >= 0 && opt.Messages { // a second gap only tells which rows to read: the first one gets the better detail
+		gap.From, gap.Reason = open[noted].From, open[noted].Reason
 	}
 	if err := checkpoint.NoteGap(ctx, conn, name, gap); err != nil {
 		return false, failed("note the gap", err)
