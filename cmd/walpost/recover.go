@@ -148,7 +148,7 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 			return err
 		}
 	}
-	if len(r.gaps) == 0 && r.slotErr == nil {
+	if len(r.gaps) == 0 && !r.lacksSlot() {
 		return r.noGap(ctx)
 	}
 	if !f.plan || len(f.gaps) > 0 { // a plan without --gap shows all gaps
@@ -275,7 +275,7 @@ func (r *recovering) givingUp() operation {
 	for _, g := range r.gaps {
 		op.plan = append(op.plan, fmt.Sprintf("close gap %d without publishing anything: %s", g.ID, g))
 	}
-	op.plan = append(op.plan, deletesGivenUp)
+	op.plan = append(op.plan, deletesGivenUp(r.cfg)...)
 	return op
 }
 

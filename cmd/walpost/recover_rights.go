@@ -10,12 +10,21 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
-// noGap is the answer where no gap is known, and the slot is there.
+// noGap is the answer where no gap is known, and the slot is there or the relay polls.
 func (r *recovering) noGap(ctx context.Context) error {
+	if r.cfg.Source == config.SourcePoll {
+		if err := wire.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
+			return &cli.Exit{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: cli.Hint(err)}
+		}
+		return r.app.say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
+	}
 	tables, err := r.app.tables(ctx, r.conn, r.cfg)
 	if err == nil {
 		_, err = slot.CheckPublication(ctx, r.conn, r.cfg.Postgres.Publication, tables)
@@ -23,13 +32,26 @@ func (r *recovering) noGap(ctx context.Context) error {
 	if err != nil { // events may be missing soon
 		return setupExit(err)
 	}
-	if live := fetchLive(ctx, r.cfg.Admin.Listen, r.info); live != nil && live.stillLooking() {
+	live := fetchLive(ctx, r.cfg.Admin.Listen, r.info)
+	if live != nil && live.stillLooking() {
 		return &cli.Exit{
 			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + orUnknown(text(live.Detail))),
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
-	return r.app.say("nothing is known to be missing in Kafka")
+	return r.app.say(noGapText(r.info, live))
+}
+
+// noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
+func noGapText(info *slot.Info, live *liveStatus) string {
+	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" says what to do`
+	switch {
+	case live != nil && live.State == string(relay.Holding):
+		return none + "events wait, because the relay holds: " + strings.ReplaceAll(orUnknown(text(live.Detail)), "\n", " ") + ask
+	case !info.Active:
+		return none + "no relay reads the slot, and events may wait in it" + ask
+	}
+	return "nothing is known to be missing in Kafka"
 }
 
 // unreadable is a table that the relay's role may not read, or from which row-level security hides rows.

@@ -111,3 +111,18 @@ func TestRecoverPrintsNoForgedLine(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// TestRecoverBesideWaitingEvents: without a gap, Kafka still lacks what waits in the slot.
+func TestRecoverBesideWaitingEvents(t *testing.T) {
+	t.Parallel()
+	active := &slot.Info{Active: true}
+	for want, got := range map[string]string{
+		"the relay holds: no column payload": noGapText(active, &liveStatus{State: "holding", Detail: new("no column payload")}),
+		"no relay reads the slot":            noGapText(&slot.Info{}, nil),
+		"nothing is known to be missing":     noGapText(active, &liveStatus{State: "streaming"}),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+}

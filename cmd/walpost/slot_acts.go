@@ -255,7 +255,12 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 }
 
 // deletesGivenUp is what becomes of rows whose events are given up.
-const deletesGivenUp = "let the cleanup delete their rows, as it does with those of published events of the same age (retention.published)"
+func deletesGivenUp(cfg *config.Config) (steps []string) {
+	if cfg.Messages() || cfg.Postgres.MarkColumn != "" {
+		return nil // there are no rows, or no cleanup
+	}
+	return []string{"let the cleanup delete their rows, as it does with those of published events of the same age (retention.published)"}
+}
 
 // lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
 // is known of.
@@ -325,7 +330,7 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 				return err
 			}
 		} else {
-			op.plan = append(op.plan, "give up "+given, deletesGivenUp)
+			op.plan = append(append(op.plan, "give up "+given), deletesGivenUp(r.cfg)...)
 			op.givesUp = !first
 		}
 		if !first {

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/poll"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -43,7 +44,7 @@ func onlySlots(cmd *cobra.Command, cfg *config.Config) error {
 		if f := cmd.Flags().Lookup("give-up"); f != nil && f.Changed {
 			return nil
 		}
-		hint = checkpoint.Gap{Polled: true, Marks: wire.MarksOf(cfg)}.Hint()
+		hint = `"walpost status" says why a relay does not poll. For each gap it says how to publish the events, and how to close it`
 	default:
 		return nil
 	}
@@ -75,7 +76,7 @@ type cursorView struct {
 	at          time.Time          // by PostgreSQL's clock
 	cursor      *checkpoint.Cursor // nil: there is none
 	owner       checkpoint.Worker  // has the lease; only one with shares tells more than its id
-	unfit       error              // why there is no cursor, or why its table cannot be polled; then it is not known what waits
+	unfit       error              // why there is no cursor, or why no relay can poll with it; then it is not known what waits
 	waiting     int
 	since       time.Time // the oldest of them
 	quarantine  *checkpoint.QuarantineSummary
@@ -137,7 +138,15 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 		if _, _, of := checkpoint.ShareOf(name); of > 1 {
 			v.owner, _ = checkpoint.ReadWorker(ctx, conn, v.cursor.Owner) // without it, events that wait for long tell of a trouble
 		}
-		if v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting); errors.Is(err, slot.ErrTable) {
+		if v.cursor.Held { // a relay has accepted table and cursor, and its configuration may be another one
+			err = wire.CheckDoubt(ctx, conn, name)
+		} else {
+			err = wire.CheckCursor(ctx, conn, cfg)
+		}
+		if err == nil {
+			v.waiting, v.since, err = poll.Waiting(ctx, conn, name, wire.SlotTables(cfg.Postgres.Tables)[0], wire.KeyOf(cfg), mostWaiting)
+		}
+		if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
 			v.unfit = err
 		} else if err != nil {
 			return setupExit(err)

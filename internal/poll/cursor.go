@@ -121,62 +121,16 @@ func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 	}
 }
 
-// stranger says that a cursor's transaction ids are those of another server.
-func stranger(name string, at time.Time) error {
-	return &slot.Error{
-		Kind:     slot.ErrForeign,
-		Text:     fmt.Sprintf("cursor %q has transaction ids of another server, as after logical replication: it does not tell what is published here", name),
-		HintText: fmt.Sprintf(`publish again what was written since %s: "Another database" in docs/polling.md has the statements`, at.UTC().Format(time.RFC3339)),
-	}
-}
-
 // claim takes the lease. initial says that rows from before the cursor are events, too.
 func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved bool) error {
-	var outbox, marks, systemID, owner string
-	var same, leased, strange bool
-	var at time.Time
-	err := c.conn.QueryRow(ctx, findSQL, c.name).Scan(&outbox, &marks, &systemID, &same, &owner, &leased, &at, &strange)
-	switch state := pg.SQLState(err); {
-	case errors.Is(err, pgx.ErrNoRows), state == "42P01", state == "3F000":
-		return Missing(ctx, c.conn, c.name)
-	case err != nil:
-		return pg.Describe(err)
+	was, err := find(ctx, c.conn, c.name, table, c.outbox.marks)
+	if err != nil {
+		return err
 	}
-	if c.systemID, err = SystemID(ctx, c.conn); err != nil {
-		return pg.Describe(err)
-	}
-	renamed := outbox != table.String()
-	if renamed {
-		if err := Renamed(ctx, c.conn, c.name, outbox, table); err != nil {
-			return err
-		}
-	}
-	if marks != c.outbox.marks {
-		return &slot.Error{
-			Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was made with --mark-column %q, and not %q", c.name, marks, c.outbox.marks),
-			HintText: "give what it was made with; or make it anew: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(c.name) + "; then \"walpost init --source poll\", which notes what may be missing",
-		}
-	}
-	if owner == "" { // "init --print" cannot look for other cursors
-		if err := CheckMarks(ctx, c.conn, c.name, table, marks, true); err != nil {
-			return err
-		}
-	}
-	if strange {
-		return stranger(c.name, at)
-	}
-	if systemID != c.systemID || !same {
-		return &slot.Error{
-			Kind: slot.ErrForeign,
-			Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", c.name, systemID, c.systemID),
-			HintText: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
-				"update walpost.checkpoint set system_identifier = %[1]s, publication = '', written_by = pg_current_xact_id() where slot = %[2]s; "+
-				"after a dump they do not: see \"Another database\" in docs/polling.md", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(c.name)),
-		}
-	}
+	c.systemID = was.systemID
 	before := time.Now()
 	err = pg.InTransaction(ctx, c.conn, func() error {
-		if renamed && !unmoved {
+		if was.renamed && !unmoved {
 			if _, err := c.conn.Exec(ctx, RenameSQL(c.name, table)); err != nil {
 				return err
 			}
@@ -204,12 +158,12 @@ func (c *cursor) claim(ctx context.Context, table slot.Table, initial, unmoved b
 		return err
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
-		return c.taken(owner)
+		return c.taken(was.owner)
 	}
 	if err != nil {
 		return pg.Describe(err)
 	}
-	c.until, c.expired = before.Add(c.lease), leased && owner != c.owner && !unmoved
+	c.until, c.expired = before.Add(c.lease), was.leased && was.owner != c.owner && !unmoved
 	return nil
 }
 

@@ -168,10 +168,7 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 			}
 		}
 	}()
-	outbox, def, err := columnsOf(ctx, s.reader, opt.Table, opt.Marks, opt.Fits)
-	if err == nil {
-		err = outbox.share(opt.Cursor, def, opt.Key)
-	}
+	outbox, def, err := outboxOf(ctx, s.reader, opt)
 	if err != nil {
 		return nil, err
 	}

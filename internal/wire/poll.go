@@ -3,9 +3,11 @@ package wire
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -59,6 +61,29 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
 	opt.Reserve, opt.Polls, opt.Marks = math.MaxInt64/4, true, MarksOf(w.opt.Config)
 	opt.Initial, opt.Refill, opt.TablesSmall, opt.GrowingColumn, opt.CountMissing, opt.Timed = nil, nil, nil, nil, nil, false
+}
+
+// CheckCursor says why a relay with this configuration would not begin to poll.
+func CheckCursor(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	fits, err := CheckTable(cfg)
+	if err != nil {
+		return err
+	}
+	name := cfg.Postgres.Slot
+	err = poll.Check(ctx, conn, poll.Options{Cursor: name, Table: SlotTables(cfg.Postgres.Tables)[0], Marks: cfg.Postgres.MarkColumn, Fits: fits, Key: KeyOf(cfg)})
+	if err != nil {
+		return err
+	}
+	return CheckDoubt(ctx, conn, name)
+}
+
+// CheckDoubt is an error where the database may be a copy. A relay finds that out when it has taken the lease, and ends with it.
+func CheckDoubt(ctx context.Context, conn *pgx.Conn, name string) error {
+	left, err := checkpoint.Read(ctx, conn, name)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return pg.Describe(err)
+	}
+	return relay.InDoubt(left)
 }
 
 // decideOlderPolled notes what the configuration decides on the rows from before the cursor, or warns that it decides nothing.

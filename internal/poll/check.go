@@ -1,0 +1,115 @@
+package poll
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Check says why Open would refuse the table or the cursor, and changes nothing. Open makes the same two calls, so that commands
+// give the reason of a relay that has ended. Of opt it needs Cursor, Table, Marks, Fits and Key.
+func Check(ctx context.Context, conn *pgx.Conn, opt Options) error {
+	_, _, err := outboxOf(ctx, conn, opt)
+	if err == nil {
+		_, err = find(ctx, conn, opt.Cursor, opt.Table, opt.Marks)
+	}
+	return err
+}
+
+// outboxOf looks at the table of a session.
+func outboxOf(ctx context.Context, conn *pgx.Conn, opt Options) (*outbox, *slot.Definition, error) {
+	o, def, err := columnsOf(ctx, conn, opt.Table, opt.Marks, opt.Fits)
+	if err == nil {
+		err = o.share(opt.Cursor, def, opt.Key)
+	}
+	if errors.Is(err, slot.ErrTable) { // the table may lack only what the wrong --mark-column needs
+		var marks string
+		const sql = "select mark_column from walpost.poll_cursor where source = $1 and outbox = $2"
+		if conn.QueryRow(ctx, sql, opt.Cursor, opt.Table.String()).Scan(&marks) == nil && marks != opt.Marks {
+			err = otherMarks(opt.Cursor, marks, opt.Marks)
+		}
+	}
+	return o, def, err
+}
+
+// unclaimed is a cursor before a session takes it.
+type unclaimed struct {
+	systemID string
+	owner    string
+	leased   bool // the owner has not given the lease back
+	renamed  bool // its table has another name now
+}
+
+// find reads a cursor. It is an error where a relay of this table, with these marks, may not go on with it.
+func find(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, marks string) (c unclaimed, err error) {
+	var outbox, madeWith, madeIn string
+	var same, strange bool
+	var at time.Time
+	err = conn.QueryRow(ctx, findSQL, name).Scan(&outbox, &madeWith, &madeIn, &same, &c.owner, &c.leased, &at, &strange)
+	switch state := pg.SQLState(err); {
+	case errors.Is(err, pgx.ErrNoRows), state == "42P01", state == "3F000":
+		return c, Missing(ctx, conn, name)
+	case err != nil:
+		return c, pg.Describe(err)
+	}
+	if c.systemID, err = SystemID(ctx, conn); err != nil {
+		return c, pg.Describe(err)
+	}
+	if c.renamed = outbox != table.String(); c.renamed {
+		if err := Renamed(ctx, conn, name, outbox, table); err != nil {
+			return c, err
+		}
+	}
+	if madeWith != marks {
+		return c, otherMarks(name, madeWith, marks)
+	}
+	if c.owner == "" { // "init --print" cannot look for other cursors
+		if err := CheckMarks(ctx, conn, name, table, marks, true); err != nil {
+			return c, err
+		}
+	}
+	if strange {
+		return c, stranger(name, at)
+	}
+	if madeIn == c.systemID && same {
+		return c, nil
+	}
+	anew := beginAnew(at)
+	if marks != "" {
+		anew = `make the cursor anew, and the marks tell what is published: "Another database" in docs/polling.md has the steps`
+	}
+	return c, &slot.Error{
+		Kind: slot.ErrForeign,
+		Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", name, madeIn, c.systemID),
+		HintText: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
+			"update walpost.checkpoint set system_identifier = %[1]s, publication = '', written_by = pg_current_xact_id() where slot = %[2]s; "+
+			"after a dump they do not: %[3]s", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(name), anew),
+	}
+}
+
+func otherMarks(name, madeWith, marks string) error {
+	return &slot.Error{
+		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was made with --mark-column %q, and not %q", name, madeWith, marks),
+		HintText: "give what it was made with; or make it anew: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(name) + "; then \"walpost init --source poll\", which notes what may be missing",
+	}
+}
+
+// stranger says that a cursor's transaction ids are those of another server.
+func stranger(name string, at time.Time) error {
+	return &slot.Error{
+		Kind:     slot.ErrForeign,
+		Text:     fmt.Sprintf("cursor %q has transaction ids of another server, as after a dump or logical replication: it does not tell what is published here", name),
+		HintText: beginAnew(at),
+	}
+}
+
+// beginAnew names the time up to which the cursor has published everything. The steps need it, and delete the cursor.
+func beginAnew(at time.Time) string {
+	return fmt.Sprintf(`publish again what was committed since %s: "Another database" in docs/polling.md has the steps`, at.UTC().Format(time.RFC3339))
+}
