@@ -36,7 +36,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	case pe.Code == "42704":
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
-		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, Text: "PostgreSQL cannot send a row: as text it has more than 1 GB"}
+		what, end := unsent(pe)
+		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": as text it has more than 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
 				e.Text, e.HintText = info.runsOutText(), info.runsOutHint()
@@ -44,7 +45,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		}
 		return e
 	case failsOnRow(pe):
-		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, Text: "PostgreSQL cannot send a row: " + pe.Message}
+		what, end := unsent(pe)
+		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
 	case unreadable(pe):
 		e := pg.Describe(err)
 		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
@@ -64,6 +66,19 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	}
 	return fmt.Errorf("replication stream: %w", pg.Describe(err))
 }
+
+// unsent says what the server cannot send. Of a logical message it also gives the end.
+func unsent(pe *pgconn.PgError) (what string, end pglogrepl.LSN) {
+	found := messagePosition.FindStringSubmatch(pe.Where)
+	if found == nil {
+		return "a row", 0
+	}
+	end, _ = pglogrepl.ParseLSN(found[1])
+	return "a logical message", end
+}
+
+// messagePosition finds a logical message in the context of an error. The server does not translate the names of the plugin and of its callback.
+var messagePosition = regexp.MustCompile(`\bpgoutput\b.*\bmessage\b.*\b([0-9A-F]{1,8}/[0-9A-F]{1,8})\b`)
 
 // failsOnRow says that the server fails on the values of a row in the WAL, as it will each time. A character has
 // no equivalent in UTF-8, or the row filter that the publication had then raises an error.

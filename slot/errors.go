@@ -37,6 +37,8 @@ type Error struct {
 	Err      error  // the cause, may be nil
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
 	At pglogrepl.LSN
+	// MessageEnd is the end of the logical message that the server could not send; zero: it failed on something else.
+	MessageEnd pglogrepl.LSN
 }
 
 func (e *Error) Error() string {

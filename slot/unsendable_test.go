@@ -20,6 +20,21 @@ func TestUnsendableRow(t *testing.T) {
 	}
 }
 
+func TestUnsendableMessage(t *testing.T) {
+	t.Parallel()
+	for where, want := range map[string]pglogrepl.LSN{
+		`slot "a", output plugin "pgoutput", in the message callback, associated LSN 1/2303BA8`:      0x102303BA8,
+		`Slot »a«, Ausgabe-Plugin »pgoutput«, im Callback message, zugehörige LSN 0/02303BA8`:        0x2303BA8,
+		`slot "message", output plugin "pgoutput", in the change callback, associated LSN 0/2303BA8`: 0,
+	} {
+		err := (&Stream{}).typedError(t.Context(), &pgconn.PgError{Code: "22P05", Where: where})
+		// With At, a relay could pass over that place by itself.
+		if e, ok := errors.AsType[*Error](err); !ok || !errors.Is(e, ErrUnsendable) || e.MessageEnd != want || e.At != 0 {
+			t.Errorf("%s: %#v, want the end %s", where, err, want)
+		}
+	}
+}
+
 // TestAdvancePastOneTransaction: the position after the beginning of a commit record passes
 // over that transaction, and over no other.
 func TestAdvancePastOneTransaction(t *testing.T) {

@@ -118,33 +118,67 @@ func classify(err error) kind {
 	}
 }
 
-// unsendableError names the transaction with a row that the server cannot send.
+// unsendableError names the transaction, or the logical message outside of one, that the server cannot send.
+// Both positions are zero where the server failed before it named the transaction, as it does in a row filter.
 type unsendableError struct {
-	err    error
-	commit pglogrepl.LSN // zero: the server failed before it named the transaction, as it does in a row filter
+	err        error
+	commit     pglogrepl.LSN
+	messageEnd pglogrepl.LSN
+	noTable    bool // events are logical messages
+}
+
+// newUnsendableError takes the transaction that the server was sending, or nil.
+func newUnsendableError(err error, t *decoder.Transaction, noTable bool) *unsendableError {
+	e := &unsendableError{err: err, noTable: noTable}
+	if t != nil {
+		e.commit = t.CommitLSN
+	} else if cause, ok := errors.AsType[*slot.Error](err); ok {
+		e.messageEnd = cause.MessageEnd
+	}
+	return e
 }
 
 func (e *unsendableError) Error() string {
-	if e.commit == 0 {
-		return e.err.Error()
+	switch {
+	case e.commit > 0:
+		return fmt.Sprintf("%v; the transaction committed at %s", e.err, e.commit)
+	case e.messageEnd > 0:
+		return fmt.Sprintf("%v; the message is in no transaction, and ends at %s", e.err, e.messageEnd)
 	}
-	return fmt.Sprintf("%v; the transaction committed at %s", e.err, e.commit)
+	return e.err.Error()
 }
 
 // Unwrap gives the cause.
 func (e *unsendableError) Unwrap() error { return e.err }
 
-// Hint says how to get past this transaction, and no other: the slot's next position is
-// inside of its commit record.
+// Hint says how to get past this transaction or message, and no other. The slot's next position is inside
+// of the commit record. Behind a message it is exactly the message's end: a commit may begin there.
 func (e *unsendableError) Hint() string {
 	first := ""
 	if h := pg.Hint(e.err, ""); h != "" {
 		first = h + "; if that does not help: "
 	}
+	what, to := "transaction", e.commit+1
 	if e.commit == 0 {
-		return first + `stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes from the table what that passes over`
+		what, to = "message", e.messageEnd
 	}
-	return first + fmt.Sprintf(`stop walpost, pass this one transaction with "walpost slot advance --to %s --leave-gap", and start it again; "walpost recover" publishes its other events from the table`, e.commit+1)
+	pass := fmt.Sprintf(`stop walpost, pass this one %s with "walpost slot advance --to %s --leave-gap", and start it again; `, what, to)
+	// The slot also passes what is before that place, and without a table nothing brings that back.
+	const wait, giveUp = `wait until "walpost status" shows no events in flight, `, `"walpost recover --give-up REASON" closes the gap`
+	switch {
+	case to == 0 && e.noTable:
+		return first + `PostgreSQL does not name the transaction: find the position of its commit with pg_waldump. Then ` + wait +
+			`stop walpost, run "walpost slot advance --to LSN --leave-gap" with that position plus 1, and start it again. Without --to, all events that wait are lost for good`
+	case to == 0:
+		return first + `stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes from the table what that passes over`
+	case e.noTable && e.commit > 0:
+		return first + wait + pass + "the services have to write the events of that transaction again, and " + giveUp
+	case e.noTable:
+		return first + wait + pass + "a message outside a transaction is no event, so " + giveUp
+	case e.commit > 0:
+		return first + pass + `"walpost recover" publishes its other events from the table`
+	}
+	return first + pass + `"walpost recover" closes the gap`
 }
 
 // misfitError says that rows in the WAL make no events in the form that their table had then.

@@ -164,10 +164,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			if !errors.Is(err, slot.ErrUnsendable) {
 				return err
 			}
-			if t := p.decoder.Ahead(0, nil).Transaction; t != nil {
-				return &unsendableError{err, t.CommitLSN}
-			}
-			return &unsendableError{err: err}
+			return newUnsendableError(err, p.decoder.Ahead(0, nil).Transaction, p.opt.Messages)
 		}
 		if discard {
 			continue

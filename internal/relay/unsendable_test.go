@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -31,6 +32,22 @@ func TestUnsendableRow(t *testing.T) {
 	}
 	if b.confirmed() != end {
 		t.Errorf("confirmed %v, want %v", b.confirmed(), end)
+	}
+}
+
+// TestUnsendableHints: each hint passes as little as it can, and speaks of a table only where there is one.
+func TestUnsendableHints(t *testing.T) {
+	t.Parallel()
+	for _, noTable := range []bool{false, true} {
+		for want, e := range map[string]*unsendableError{
+			"--to 0/321 ": newUnsendableError(&slot.Error{MessageEnd: 0x200}, &decoder.Transaction{CommitLSN: 0x320}, noTable),
+			"--to 0/200 ": newUnsendableError(&slot.Error{MessageEnd: 0x200}, nil, noTable),
+			"--leave-gap": newUnsendableError(&slot.Error{}, nil, noTable),
+		} {
+			if h := e.Hint(); !strings.Contains(h, want) || noTable && (strings.Contains(h, "table") || !strings.Contains(h, "advance --to ")) {
+				t.Errorf("without a table: %v; want %q in the hint %q", noTable, want, h)
+			}
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
@@ -22,7 +23,11 @@ func (o *outbox) passUnsendable(r *relay, says string) *relay {
 	r.wait()
 	o.must(strings.Fields(command[1])...)
 	r = o.start()
-	o.must("recover")
+	if o.source == "message" {
+		o.must("recover", "--give-up", "it was no event")
+	} else {
+		o.must("recover")
+	}
 	return r
 }
 
@@ -43,6 +48,37 @@ func TestCharacterThatUTF8Lacks(t *testing.T) {
 	if list := o.must("quarantine", "list"); !strings.Contains(list, "odd") {
 		t.Errorf("in quarantine:\n%s", list)
 	}
+	r.stop()
+	o.noRepeats("order", 20)
+}
+
+// TestMessageThatCannotBeSent: the way past a message with a character that UTF-8 lacks loses no event, not even
+// one whose commit is right behind it.
+func TestMessageThatCannotBeSent(t *testing.T) {
+	t.Parallel()
+	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
+	testkit.ExecOn(t, testkit.Connect(t, server.DSN("postgres")), `create database windows encoding 'WIN1252' lc_collate 'C' lc_ctype 'C' template template0`)
+	o := bareOutbox(t, server.DSN("windows"), testkit.Kafka(t).Addr()).initAs("message")
+	o.createTopic("order")
+	stranger := testkit.Connect(t, o.dsn)
+	o.emitMany(o.db, "order", 1, 5, 3)
+	o.exec(`begin`)
+	o.emitMany(o.db, "order", 6, 5, 3)
+	testkit.ExecOn(t, stranger, `select pg_logical_emit_message(false, chr(129), 'x')`)
+	o.exec(`commit`)
+	o.emitMany(o.db, "order", 11, 5, 3)
+	r := o.start()
+	r.awaitReason("unsendable_row")
+	r.await("no events in flight", func(s admin.Status) bool { return s.InFlight.Events == 0 })
+	r = o.passUnsendable(r, "0x81")
+	o.awaitCount("order", 15)
+	r.awaitReady()
+
+	testkit.ExecOn(t, stranger, `select pg_logical_emit_message(true, chr(129), 'x')`)
+	o.emitMany(o.db, "order", 16, 5, 3)
+	r = o.passUnsendable(r, "0x81")
+	o.awaitCount("order", 20)
+	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 20)
 }
