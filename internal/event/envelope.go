@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -164,7 +165,11 @@ func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 	if b[0] != '{' {
 		return &Reject{Text: "not a JSON object", HintText: envelopeHint}
 	}
-	eachMember(b, func(name, value []byte) {
+	eachMember(b, func(quoted, value []byte) {
+		name := quoted[1 : len(quoted)-1]
+		if len(quoted) <= mostEscaped { // a longer one is no member, however it is spelt
+			name = unquoted(quoted)
+		}
 		if bad := e.member(name, value); wrong == nil {
 			wrong = bad
 		}
@@ -210,6 +215,13 @@ func (m *member) column(value []byte) (data []byte, wrong string) {
 		return value, ""
 	case asHeaders:
 		return inOrder(value)
+	case asBytes:
+		if value[0] == '"' && bytes.IndexByte(value, '\\') >= 0 {
+			if data, ok := escapedBase64(value[1 : len(value)-1]); ok {
+				return data, ""
+			}
+			return nil, "not base64"
+		}
 	}
 	text, wrong := scalar(value)
 	if wrong != "" {
@@ -262,9 +274,16 @@ func topicRune(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("._-", r)
 }
 
+// mostEscaped bounds a string whose escapes are resolved in copies of it. The longest text of a member has
+// 1024 bytes, and an escape takes at most six for each.
+const mostEscaped = 8 << 10
+
 // scalar gives the text of a string, or of a whole number: many languages write an id as one.
 func scalar(value []byte) (text []byte, wrong string) {
 	if value[0] != '"' {
+		if len(value) > len("-9223372036854775808") { // before it is copied
+			return nil, "not a string"
+		}
 		if _, err := strconv.ParseInt(string(value), 10, 64); err != nil {
 			return nil, "not a string"
 		}
@@ -272,6 +291,9 @@ func scalar(value []byte) (text []byte, wrong string) {
 	}
 	if bytes.IndexByte(value, '\\') < 0 {
 		return value[1 : len(value)-1], ""
+	}
+	if len(value) > mostEscaped {
+		return nil, fmt.Sprintf("too long: it has %d bytes", len(value))
 	}
 	var s string
 	if err := json.Unmarshal(value, &s); err != nil {
@@ -285,21 +307,60 @@ func scalar(value []byte) (text []byte, wrong string) {
 	return []byte(s), ""
 }
 
+// escapedBase64 decodes base64 from the inside of a valid JSON string. It does so piece by piece, so that there is no copy of the text.
+func escapedBase64(text []byte) (data []byte, ok bool) {
+	data = make([]byte, 0, base64.StdEncoding.DecodedLen(len(text)))
+	piece := make([]byte, 0, 1024) // a multiple of 4
+	var err error
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == '\\' {
+			switch i++; text[i] {
+			case '/':
+				c = '/'
+			case 'n', 'r':
+				continue
+			case 'u':
+				var code [2]byte
+				if _, err = hex.Decode(code[:], text[i+1:i+5]); err != nil || code[0] != 0 {
+					return nil, false
+				}
+				c, i = code[1], i+4
+			default:
+				return nil, false
+			}
+		}
+		if c == '\n' || c == '\r' { // base64 may have lines
+			continue
+		}
+		if len(piece) == cap(piece) {
+			if data, err = base64.StdEncoding.AppendDecode(data, piece); err != nil || piece[len(piece)-1] == '=' { // nothing follows the padding
+				return nil, false
+			}
+			piece = piece[:0]
+		}
+		piece = append(piece, c)
+	}
+	data, err = base64.StdEncoding.AppendDecode(data, piece)
+	return data, err == nil
+}
+
 // inOrder gives the members of headers the order that jsonb has: by length, then by bytes. Of two
 // with one name the last counts.
 func inOrder(value []byte) (data []byte, wrong string) {
 	if value[0] != '{' {
 		return nil, "not a JSON object"
 	}
-	type pair struct{ name, value []byte }
+	type pair struct{ name, quoted, value []byte }
 	var list []pair
 	places := make(map[string]int)
-	eachMember(value, func(name, value []byte) {
+	eachMember(value, func(quoted, value []byte) {
+		name := unquoted(quoted)
 		if i, there := places[string(name)]; there {
 			list[i].value = value
 		} else if len(list) <= mostMembers {
 			places[string(name)] = len(list)
-			list = append(list, pair{name, value})
+			list = append(list, pair{name, quoted, value})
 		}
 	})
 	if len(list) > mostMembers {
@@ -308,37 +369,38 @@ func inOrder(value []byte) (data []byte, wrong string) {
 	slices.SortFunc(list, func(a, b pair) int {
 		return cmp.Or(cmp.Compare(len(a.name), len(b.name)), bytes.Compare(a.name, b.name))
 	})
-	data = append(data, '{')
+	data = append(make([]byte, 0, len(value)), '{')
 	for i, p := range list {
 		if i > 0 {
 			data = append(data, ',')
 		}
-		name, err := json.Marshal(string(p.name))
-		if err != nil {
-			return nil, err.Error()
-		}
-		data = append(append(append(data, name...), ':'), p.value...)
+		data = append(append(append(data, p.quoted...), ':'), p.value...)
 	}
 	return append(data, '}'), ""
 }
 
 const space = " \t\r\n"
 
-// eachMember gives the members of an object. b is valid JSON, and begins with it.
-func eachMember(b []byte, give func(name, value []byte)) {
+// unquoted gives the text of a valid JSON string. It copies only one that has escapes.
+func unquoted(quoted []byte) []byte {
+	if bytes.IndexByte(quoted, '\\') >= 0 {
+		var s string
+		if json.Unmarshal(quoted, &s) == nil {
+			return []byte(s)
+		}
+	}
+	return quoted[1 : len(quoted)-1]
+}
+
+// eachMember gives the members of an object, each name as it is written. b is valid JSON, and begins with it.
+func eachMember(b []byte, give func(quoted, value []byte)) {
 	for at := 1; ; {
 		at += len(b[at:]) - len(bytes.TrimLeft(b[at:], space+","))
 		if b[at] == '}' {
 			return
 		}
 		end := endOfValue(b, at)
-		name := b[at+1 : end-1]
-		if bytes.IndexByte(name, '\\') >= 0 {
-			var s string
-			if json.Unmarshal(b[at:end], &s) == nil {
-				name = []byte(s)
-			}
-		}
+		name := b[at:end]
 		at = end + len(b[end:]) - len(bytes.TrimLeft(b[end:], space+":"))
 		end = endOfValue(b, at)
 		give(name, b[at:end])

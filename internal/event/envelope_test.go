@@ -1,7 +1,11 @@
 package event
 
 import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -106,6 +110,56 @@ func manyNames() string {
 		fmt.Fprintf(&b, `"%d":0,`, n)
 	}
 	return b.String()
+}
+
+// TestEnvelopeIsNotCopied: however a member is spelt, reading it takes little more than the payload that it gives.
+func TestEnvelopeIsNotCopied(t *testing.T) { // not parallel: it counts the allocations of the process
+	const size = 900_000
+	long := `"\/AAA` + strings.Repeat("AAAA", size/4) + `"`
+	cases := map[string]*decoder.Change{
+		"a name":         messageOf(`{` + long + `: 1}`),
+		"base64":         inMessage(`payload=`, `payload_base64=`+long),
+		"base64, a list": inMessage(`payload=`, `payload_base64=[`+long+`]`),
+		"a header name":  inMessage(`headers={"` + strings.Repeat("<", size) + `": 1}`),
+	}
+	for _, m := range members[:memberBytes] {
+		cases[m.name] = inMessage(m.name + "=" + long)
+	}
+	e := envelope(t)
+	for name, c := range cases {
+		most := uint64(size)
+		if name == "a header name" { // headers are bounded, and are put in order
+			most *= 4
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_ = e.read(c)
+		runtime.ReadMemStats(&after)
+		if took := after.TotalAlloc - before.TotalAlloc; took > most {
+			t.Errorf("%s: took %d bytes, more than %d", name, took, most)
+		}
+	}
+}
+
+// FuzzEscapedBase64: the payload is what the standard library makes of the string.
+func FuzzEscapedBase64(f *testing.F) {
+	piece := strings.Repeat("AAAA", 255)
+	for _, seed := range []string{
+		`\/AAA`, `\u002BA\u003d=`, `A\r\nA\u000aAA`, `\n`, `\/AA`, `\/AA\t`, `\/AA\\`, `\/AA\u0141`, `\/AA\u0000`, `\/AAé`, `AA==\/AAA`,
+		piece + `\/A==`, piece + `\/A==\n`, piece + `\/A==AAAA`, piece + `\/AAA` + piece + piece + `Zg==`,
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var s string
+		if json.Unmarshal([]byte(`"`+text+`"`), &s) != nil {
+			return
+		}
+		want, err := base64.StdEncoding.DecodeString(s)
+		if got, ok := escapedBase64([]byte(text)); ok != (err == nil) || ok && (got == nil || !bytes.Equal(got, want)) {
+			t.Errorf("%q gives %q, %v; want %q, %v", text, got, ok, want, err)
+		}
+	})
 }
 
 func TestEnvelopeRejects(t *testing.T) {

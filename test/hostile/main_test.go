@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -51,7 +52,7 @@ func newRig(t *testing.T, flags ...string) *rig {
 	r := &rig{t: t, name: testkit.Unique("hostile"), more: flags}
 	r.dsn, r.brokers = testkit.Postgres(t, 18).NewDB(t), testkit.Kafka(t).Addr()
 	r.binary, r.db = testkit.Program(t, "cmd/walpost"), testkit.Connect(t, r.dsn)
-	r.must("init", "--create-table")
+	r.must("init", fmt.Sprintf("--create-table=%t", !slices.Contains(flags, "message")))
 	return r
 }
 

@@ -135,6 +135,21 @@ func TestLargestRowsInARow(t *testing.T) {
 	}
 }
 
+// TestLargestMessagesInARow: the same for logical messages whose base64 has an escape, as PHP writes it.
+func TestLargestMessagesInARow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "--source", "message")
+	r.topic("doc", nil)
+	r.start()
+	const emit = `select pg_logical_emit_message(true, 'outbox', format('{"event_id": "%s", "aggregate_type": "doc", "aggregate_id": "%s", "event_type": "Created",
+		"occurred_at": "2026-12-02T05:14:00Z", "payload_base64": "\/AAA%s"}', gen_random_uuid(), gen_random_uuid(), repeat('AAAA', $1))) from generate_series(1, $2)`
+	r.exec(emit, 3_140_000, 5)
+	r.exec(emit, 1, 1)
+	r.arrived("doc", 1)
+	r.refused(5)
+	r.stop()
+}
+
 // TestLargeRowThatMakesNoEvent: it is kept in pieces, and is whole when an operator gives it a topic. When the
 // relay finds it in the table again, it is the same event.
 func TestLargeRowThatMakesNoEvent(t *testing.T) {
