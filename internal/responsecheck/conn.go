@@ -15,6 +15,9 @@ import (
 // largest batch that a broker takes has about 95 MiB.
 const most = 128 << 20
 
+// mostOfLogin is the size of a response before the login has ended: anybody may give that.
+const mostOfLogin = 1 << 20
+
 // Error is a wrong response.
 type Error struct {
 	Broker string
@@ -36,6 +39,7 @@ type conn struct {
 	have  int      // bytes of head
 	left  int      // bytes of the request that come after head
 	asked request
+	login bool // the last request that is known comes before the login, or is a part of it
 
 	small [4096]byte
 	large *[]byte // from buffers, where small is not enough
@@ -77,6 +81,9 @@ func (c *conn) note(b []byte) {
 		if c.have == len(c.head) {
 			api := protocol.ApiKey(binary.BigEndian.Uint16(c.head[4:]))
 			c.asked = request{stepsOf(api, int16(binary.BigEndian.Uint16(c.head[6:]))), api, int32(binary.BigEndian.Uint32(c.head[8:]))}
+		}
+		if api := c.asked.api; c.asked.steps != nil {
+			c.login = api == protocol.ApiVersions || api == protocol.SaslHandshake || api == protocol.SaslAuthenticate
 		}
 		c.have = 0
 	}
@@ -129,7 +136,7 @@ func (c *conn) next() ([]byte, error) {
 		have += n
 		if have >= 4 && size == 4 {
 			announced := binary.BigEndian.Uint32(buf)
-			if announced > most {
+			if announced > c.most() {
 				return nil, c.tooLarge(announced)
 			}
 			size += int(announced)
@@ -150,6 +157,14 @@ func (c *conn) next() ([]byte, error) {
 	return buf[:have], nil
 }
 
+// most is the size that the next response may have.
+func (c *conn) most() uint32 {
+	if c.login {
+		return mostOfLogin
+	}
+	return most
+}
+
 // passes says of the beginning of a response that the rest needs no check, and so no copy here. That is a large answer
 // to Fetch: the library does not read it.
 func (r *request) passes(begun []byte) bool {
@@ -167,7 +182,7 @@ func (c *conn) tooLarge(announced uint32) error {
 	if announced>>16 == 0x1503 { // a TLS alert; the words are the library's
 		return fmt.Errorf("%w: broker appears to be expecting TLS", io.ErrUnexpectedEOF)
 	}
-	return c.wrong(fmt.Sprintf("it announces %d bytes, more than %d", announced, most))
+	return c.wrong(fmt.Sprintf("it announces %d bytes, more than %d", announced, c.most()))
 }
 
 // buffers are for responses that are not small. Those up to kept are used again: a response of

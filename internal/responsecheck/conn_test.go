@@ -11,9 +11,12 @@ import (
 	"testing"
 
 	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/apiversions"
 	"github.com/segmentio/kafka-go/protocol/fetch"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"github.com/segmentio/kafka-go/protocol/produce"
+	"github.com/segmentio/kafka-go/protocol/saslauthenticate"
+	"github.com/segmentio/kafka-go/protocol/saslhandshake"
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -79,6 +82,33 @@ func TestConnection(t *testing.T) {
 		}
 		if wrong, ok := errors.AsType[*Error](err); ok && wrong.Broker != "kafka:9092" {
 			t.Errorf("%s: the error names %q", c.name, wrong.Broker)
+		}
+	}
+}
+
+// TestSmallAnswersBeforeTheLogin: who has not shown yet that it is a broker cannot fill the memory.
+func TestSmallAnswersBeforeTheLogin(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		request protocol.Message
+		token   bool // of SASL, without a request
+		refused bool
+	}{
+		{&apiversions.Request{}, false, true},
+		{&saslhandshake.Request{}, false, true},
+		{&saslhandshake.Request{}, true, true},
+		{&saslauthenticate.Request{}, false, true},
+		{&metadata.Request{}, false, false},
+	} {
+		c := Wrap(&broker{answer: []byte("\x00\x10\x00\x01"), pieces: 4}, "kafka")
+		must.OK(t, protocol.WriteRequest(c, 0, 6, "test", &apiversions.Request{}))
+		must.OK(t, protocol.WriteRequest(c, 0, 7, "test", tt.request))
+		if tt.token {
+			_, err := c.Write([]byte("\x00\x00\x00\x0cn,,n=me,r=12"))
+			must.OK(t, err)
+		}
+		if _, err := c.Read(make([]byte, 4)); err == nil || strings.Contains(err.Error(), "more than 1048576") != tt.refused {
+			t.Errorf("%v, token %v: %v", tt.request.ApiKey(), tt.token, err)
 		}
 	}
 }
