@@ -37,7 +37,11 @@ With guard.on_critical: release it lets the WAL go minutes before the limit, if 
 uses the slot; a relay with this setting does it by itself.
 The events are still in the outbox table: the next relay publishes them from
 there, before it streams. Where somebody has deleted rows since the last checkpoint, or has
-taken a partition away, guard keeps the WAL: nothing else may have these events.`,
+taken a partition away, guard keeps the WAL: nothing else may have these events.
+
+A release also ends with exit code 3 where the server still keeps the WAL. It lets WAL go only
+up to its last note of the running transactions, which it writes about every 15 seconds. A later
+run of guard frees the rest, unless an old transaction is still open.`,
 		Example: `  walpost guard --once --guard-wal-budget 50GiB
   walpost guard --once --guard-on-critical release`,
 		Args: noArgs,

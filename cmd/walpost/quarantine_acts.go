@@ -59,11 +59,19 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before", plural(int(late), "event"), checkpoint.LateHeader))
 	}
 	return r.act(op, func(ctx context.Context) (string, error) {
+		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
+		if err != nil {
+			return "", err
+		}
 		numbers, err := checkpoint.Retry(ctx, r.conn, r.slot, r.sel)
 		if err != nil {
 			return "", err
 		}
-		return r.await(ctx, numbers)
+		outcome, err := r.await(ctx, numbers)
+		if err == nil && events > int64(len(numbers)) { // of a topic that took nothing, only the oldest event is tried
+			outcome += fmt.Sprintf(", with the rest of the %d events that were chosen", events)
+		}
+		return outcome, err
 	})
 }
 

@@ -308,6 +308,10 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 			return "", setupExit(pg.Describe(err))
 		}
 	}
+	// A gap that a replay has mended is closed in the same way as one whose events are lost. verify reads no messages and no marks.
+	if !r.cfg.Messages() && r.cfg.Postgres.MarkColumn == "" {
+		made += "; " + r.app.withFlags(`this does not tell whether events are missing: "walpost verify --settle 0s" does, as far as the table has their rows`)
+	}
 	return fmt.Sprintf("%s closed without publishing anything: %s%s", plural(len(r.gaps), "gap"), r.flags.giveUp, made), nil
 }
 

@@ -300,7 +300,8 @@ func (s *statusView) problems() problems {
 		list = append(list, s.noSource)
 	}
 	if errors.Is(s.slotErr, slot.ErrLost) || errors.Is(s.slotErr, slot.ErrNotFound) && s.hadSlot {
-		list = append(list, &problem{text: s.slotErr.Error(), hint: cli.Hint(s.slotErr) + ". A relay ends without its slot: start it again when recover has made the slot"})
+		list = append(list, &problem{text: s.slotErr.Error(), hint: cli.Hint(s.slotErr) +
+			`. A relay ends without its slot: start it again when recover has made the slot. With --offline, recover needs no relay`})
 	} else if s.slotErr != nil {
 		list = append(list, s.slotErr)
 	}

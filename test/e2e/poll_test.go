@@ -281,7 +281,9 @@ func TestPollSwitch(t *testing.T) {
 	if stdout, _, code := polled.run("status"); code == 0 || !strings.Contains(stdout, "made anew") {
 		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stdout)
 	}
-	polled.must("recover", "--give-up", "the relay of the slot has published them")
+	if out := polled.must("recover", "--give-up", "the relay of the slot has published them"); !strings.Contains(out, "walpost verify") {
+		t.Errorf("nothing says how to find out whether events are missing: %s", out)
+	}
 	polled.must("status")
 	r.stop()
 	t.Logf("%d events, %d repeats", written, checkNumbers(t, polled.read("order"), written))

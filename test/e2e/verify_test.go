@@ -397,6 +397,9 @@ func TestVerifyWithoutTheSlot(t *testing.T) {
 	if v := o.verify(3, "--to", before); len(v.Gaps) != 1 || v.Gaps[0].Reason != "slot_missing" {
 		t.Errorf("in a window without events: %+v", v)
 	}
+	if _, stderr, _ := o.run("status"); !strings.Contains(stderr, "--offline") {
+		t.Errorf("status names nothing that works without a relay:\n%s", stderr)
+	}
 	o.must("recover", "--offline")
 	o.verify(0)
 	o.must("slot", "drop", "--reason", "retired")
