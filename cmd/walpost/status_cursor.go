@@ -44,7 +44,7 @@ func onlySlots(cmd *cobra.Command, cfg *config.Config) error {
 		if f := cmd.Flags().Lookup("give-up"); f != nil && f.Changed {
 			return nil
 		}
-		hint = `"walpost status" says why a relay does not poll. For each gap it says how to publish the events, and how to close it`
+		hint = `"walpost status" says why a relay does not poll. For each gap it says how to publish the events. Only after that, "walpost recover --source poll --give-up REASON" closes the gap`
 	default:
 		return nil
 	}
