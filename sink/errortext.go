@@ -92,15 +92,18 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 // toLeader says what brings back the leader of a partition.
 func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) string {
 	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
+	election := fmt.Sprintf("(kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
+	const then = `, and run "walpost recover" for what Kafka has lost`
 	switch {
 	case len(replicas) == 0:
 		return noLeader.hint
-	case len(away) == 0:
-		return "look at the disk of " + brokersNamed(replicas) + ": the partition is there, and cannot be used; mend the disk, and restart the broker"
+	case len(away) == 0: // the cluster says the same of a disk that has failed, and of a new one
+		return "look at the disk of " + brokersNamed(replicas) + ": it has failed, or does not have the partition any more; bring the data back, and restart the broker; " +
+			"only if that data is gone for good, let a replica lead without it " + election + then
 	}
-	instead := "start an empty broker with the same id"
+	instead := "start an empty broker with the same id, let it lead if it does not by itself " + election
 	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
-		instead = fmt.Sprintf("let a replica that runs lead (kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
+		instead = "let a replica that runs lead " + election
 	}
-	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + `, and run "walpost recover" for what Kafka has lost`
+	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + then
 }

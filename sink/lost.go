@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -180,4 +181,40 @@ func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) m
 	}
 	maps.DeleteFunc(lost, func(p Partition, _ int64) bool { return !hurt[p.Topic] })
 	return lost
+}
+
+// Lacks looks once whether the partitions still reach up to their offsets, and gives one that does not; nil: all do. It is
+// for commands, and needs no Run. A DeliveryError names a partition that does not tell. What does not exist is left out,
+// and so is what we have no right to.
+func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
+	defer k.disconnect()
+	ends, err := k.listOffsets(ctx, slices.Collect(maps.Keys(had)), latest)
+	if err != nil {
+		return nil, err
+	}
+	var short *Partition
+	for p, end := range ends {
+		switch {
+		case end.err == nil && end.at < had[p]:
+			short = &p
+		case end.err != nil && !errors.Is(end.err, kafka.UnknownTopicOrPartition) && !IsDenied(end.err):
+			return nil, k.unseen(ctx, p, end.err)
+		}
+	}
+	return short, nil
+}
+
+// unseen says why a partition does not tell its end, and what to do about it.
+func (k *Kafka) unseen(ctx context.Context, p Partition, why error) error {
+	v := classify(why)
+	if v.reason == NoLeader {
+		if cluster, err := k.metadata(ctx, []string{p.Topic}); err == nil {
+			for _, m := range cluster.Topics[0].Partitions {
+				if m.PartitionIndex == p.Number {
+					v.hint = toLeader(p, m.ReplicaNodes, cluster.Brokers)
+				}
+			}
+		}
+	}
+	return failure(p.Topic, p.Number, v, errorText(why))
 }

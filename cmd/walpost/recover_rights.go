@@ -39,6 +39,9 @@ func (r *recovering) noGap(ctx context.Context) error {
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
+	if err := r.unseen(ctx); err != nil {
+		return err
+	}
 	return r.app.say(noGapText(r.info, live))
 }
 

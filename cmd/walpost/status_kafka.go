@@ -86,17 +86,22 @@ func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 
 // kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
 func (a *app) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
-	opt, err := wire.SinkOptions(cfg, a.readFile)
-	if err != nil {
-		return "", err
-	}
-	opt.ClientID += "-status"
-	opt.Acked = func([]sink.Ack) {}
-	kafka, err := sink.New(opt)
+	kafka, err := a.kafkaToAsk(cfg)
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	return kafka.ClusterID(ctx)
+}
+
+// kafkaToAsk is a sink that publishes nothing.
+func (a *app) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
+	opt, err := wire.SinkOptions(cfg, a.readFile)
+	if err != nil {
+		return nil, err
+	}
+	opt.ClientID += "-status"
+	opt.Acked = func([]sink.Ack) {}
+	return sink.New(opt)
 }

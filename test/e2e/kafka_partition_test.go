@@ -67,6 +67,9 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	if _, stderr, code := o.run("quarantine", "retry", "--all"); code != 3 || !strings.Contains(stderr, "cannot be sent now") || !strings.Contains(stderr, start) {
 		t.Errorf("retry: exit %d\n%s", code, stderr)
 	}
+	if out, stderr, code := o.run("recover"); code != 3 || !strings.Contains(stderr, "not known yet") || !strings.Contains(stderr, start) {
+		t.Errorf("recover: exit %d\n%s%s", code, out, stderr)
+	}
 
 	must.OK(t, cluster.StartAgain(t.Context(), broker))
 	testkit.Await(t, "an empty quarantine", func() bool { return o.quarantined("refused")+o.quarantined("behind") == 0 })

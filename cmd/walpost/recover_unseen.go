@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/sink"
+)
+
+// A relay notes what a partition has lost only when that has a leader again, and up to a minute later. Until then there is no
+// gap, and that proves nothing.
+
+const notKnownYet = "it is not known yet whether events are missing in Kafka: "
+
+// unseen is an error while a partition that was written does not show that it has its records.
+func (r *recovering) unseen(ctx context.Context) error {
+	if r.cfg.Sink != config.SinkKafka {
+		return nil
+	}
+	left, err := checkpoint.Read(ctx, r.books, r.cfg.Postgres.Slot)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return setupExit(pg.Describe(err))
+	}
+	if left == nil {
+		return nil
+	}
+	had := make(map[sink.Partition]int64)
+	for p, offset := range left.Offsets {
+		if offset > 0 {
+			had[sink.Partition(p)] = offset
+		}
+	}
+	if len(had) == 0 {
+		return nil
+	}
+	if len(r.cfg.Kafka.Brokers) == 0 {
+		cli.PrintNote(r.app.stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
+		return r.unavailable(ctx)
+	}
+	kafka, err := r.app.kafkaToAsk(r.cfg)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	defer cancel()
+	short, err := kafka.Lacks(ctx, had)
+	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + e.Error()), HintText: e.Hint()}
+	}
+	if err != nil {
+		return &cli.Exit{
+			Code: cli.Failure, Err: fmt.Errorf(notKnownYet+"no gap is noted, and Kafka has not answered here: %w", err),
+			HintText: `check kafka.brokers and the login, and run this again; "walpost status" says how the relay is`,
+		}
+	}
+	if short != nil {
+		return &cli.Exit{
+			Code: cli.Findings, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet", short.Topic, short.Number),
+			HintText: `run this again in a minute; if it says the same, start or restart "walpost run" first, and check that kafka.brokers here names the relay's cluster`,
+		}
+	}
+	return nil
+}
+
+// unavailable is an error while events wait in quarantine for a partition that takes nothing.
+func (r *recovering) unavailable(ctx context.Context) error {
+	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return nil
+	}
+	if err != nil {
+		return setupExit(pg.Describe(err))
+	}
+	for _, reason := range q.Reasons {
+		if reason.Reason == sink.Unavailable {
+			return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
+		}
+	}
+	return nil
+}
