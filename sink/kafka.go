@@ -134,6 +134,7 @@ type Kafka struct {
 	recovery          *Recovery          // the newest
 	withoutFence      *Recovery          // the newest, if it has no fence; else nil
 	unfenced          map[Partition]bool // had no leader when the others were fenced, and were not written since
+	deleted           []string           // see Status.Deleted; it is replaced, and never changed
 	unreadable        map[string]bool    // topics that we write and may not read
 	wantsEpoch        bool               // a lane waits for a higher epoch
 	epochDisputed     bool               // a partition says that our producer has a newer epoch
@@ -392,6 +393,7 @@ func (k *Kafka) Status() Status {
 		Lost:               len(k.lost) > 0,
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
+		Deleted:            k.deleted,
 	}
 	if err := k.moved(); err != nil {
 		s.Moved = err
@@ -478,6 +480,9 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 	}
 	if hold != &k.outage {
 		v = k.withAddresses(v)
+	}
+	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
+		v.hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain why no new one can be made.

@@ -247,14 +247,15 @@ func (k *Kafka) coordinates(ctx context.Context) bool {
 var errOffline = errors.New("it has no leader: start its broker")
 
 // led waits until the partitions have leaders, as after an election, and leaves those
-// out that have none for longer: a transaction over them would not end.
-func (t *tail) led(ctx context.Context, offsets map[Partition]int64) (led map[Partition]int64, err error) {
+// out that have none for longer: a transaction over them would not end. It also leaves
+// out the topics that the last relay took for deleted, if the cluster still does not know them.
+func (t *tail) led(ctx context.Context, offsets map[Partition]int64, deleted []string) (led map[Partition]int64, err error) {
 	if len(offsets) == 0 {
 		return nil, nil
 	}
 	partitions := slices.Collect(maps.Keys(offsets))
-	var offline []Partition
-	var failed time.Time
+	var offline, unknown []Partition
+	var failed, missed time.Time
 	err = t.again(ctx, func(call context.Context) error {
 		l, err := t.k.leaders(call, partitions)
 		if err != nil {
@@ -273,8 +274,20 @@ func (t *tail) led(ctx context.Context, offsets map[Partition]int64) (led map[Pa
 		if len(offline) > 0 && !t.patience.over(&failed) {
 			return fmt.Errorf("%s/%d: %w", offline[0].Topic, offline[0].Number, kafka.LeaderNotAvailable)
 		}
+		if unknown = l.stillUnknown(led, deleted); len(unknown) > 0 {
+			if missed.IsZero() {
+				missed = time.Now()
+			}
+			if time.Since(missed) < shortly {
+				return fmt.Errorf("%s: %w", unknown[0].Topic, kafka.UnknownTopicOrPartition)
+			}
+		}
 		return nil
 	})
+	for _, p := range unknown {
+		delete(led, p)
+		t.skip(p, kafka.UnknownTopicOrPartition)
+	}
 	for _, p := range offline {
 		t.skip(p, errOffline)
 	}

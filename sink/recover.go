@@ -54,7 +54,10 @@ type Recovery struct {
 	// Rows says that the tables are read, and not the stream: what is in quarantine comes, too.
 	Rows bool
 	// InVain says what the last relay has waited for in vain.
-	InVain struct{ Coordinator, Leader bool }
+	InVain struct {
+		Coordinator, Leader bool
+		Topics              []string // see Status.Deleted
+	}
 	// Compare is asked once the tails are read, before anything is made durable: whether
 	// the caller wants to know what does not come again of them, see Unmatched. newest is
 	// the time of the newest record that is our own; it is not asked where there is none.
@@ -105,7 +108,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	tail.own = ownProducers(r.Producers, k.producers.own)
 	k.mu.Unlock()
 	tail.patience = patience.next(r.InVain.Leader)
-	led, err := tail.led(ctx, r.Offsets)
+	led, err := tail.led(ctx, r.Offsets, r.InVain.Topics)
 	if err != nil {
 		return err
 	}
@@ -152,6 +155,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	}
 	k.lost = tail.lost
 	k.protection, k.quotaSlowed = Protection{Fence: f.off, Tail: tail.off(), NoCoordinator: f.inVain}, tail.slowed()
+	k.deleted = tail.deleted()
 	k.unfenced, k.withoutFence, k.recovery = tail.offline(), nil, &r
 	if f.id == "" && r.TransactionalID != "" {
 		k.withoutFence = &r

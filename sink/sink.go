@@ -122,6 +122,8 @@ type Status struct {
 	Cluster            string // the id that the cluster gave last; empty: none
 	Moved              error  // the configured addresses lead to another cluster, and events still go to this one; nil: they do not
 	Protection         Protection
+	// Deleted are topics that predecessors have written, and that the cluster has not known since the start. They are sorted.
+	Deleted []string
 	// ClockAhead is this machine's clock minus that of a broker which has refused the time of a
 	// record in the last hour. Nil: none has.
 	ClockAhead *time.Duration

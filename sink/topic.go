@@ -336,6 +336,7 @@ func (k *Kafka) askForTopics(ctx context.Context, names []string) {
 
 // updateTopic takes over what the cluster says of a topic's partitions. The mutex is held.
 func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, brokers []metadata.ResponseBroker) (incomplete bool) {
+	k.notDeleted(t.name)
 	if time.Since(t.shrunk) > t.shrunkFor {
 		t.maxBatch = 0
 	}

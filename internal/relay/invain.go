@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 )
@@ -13,14 +14,26 @@ const (
 	noCoordinator = "transaction coordinator"
 	noGroup       = "group coordinator"
 	noLeader      = "leader"
+	noTopic       = "topic " // and its name
 )
+
+// deletedTopics are the topics among what was waited for in vain.
+func deletedTopics(inVain []string) (topics []string) {
+	for _, what := range inVain {
+		if name, is := strings.CutPrefix(what, noTopic); is {
+			topics = append(topics, name)
+		}
+	}
+	return topics
+}
 
 // noteInVain is called now and then while the relay streams.
 func (r *recovery) noteInVain(ctx context.Context) {
 	if !r.recovered.Load() || !r.claimed.Load() || !r.confirmer.onProvenStream() {
 		return
 	}
-	protection := r.sinkStatus().Protection
+	status := r.sinkStatus()
+	protection := status.Protection
 	_, group := r.copies.off()
 	what := []string{}
 	for _, missing := range []struct {
@@ -30,6 +43,9 @@ func (r *recovery) noteInVain(ctx context.Context) {
 		if missing.is {
 			what = append(what, missing.name)
 		}
+	}
+	for _, name := range status.Deleted {
+		what = append(what, noTopic+name)
 	}
 	r.mu.Lock()
 	same := slices.Equal(what, r.inVain)

@@ -289,6 +289,8 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		case t.poison != nil:
 			s.State, s.Reason = Holding, "poison"
 			s.Since = t.poison.Since
+		case hold != nil && recovering && doubtsTopic(hold): // that ends by itself
+			s.State = CatchingUp
 		case hold != nil && (waited || s.Sink.LastContact.IsZero() || stands(hold, now, recovering)):
 			s.State, s.Since = Holding, hold.Since
 			s.explain(hold.Err)
@@ -309,6 +311,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case !connected:
 	case s.Sink.LastContact.IsZero():
 		s.tell("kafka_connecting", "no broker has answered yet", "check kafka.brokers, and that a broker runs there; it is tried for ever")
+	case recovering && doubtsTopic(worst(s.Sink.Holds, now)):
+		s.tell("recovering", "Kafka does not know a topic or partition that was written before: it was deleted, or a broker has just started",
+			"nothing: after some seconds walpost goes on without it, and the log names it")
 	case recovering:
 		s.tell("recovering", "reading what the last instance delivered", "nothing; the log tells when it is done")
 	case !s.blocked && (!t.initial && s.LastServerMessage.IsZero() && now.Sub(s.Since) > silence ||
@@ -339,6 +344,11 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 
 func (s *Snapshot) tell(reason, detail, hint string) {
 	s.Reason, s.Detail, s.Hint = reason, detail, hint
+}
+
+// doubtsTopic says whether a start waits to see if a topic is really deleted.
+func doubtsTopic(h *sink.Hold) bool {
+	return h != nil && h.Topic == "" && h.Class == sink.Passing && h.Reason == "UNKNOWN_TOPIC_OR_PARTITION"
 }
 
 // stands says whether something does not go on, though other events may flow.

@@ -431,6 +431,45 @@ func TestFewerPartitionsDelayNoStart(t *testing.T) {
 	r.stop()
 }
 
+// TestDeletedTopicDelaysOneStart: the first start notes that a topic is deleted, and the next one waits less. When the topic
+// comes back, what it lacks is a gap.
+func TestDeletedTopicDelaysOneStart(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.createTopic("order")
+	o.createTopic("old")
+	r := o.start()
+	o.insertMany("order", 1, 10, 3)
+	o.insertMany("old", 1, 30, 13)
+	r.awaitPublished(40)
+	o.awaitConfirmed()
+	r.stop()
+	testkit.DeleteTopic(t, o.brokers, o.topic("old"))
+	r = o.start()
+	testkit.Await(t, "the note for the next start", func() bool {
+		if s, _ := r.status(); value(s.Reason) == "kafka_unreachable" {
+			t.Fatalf("Kafka can be reached: %s", value(s.Detail))
+		}
+		return query[bool](o, `select coalesce($1 = any (in_vain), false) from walpost.checkpoint`, "topic "+o.topic("old"))
+	})
+	r.stop()
+	r = o.start()
+	r.awaitReady()
+	if log := r.logText(); strings.Contains(log, "offsets of") || strings.Contains(log, "create the topic") {
+		t.Errorf("the second start waits as the first one:\n%s", log)
+	}
+	o.must("recover")
+	o.createTopic("old")
+	o.insertMany("old", 31, 100, 13) // more than it had
+	o.wantGap(r, "kafka_lost")
+	o.must("recover", "--wait", "1m")
+	r.awaitReady()
+	if n := len(o.missing("old")); n != 0 {
+		t.Errorf("%d events are not in the topic", n)
+	}
+	r.stop()
+}
+
 // TestI9LostJustBeforeTheStop: a topic is made anew, and has more records than before when the relay is
 // stopped. The relay knows of the loss, and still asks for a partition that no broker leads. The ends of the
 // partitions do not tell the next one.

@@ -1,0 +1,68 @@
+package sink
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/segmentio/kafka-go"
+)
+
+// A start doubts for long that a topic is deleted, see doubt. The next start gives that topic only the time of one that
+// was made a moment ago. Its offsets stay in the checkpoint: they tell what it lacks when it comes back.
+
+// deleted are the topics of which the cluster knows none of the partitions that were to be read.
+func (t *tail) deleted() []string {
+	topics := make(map[string]bool)
+	for p := range t.broken {
+		topics[p.Topic] = true
+	}
+	for p, why := range t.broken {
+		if !errors.Is(why, kafka.UnknownTopicOrPartition) {
+			delete(topics, p.Topic)
+		}
+	}
+	for p := range t.ends {
+		delete(topics, p.Topic)
+	}
+	return slices.Sorted(maps.Keys(topics))
+}
+
+// stillUnknown are those of the partitions whose topics were deleted, and show no sign of being back.
+func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) (unknown []Partition) {
+	topics := make(map[string]bool, len(deleted))
+	for _, name := range deleted {
+		topics[name] = true
+	}
+	for _, led := range l.lead {
+		for _, p := range led {
+			delete(topics, p.Topic)
+		}
+	}
+	for p, o := range l.none {
+		if !errors.Is(o.err, kafka.UnknownTopicOrPartition) {
+			delete(topics, p.Topic)
+		}
+	}
+	for p := range partitions {
+		if topics[p.Topic] {
+			unknown = append(unknown, p)
+		}
+	}
+	return unknown
+}
+
+// notDeleted notes that a topic is there: it may get records, which the next start has to wait for. From now on
+// it is compared with its offsets, as one that was made anew while we ran. The mutex is held.
+func (k *Kafka) notDeleted(name string) {
+	i, was := slices.BinarySearch(k.deleted, name)
+	if !was {
+		return
+	}
+	k.deleted = slices.Concat(k.deleted[:i], k.deleted[i+1:])
+	for p, had := range k.recovery.Offsets {
+		if _, known := k.registered[p]; p.Topic == name && had > 0 && !known {
+			k.registered[p] = had
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package sink
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestDeletedTopicIsDoubtedOnce: the first start tells the next one of a deleted topic, which leaves it out of its fence. What
+// comes back is compared with its offsets, and is waited for again.
+func TestDeletedTopicIsDoubtedOnce(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	var fenced atomic.Bool
+	c.ControlKey(int16(kmsg.AddPartitionsToTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		for _, topic := range req.(*kmsg.AddPartitionsToTxnRequest).Topics {
+			if topic.Topic == "old" {
+				fenced.Store(true)
+			}
+		}
+		return nil, nil, false
+	})
+	plan := Recovery{Offsets: map[Partition]int64{{"t", 0}: 0, {"old", 0}: 0, {"old", 1}: 3}}
+	start := func() *rig {
+		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+		must.OK(t, r.Recover(r.ctx, plan))
+		plan.InVain.Topics = r.Status().Deleted
+		return r
+	}
+	if start(); !slices.Equal(plan.InVain.Topics, []string{"old"}) {
+		t.Fatalf("the next start is told of %q", plan.InVain.Topics)
+	}
+	plan.TransactionalID = "id"
+	r := start()
+	if fenced.Load() || len(r.Kafka.Lost()) > 0 || !slices.Equal(plan.InVain.Topics, []string{"old"}) {
+		t.Fatalf("fenced: %t; the next start is told of %q", fenced.Load(), plan.InVain.Topics)
+	}
+	must.OK(t, c.CreateTopic("old", 2, nil))
+	r.send(t, "old", 1, "k")
+	r.drained(t)
+	if _, lost := r.Kafka.Lost()[Partition{"old", 1}]; !lost {
+		t.Error("the sink that runs does not notice what the topic lacks")
+	}
+	if deleted := r.Status().Deleted; len(deleted) > 0 {
+		t.Errorf("%q is written, and counts as deleted", deleted)
+	}
+
+	// The checkpoint may not say so yet, and a broker may not know the topic for a moment.
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "old", Err: kerr.UnknownTopicOrPartition, Count: 2})
+	r = start()
+	if _, lost := r.Kafka.Lost()[Partition{"old", 1}]; !lost || !fenced.Load() || len(plan.InVain.Topics) > 0 {
+		t.Errorf("lost: %t, fenced: %t; the next start is told of %q", lost, fenced.Load(), plan.InVain.Topics)
+	}
+}
