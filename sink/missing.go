@@ -1,6 +1,9 @@
 package sink
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // The writers of events choose the topics, and can invent any number of them. A missing topic takes some 3 kB here. What keeps
 // the order of its records in quarantine is a hash of its name, and that is all that has to stay.
@@ -25,4 +28,15 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 		delete(k.topics, t.name)
 		delete(k.quarantine.why, t.name)
 	}
+}
+
+// whyNotMade is Kafka's refusal to make a topic, with the hint; empty: there is none. Each record that is set aside for the topic has
+// it: the first ones may leave the quarantine, and the reason alone would tell an operator to create the topic. The mutex is held.
+func (k *Kafka) whyNotMade(name string) string {
+	if t := k.topics[name]; t != nil && t.uncreatable && t.hold != nil {
+		if e, ok := errors.AsType[*DeliveryError](t.hold.Err); ok {
+			return explained(e)
+		}
+	}
+	return ""
 }

@@ -111,7 +111,7 @@ func (k *Kafka) keepWaiting(topic string, key []byte, scope Scope) {
 	rel.waiting = slices.DeleteFunc(rel.waiting, func(r *Record) bool {
 		same := string(r.Key) == string(key)
 		if same {
-			k.keep(Quarantined{Record: r, Scope: scope, Reason: k.quarantine.why[topic]})
+			k.keep(Quarantined{Record: r, Scope: scope, Reason: k.quarantine.why[topic], Detail: k.whyNotMade(topic)})
 		}
 		return same
 	})
@@ -176,7 +176,7 @@ func (k *Kafka) divert(r *Record) bool {
 	}
 	set := Quarantined{Record: r, Scope: scope}
 	if scope == Topic {
-		set.Reason = k.quarantine.why[r.Topic]
+		set.Reason, set.Detail = k.quarantine.why[r.Topic], k.whyNotMade(r.Topic)
 	}
 	k.keep(set)
 	return true

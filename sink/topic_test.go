@@ -543,6 +543,25 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 	r.drained(t)
 }
 
+// TestLaterRecordsKeepTheRefusal: also a record that comes after its topic was set aside says why that cannot be made.
+func TestLaterRecordsKeepTheRefusal(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "other"))
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Topic: "t", Err: kerr.InvalidTopicException, Count: -1})
+	var q kept
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.Topics.Create = true, true }).start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: aMoment}}))
+	r.send(t, "other", ByKey, "k")
+	r.drained(t)
+	for i := range 2 {
+		r.send(t, "t", ByKey, "k")
+		r.until(t, "the record set aside", func() bool { return len(q.values()) > i })
+		if detail := q.list[i].Detail; !strings.Contains(detail, CannotBeMade) {
+			t.Errorf("record %d: detail %q", i, detail)
+		}
+	}
+}
+
 // TestTopicBeingDeleted: while a broker is away, a cluster with ZooKeeper does not end the deletion of a topic. It
 // says that the topic does not exist, and that it cannot be made because it does. Its events are set aside like
 // those of any missing topic, and it is made when the cluster has done with the old one.
