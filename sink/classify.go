@@ -172,6 +172,9 @@ func classify(err error) verdict {
 // undialed says of a reason that no connection was made.
 func undialed(reason string) bool { return reason == "dns" || reason == "connection_refused" }
 
+// closedNowAndThen comes before the hint for a connection that a broker has closed, while the cluster answers.
+const closedNowAndThen = "nothing if it passes: a broker closes a connection that is idle, or whose login has expired (connections.max.reauth.ms), and walpost makes a new one. If it lasts: "
+
 const connectionLimit = "; or the broker allows no more connections: raise its max.connections or max.connections.per.ip"
 
 const wrongListener = "the listener may expect TLS or SASL, or none where they are set (kafka.tls, kafka.sasl); or the port is that of a controller, and not of a broker"

@@ -100,3 +100,20 @@ func TestClosedConnectionHidesNoReason(t *testing.T) {
 		t.Errorf("hint %q", hint)
 	}
 }
+
+// TestExpiredLogin: a broker closes the connection while a start waits for something else. That stays the reason, and no
+// broker is said to be away.
+func TestExpiredLogin(t *testing.T) {
+	t.Parallel()
+	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
+	k.brokerAddrs = []string{"kafka:9092"}
+	for _, err := range []error{kafka.UnknownTopicOrPartition, io.ErrUnexpectedEOF} {
+		if k.unreached(&k.sessionHold, classify(err), err); k.sessionHold.Reason != "UNKNOWN_TOPIC_OR_PARTITION" {
+			t.Errorf("after %v: reason %s", err, k.sessionHold.Reason)
+		}
+	}
+	k.unreached(&k.registerHold, classify(io.EOF), io.EOF)
+	if hint := hintOf(*k.registerHold); !strings.HasPrefix(hint, "nothing if it passes") || !strings.Contains(hint, "connections.max.reauth.ms") {
+		t.Errorf("hint %q", hint)
+	}
+}

@@ -479,14 +479,16 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 		*hold = h
 	}
 	if hold != &k.outage {
-		v = k.withAddresses(v)
+		if v = k.withAddresses(v); v.reason == "connection" && closedByBroker(err) {
+			v.hint = closedNowAndThen + strings.TrimPrefix(v.hint, "if this lasts, ")
+		}
 	}
 	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
 		v.hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
 	}
 	h.Attempts++
-	// A broker closes an old connection now and then. That does not explain why no new one can be made.
-	h.closedOnce = !h.closedOnce && v.reason == "connection" && closedByBroker(err) && undialed(h.Reason)
+	// A broker closes an old connection now and then. That does not explain what has failed before.
+	h.closedOnce = !h.closedOnce && v.reason == "connection" && closedByBroker(err) && (undialed(h.Reason) || hold != &k.outage && Answered(h.Reason))
 	if h.closedOnce {
 		return
 	}
