@@ -90,13 +90,16 @@ func (q *quarantine) next() []unkept {
 	return q.list[:n:n]
 }
 
+// NotKept is the Reason of the hold while the quarantine takes nothing.
+const NotKept = "quarantine"
+
 // unkept shows why nothing can be kept: everything after it waits.
 func (k *Kafka) unkept(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := k.quarantine.hold
 	if h == nil {
-		h = &Hold{Partition: -1, Class: Permanent, Reason: "quarantine", Since: time.Now()}
+		h = &Hold{Partition: -1, Class: Permanent, Reason: NotKept, Since: time.Now()}
 		k.quarantine.hold = h
 		k.log.Log(k.limitedLevel("unkept", zapcore.ErrorLevel), "events that Kafka refuses cannot be set aside", zap.Error(err))
 	}

@@ -190,6 +190,7 @@ type recovering struct {
 	start   pglogrepl.LSN // of the slot that was made
 	rows    int64         // to look at; 0: not known
 	older   *slot.Pinner  // the transaction that the relay waits for
+	relayed time.Time     // when a relay was last seen at work
 }
 
 func (r *recovering) look(ctx context.Context) (err error) {
@@ -419,6 +420,9 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 	p := cli.NewProgress(r.app.stderr, nil)
 	defer p.End()
 	var held error
+	if r.info.Active {
+		r.relayed = time.Now()
+	}
 	for asked := time.Now(); ; {
 		said, done, err := r.progress(ctx, p)
 		if err != nil || done {
@@ -505,7 +509,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if len(others) > 0 {
 			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, gapProblem(others[0])), HintText: others[0].Hint()}
 		}
-		return how, true, nil
+		return how + r.inQuarantine(ctx), true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
 		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
@@ -516,12 +520,16 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		}
 	}
 	if read := gaps[0].Read; read > 0 {
+		r.relayed = time.Now()
 		p.Show("rows of the table", read, max(read, r.rows))
 		return "the relay publishes what is missing", false, nil
 	}
 	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
 	if err != nil {
 		return "", false, setupExit(err)
+	}
+	if info.Active {
+		r.relayed = time.Now()
 	}
 	if p := info.RestartPinner; p != nil && info.Active {
 		if r.older == nil || r.older.PID != p.PID || r.older.Prepared != p.Prepared {
@@ -532,5 +540,25 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	if r.app.running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil
 	}
+	if r.relayRuns(ctx, info) {
+		return `waiting for the relay that runs; "walpost status" says how it is`, false, nil
+	}
 	return `waiting for a relay: "walpost run", or --offline, publishes what is missing before it streams`, false, nil
+}
+
+// betweenSessions is how long a relay that was seen is taken to run.
+const betweenSessions = 10 * time.Second
+
+// relayRuns says whether there is a relay, though none has the slot: it gives the slot back while it reads the table.
+func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
+	return time.Since(r.relayed) < betweenSessions || fetchLive(ctx, r.cfg.Admin.Listen, info) != nil
+}
+
+// inQuarantine is what the outcome says of events that wait there; empty: none do. A gap is closed also when Kafka has refused its events.
+func (r *recovering) inQuarantine(ctx context.Context) string {
+	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
+	if err != nil || q.Events == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`; but Kafka lacks %s in quarantine, which may be of the gap: "walpost status" names the command that mends each reason`, plural(int(q.Events), "event"))
 }

@@ -381,6 +381,8 @@ func holdReason(h *sink.Hold) string {
 	switch {
 	case h.Class == sink.Poison:
 		return "poison"
+	case h.Reason == sink.NotKept:
+		return "quarantine"
 	case h.Reason == sink.Throttled:
 		return "kafka_throttled"
 	case h.Class == sink.Passing:

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestI9QuarantineLost: events that wait in quarantine cannot be deleted by mistake. When the whole
@@ -110,5 +112,34 @@ func TestI10TablesDroppedWhileIdle(t *testing.T) {
 	r.await("no checkpoint", func(s admin.Status) bool { return s.Protection.Checkpoint != nil })
 	o.must("init")
 	r.await("the checkpoint again", func(s admin.Status) bool { return s.Protection.Checkpoint == nil })
+	r.stop()
+}
+
+// TestRecoverIntoQuarantine: the topic that is made anew refuses what the old one had. recover says where that is.
+func TestRecoverIntoQuarantine(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	name := o.topic("doc")
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: name, Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
+	r := o.start()
+	o.insertLarge("doc", "a", 1, 2_000_000)
+	r.awaitPublished(1)
+	o.awaitConfirmed()
+	r.stop()
+	testkit.DeleteTopic(t, o.brokers, name)
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: name, Partitions: 1})
+	testkit.Await(t, "the end of the old records", func() bool {
+		have, err := topic.Count(t.Context(), o.brokers, name)
+		return err == nil && have == 0
+	})
+	if _, stderr, code := o.run("recover"); code != 3 || !strings.Contains(stderr, "no relay has noted") {
+		t.Errorf("recover before the gap is noted: exit %d\n%s", code, stderr)
+	}
+	r = o.start()
+	o.wantGap(r, "kafka_lost")
+	out, stderr, _ := o.run("recover", "--wait", "1m")
+	if !strings.Contains(out, "1 event in quarantine") || strings.Contains(stderr, "waiting for a relay") {
+		t.Errorf("recover:\n%s%s", out, stderr)
+	}
 	r.stop()
 }
