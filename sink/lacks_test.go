@@ -16,6 +16,7 @@ func TestLacks(t *testing.T) {
 	var mended atomic.Bool
 	withoutLeader(c, &mended)
 	k, p := newRig(t, c, nil).Kafka, Partition{"t", 1}
+	defer k.CloseIdle()
 	_, err := k.Lacks(t.Context(), map[Partition]int64{p: 5})
 	if e, ok := errors.AsType[*DeliveryError](err); !ok || e.Partition != 1 || !strings.HasPrefix(e.Hint(), "start broker 7") {
 		t.Errorf("without a leader: %v", err)

@@ -185,10 +185,9 @@ func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) m
 }
 
 // Lacks looks once whether the partitions still reach up to their offsets, and gives one that does not; nil: all do. It is
-// for commands, and needs no Run. A DeliveryError names a partition that does not tell. What does not exist is left out,
+// for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. What does not exist is left out,
 // and so is what we have no right to.
 func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
-	defer k.disconnect()
 	ends, err := k.listOffsets(ctx, slices.Collect(maps.Keys(had)), latest)
 	if err != nil {
 		return nil, err

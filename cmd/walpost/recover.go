@@ -66,7 +66,10 @@ again before you say from when on rows are wanted: --from takes a time as
 --give-up closes a gap without publishing anything, and keeps the reason. Where several are
 open, --gap says which: each may have other events. Without --give-up, recover fills all
 gaps. But it asks for --gap where one is of another Kafka cluster, or of records that
-Kafka has lost: that can be meant so.`,
+Kafka has lost: that can be meant so.
+
+Where no gap is open, recover asks Kafka whether the partitions that were written still
+reach as far as they did. It exits with 3 while one does not tell, or lacks records.`,
 		Example: `  walpost recover --plan
   walpost recover
   walpost recover --gap 11

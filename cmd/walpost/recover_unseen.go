@@ -46,6 +46,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer kafka.CloseIdle()
 	ctx, cancel := context.WithTimeout(ctx, publishPatience)
 	defer cancel()
 	short, err := kafka.Lacks(ctx, had)
