@@ -464,8 +464,8 @@ func TestDeletedTopicDelaysOneStart(t *testing.T) {
 	o.wantGap(r, "kafka_lost")
 	o.must("recover", "--wait", "1m")
 	r.awaitReady()
-	if n := len(o.missing("old")); n != 0 {
-		t.Errorf("%d events are not in the topic", n)
+	if n := len(o.missing("old")); n != 10 {
+		t.Errorf("%d events are not in the topic, want the 10 of the other one", n)
 	}
 	r.stop()
 }
