@@ -52,17 +52,9 @@ func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) 
 	return unknown
 }
 
-// notDeleted notes that a topic is there: it may get records, which the next start has to wait for. From now on
-// it is compared with its offsets, as one that was made anew while we ran. The mutex is held.
+// notDeleted notes that a topic is there: it may get records, which the next start has to wait for. The mutex is held.
 func (k *Kafka) notDeleted(name string) {
-	i, was := slices.BinarySearch(k.deleted, name)
-	if !was {
-		return
-	}
-	k.deleted = slices.Concat(k.deleted[:i], k.deleted[i+1:])
-	for p, had := range k.recovery.Offsets {
-		if _, known := k.registered[p]; p.Topic == name && had > 0 && !known {
-			k.registered[p] = had
-		}
+	if i, was := slices.BinarySearch(k.deleted, name); was {
+		k.deleted = slices.Concat(k.deleted[:i], k.deleted[i+1:])
 	}
 }

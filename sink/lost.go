@@ -22,7 +22,6 @@ import (
 func (k *Kafka) forgetCluster() {
 	k.predecessorsWrote, k.lost, k.suspects, k.atStart, k.readEnds = false, nil, nil, nil, nil
 	clear(k.registered)
-	k.deleted = nil
 	k.namedCluster = "" // until the next look
 	for _, t := range k.topics {
 		t.epochs = nil

@@ -145,7 +145,12 @@ func (o *operator) fill(ctx context.Context) error {
 		return o.bench.servers.walpost(ctx, "recover", "--wait", o.bench.opt.patience.String())
 	}
 	err := recovered()
-	for err != nil && strings.Contains(err.Error(), "another gap was noted meanwhile") {
+	// Where the relay has closed the gap by itself, recover asks Kafka, which a fault may hide just then.
+	again := func(err error) bool {
+		return strings.Contains(err.Error(), "another gap was noted meanwhile") || strings.Contains(err.Error(), "it is not known yet whether")
+	}
+	for began := time.Now(); err != nil && again(err) && ctx.Err() == nil && time.Since(began) < 3*o.bench.opt.patience; {
+		pause(ctx, 100*time.Millisecond)
 		err = recovered()
 	}
 	if err == nil || !strings.Contains(err.Error(), "--give-up") {
