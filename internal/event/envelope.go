@@ -75,6 +75,8 @@ type Envelope struct {
 	plan *Plan
 	row  decoder.Change
 	seen [len(members)]bool
+	// decoded is the room for payload_base64. Large messages in a row share it, so that no two payloads are in memory.
+	decoded []byte
 }
 
 // NewEnvelope makes one.
@@ -125,6 +127,9 @@ const envelopeHint = `write {"event_id": …, "aggregate_type": …, "aggregate_
 // read makes the row of a message. Of one that has a fault it reads what it can.
 func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 	clear(e.seen[:])
+	if cap(e.decoded) > 2*len(c.Message.Content) {
+		e.decoded = nil
+	}
 	for i := range e.row.New {
 		e.row.New[i] = decoder.Value{Kind: decoder.Null}
 	}
@@ -197,7 +202,11 @@ func (e *Envelope) member(name, value []byte) *Reject {
 	if (m.kind == asBytes || m.kind == asJSON) && e.row.New[i].Kind != decoder.Null {
 		return refuse("there beside another form of the payload")
 	}
-	data, wrong := m.column(value)
+	column := m.column
+	if m.kind == asBytes {
+		column = e.fromBase64
+	}
+	data, wrong := column(value)
 	if wrong != "" {
 		return refuse(wrong)
 	}
@@ -207,7 +216,7 @@ func (e *Envelope) member(name, value []byte) *Reject {
 
 // column gives the text of the column that would hold the value.
 func (m *member) column(value []byte) (data []byte, wrong string) {
-	if len(value) > mostBesidePayload && m.kind != asJSON && m.kind != asBytes { // before anything is copied
+	if len(value) > mostBesidePayload && m.kind != asJSON { // before anything is copied
 		return nil, tooLarge(value)
 	}
 	switch m.kind {
@@ -215,13 +224,6 @@ func (m *member) column(value []byte) (data []byte, wrong string) {
 		return value, ""
 	case asHeaders:
 		return inOrder(value)
-	case asBytes:
-		if value[0] == '"' && bytes.IndexByte(value, '\\') >= 0 {
-			if data, ok := escapedBase64(value[1 : len(value)-1]); ok {
-				return data, ""
-			}
-			return nil, "not base64"
-		}
 	}
 	text, wrong := scalar(value)
 	if wrong != "" {
@@ -251,11 +253,6 @@ func (m *member) checked(text []byte) (data []byte, wrong string) {
 			return nil, fmt.Sprintf("not a whole number from 1 to %d", m.most)
 		}
 		return strconv.AppendInt(nil, n, 10), ""
-	case asBytes:
-		if data, err := base64.StdEncoding.AppendDecode([]byte{}, text); err == nil {
-			return data, ""
-		}
-		return nil, "not base64"
 	}
 	size := utf8.RuneCount(text)
 	if m.name == "aggregate_id" {
@@ -307,11 +304,32 @@ func scalar(value []byte) (text []byte, wrong string) {
 	return []byte(s), ""
 }
 
-// escapedBase64 decodes base64 from the inside of a valid JSON string. It does so piece by piece, so that there is no copy of the text.
-func escapedBase64(text []byte) (data []byte, ok bool) {
-	data = make([]byte, 0, base64.StdEncoding.DecodedLen(len(text)))
-	piece := make([]byte, 0, 1024) // a multiple of 4
+// fromBase64 gives the payload of a member payload_base64.
+func (e *Envelope) fromBase64(value []byte) (data []byte, wrong string) {
+	var text []byte
+	if value[0] == '"' {
+		text = value[1 : len(value)-1]
+	} else if text, wrong = scalar(value); wrong != "" {
+		return nil, wrong
+	}
+	if size := base64.StdEncoding.DecodedLen(len(text)); e.decoded == nil || cap(e.decoded) < size {
+		e.decoded = make([]byte, 0, size)
+	}
+	data, ok := appendBase64(e.decoded, text)
+	if !ok {
+		return nil, "not base64"
+	}
+	return data, ""
+}
+
+// appendBase64 decodes base64 from the inside of a valid JSON string. It resolves escapes piece by piece, so that there is no copy of the text.
+func appendBase64(data, text []byte) (_ []byte, ok bool) {
 	var err error
+	if bytes.IndexByte(text, '\\') < 0 {
+		data, err = base64.StdEncoding.AppendDecode(data, text)
+		return data, err == nil
+	}
+	piece := make([]byte, 0, 1024) // a multiple of 4
 	for i := 0; i < len(text); i++ {
 		c := text[i]
 		if c == '\\' {

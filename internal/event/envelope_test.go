@@ -156,7 +156,7 @@ func FuzzEscapedBase64(f *testing.F) {
 			return
 		}
 		want, err := base64.StdEncoding.DecodeString(s)
-		if got, ok := escapedBase64([]byte(text)); ok != (err == nil) || ok && (got == nil || !bytes.Equal(got, want)) {
+		if got, ok := appendBase64([]byte{}, []byte(text)); ok != (err == nil) || ok && (got == nil || !bytes.Equal(got, want)) {
 			t.Errorf("%q gives %q, %v; want %q, %v", text, got, ok, want, err)
 		}
 	})
