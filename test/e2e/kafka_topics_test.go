@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -445,6 +446,10 @@ func TestDeletedTopicDelaysOneStart(t *testing.T) {
 	o.awaitConfirmed()
 	r.stop()
 	testkit.DeleteTopic(t, o.brokers, o.topic("old"))
+	testkit.Await(t, "the broker to forget the topic", func() bool { // it learns of that later than the controller
+		names, err := topic.List(t.Context(), o.brokers)
+		return err == nil && !slices.Contains(names, o.topic("old"))
+	})
 	r = o.start()
 	testkit.Await(t, "the note for the next start", func() bool {
 		if s, _ := r.status(); value(s.Reason) == "kafka_unreachable" {
