@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -203,6 +204,14 @@ func (r *comparison) examine(ctx context.Context) error {
 			return err
 		}
 	}
+	// These were found in the order of the keys' hashes, which is another one in each process.
+	byHash := func(f *Finding) bool { return f.Kind == WrongPartition || f.Kind == OutOfOrder || f.Kind == Late }
+	slices.SortStableFunc(r.report.Findings, func(a, b Finding) int {
+		if a.Kind != b.Kind || !byHash(&a) {
+			return slices.Index(Kinds, a.Kind) - slices.Index(Kinds, b.Kind)
+		}
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
 	return nil
 }
 

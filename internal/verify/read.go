@@ -292,7 +292,7 @@ func (r *comparison) readForms(ctx context.Context) error {
 			return nil
 		}
 		r.forms = true
-		e := entry{id: retention.Hash([]byte(q.EventID)), at: uint64(q.ID), kind: uint32(source), topic: r.topic(q.Topic), key: hashOf(q.Key), value: hashOf(q.Value), flags: form}
+		e := entry{id: retention.Hash([]byte(q.EventID)), at: uint64(q.ID), kind: uint32(source), topic: r.topic(q.Topic), key: hashOf(q.Key), value: valueOf([]byte(q.EventID), q.Value), flags: form}
 		if q.Partition != sink.ByKey {
 			e.flags |= fixed
 		}
@@ -357,7 +357,7 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		return e
 	}
 	e.id, e.topic = retention.Hash(f.id), r.topic(f.Topic)
-	e.key, e.value, e.order = hashOf(f.Key), hashOf(f.Value), f.order
+	e.key, e.value, e.order = hashOf(f.Key), valueOf(f.id, f.Value), f.order
 	if !isUUID(f.id) { // a sequence may give it to another event, which says the same
 		e.slice = uint32(f.written.UnixMicro())
 	}
@@ -517,7 +517,7 @@ func (r *comparison) scanned(s *sink.Scanned, partition uint64, topic uint16) (e
 		return entry{}, false
 	}
 	e := entry{
-		id: retention.Hash(id), key: hashOf(s.Key), value: hashOf(s.Value), at: partition<<heapShift | uint64(s.Offset),
+		id: retention.Hash(id), key: hashOf(s.Key), value: valueOf(id, s.Value), at: partition<<heapShift | uint64(s.Offset),
 		slice: hour(retention.SliceOf(id)), topic: topic,
 	}
 	if r.within(s.Time) {

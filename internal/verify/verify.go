@@ -2,11 +2,11 @@ package verify
 
 import (
 	"context"
+	"hash/maphash"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -196,13 +196,19 @@ func (r *comparison) topic(name string) uint16 {
 	return n
 }
 
-// hashOf tells a missing value from an empty one.
+// seed is new in each process. So nobody who writes to a topic can choose bytes that have the hash of a row's.
+var seed = maphash.MakeSeed()
+
+// hashOf tells a missing value from an empty one. It is good for this process only.
 func hashOf(b []byte) uint64 {
 	if b == nil {
 		return 1
 	}
-	return xxhash.Sum64(b)
+	return maphash.Bytes(seed, b)
 }
+
+// valueOf is the hash of an event's value. It covers the id, too: the ledger's hash of an id has no secret, so another id can be made to have it.
+func valueOf(id, value []byte) uint64 { return hashOf(value) + hashOf(id)*0x9e3779b97f4a7c15 }
 
 func (r *comparison) idOf(rec *sink.Record) []byte {
 	if r.EventID != nil {

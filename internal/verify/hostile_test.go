@@ -1,0 +1,45 @@
+package verify_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/sink"
+)
+
+func record(id, key, value string) sink.Record {
+	return sink.Record{Topic: "order", Key: []byte(key), Value: []byte(value), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now()}
+}
+
+// TestForgedHash: whoever knows a hash function can make other bytes with the same hash.
+func TestForgedHash(t *testing.T) {
+	t.Parallel()
+	const id, otherID = "8f14e45f-ceea-467f-a0e6-8f14e45fceea", `{"amount":9897,"1%lTj~^{":7}`
+	const text, otherText = `{"amount": 1}`, `{"amount":9938,"5k-Zf57:":6}`
+	if xxhash.Sum64String(text) != xxhash.Sum64String(otherText) || retention.Hash([]byte(id)) != retention.Hash([]byte(otherID)) {
+		t.Fatal("the hashes differ")
+	}
+	opt, other := outbox(t)
+	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values ($1, 'order', $2::text, 'Created', $2::text::jsonb, now())`, id, text)
+	for name, tc := range map[string]struct {
+		rec  sink.Record
+		want map[verify.Kind]int64
+	}{
+		"right":   {record(id, text, text), nil},
+		"payload": {record(id, text, otherText), map[verify.Kind]int64{verify.Changed: 1}},
+		"key":     {record(id, otherText, text), map[verify.Kind]int64{verify.WrongKey: 1}},
+		"id":      {record(otherID, text, text), map[verify.Kind]int64{verify.Changed: 1}},
+	} {
+		opt.Kafka = holding{records: []sink.Record{tc.rec}}
+		report := compare(t, opt)
+		if diff := cmp.Diff(tc.want, report.Counts); diff != "" || report.Fingerprint != retention.Hash([]byte(id)) {
+			t.Errorf("%s: fingerprint %x (-want +got):\n%s", name, report.Fingerprint, diff)
+		}
+	}
+}
