@@ -16,8 +16,14 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// lookedUpAtOnce is how many records are looked up together.
-const lookedUpAtOnce = 10_000
+// So many records are looked up together, and so many bytes of their ids and keys.
+const (
+	lookedUpAtOnce = 10_000
+	bytesAtOnce    = 8 << 20
+)
+
+// longestNamed is how much of a record's key a finding keeps, and of an id that no table has.
+const longestNamed = 4096
 
 // longestRun is how much of a replay's name a finding keeps. walpost's own names are shorter.
 const longestRun = 64
@@ -232,7 +238,18 @@ func (r *comparison) placeOf(at uint64) (sink.Partition, int64) {
 }
 
 func (r *comparison) name(f *Finding, s *sink.Scanned) {
-	f.ID, f.Key, f.Time = string(r.idOf(&s.Record)), string(s.Key), s.Time
+	f.ID, f.Key, f.Time = string(r.idOf(&s.Record)), shortened(s.Key), s.Time
+	if year := f.Time.UTC().Year(); year < 0 || year > 9999 { // JSON has no such time
+		f.Time = time.Time{}
+	}
+}
+
+// shortened is a copy of at most longestNamed bytes.
+func shortened[T string | []byte](text T) string {
+	if len(text) > longestNamed {
+		return string(text[:longestNamed]) + "..."
+	}
+	return string(text)
 }
 
 // settleMissing tells what Kafka has removed from what never was there.
@@ -345,6 +362,7 @@ func (r *comparison) examineExtra(ctx context.Context) error {
 	var answer []sink.Scanned // of Kafka, from the last record on
 	var records []entry
 	var list []Finding
+	size := 0 // of the list
 	for n := int64(0); extra.peek() != nil; n++ {
 		e, err := extra.pop()
 		if err != nil {
@@ -369,11 +387,13 @@ func (r *comparison) examineExtra(ctx context.Context) error {
 			run := header(answer[0].Headers, sink.ReplayHeader)
 			f.Kind, f.Run = UnknownReplay, string(run[:min(len(run), longestRun)])
 		}
-		if records, list = append(records, e), append(list, f); len(list) == lookedUpAtOnce {
+		size += len(f.ID) + len(f.Key)
+		if records, list = append(records, e), append(list, f); len(list) == lookedUpAtOnce || size > bytesAtOnce {
 			if err := r.lookUp(ctx, records, list); err != nil {
 				return err
 			}
-			records, list = records[:0], list[:0]
+			clear(list)
+			records, list, size = records[:0], list[:0], 0
 			r.Show("records looked up", n+1, r.extra.count)
 		}
 	}
@@ -388,6 +408,10 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	ids := make([]string, len(list))
 	for i := range list {
 		ids[i] = list[i].ID
+	}
+	ids, err := pg.Holdable(ctx, r.Conn, ids) // whoever writes to the topic chooses them
+	if err != nil {
+		return err
 	}
 	known, err := r.Known(ctx, ids)
 	if err != nil {
@@ -417,6 +441,9 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	}
 	for i, f := range list {
 		e, at := &records[i], place{sink.Partition{Topic: f.Topic, Number: f.Partition}, f.Offset}
+		if !known[f.ID] && decided[f.ID] == nil {
+			f.ID = shortened(f.ID)
+		}
 		switch {
 		case e.flags&claimed != 0:
 			if !r.Shared || e.flags&copied != 0 || known[f.ID] { // else it may be a replay of others

@@ -1,14 +1,18 @@
 package verify_test
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/sink"
 )
@@ -41,5 +45,45 @@ func TestForgedHash(t *testing.T) {
 		if diff := cmp.Diff(tc.want, report.Counts); diff != "" || report.Fingerprint != retention.Hash([]byte(id)) {
 			t.Errorf("%s: fingerprint %x (-want +got):\n%s", name, report.Fingerprint, diff)
 		}
+	}
+}
+
+// TestIDsThatNoTableHolds: a record with such an id is a finding like any other without a row.
+func TestIDsThatNoTableHolds(t *testing.T) {
+	t.Parallel()
+	opt, own := oneEvent(t)
+	long := strings.Repeat("x", 9<<20)
+	far := own
+	far.Value, far.Time = []byte("[]"), time.UnixMilli(1<<60)
+	opt.Kafka = holding{records: []sink.Record{own, record("a\x00", "k", ""), record(long, long, ""), record("a\xff", "k", ""), far}}
+	report := compare(t, opt)
+	if diff := cmp.Diff(map[verify.Kind]int64{verify.Unknown: 3, verify.Changed: 1}, report.Counts); diff != "" {
+		t.Error(diff)
+	}
+	if text, err := json.Marshal(report.Findings); err != nil || len(text) > 20_000 {
+		t.Errorf("findings of %d bytes, %v", len(text), err)
+	}
+}
+
+// TestIDsInOtherEncodings: the ids that a query may name depend on the encoding of the database.
+func TestIDsInOtherEncodings(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	admin := testkit.Connect(t, dsn)
+	for encoding, want := range map[string][]string{"UTF8": {"a", "é", "€"}, "LATIN1": {"a", "é"}, "SQL_ASCII": {"a", "é", "€", "\xff"}} {
+		server, err := pg.ParseDSN(dsn)
+		must.OK(t, err)
+		server.Database = testkit.Unique("encoding")
+		testkit.ExecOn(t, admin, "create database "+pg.QuoteIdent(server.Database)+" template template0 locale 'C' encoding "+pg.QuoteLiteral(encoding))
+		conn, err := pg.Connect(t.Context(), server, "test")
+		must.OK(t, err)
+		held, err := pg.Holdable(t.Context(), conn, []string{"a", "a\x00", "é", "€", "\xff"})
+		must.OK(t, err)
+		if diff := cmp.Diff(want, held); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", encoding, diff)
+		}
+		testkit.ExecOn(t, conn, "select $1::text[]", held)
+		must.OK(t, conn.Close(t.Context()))
+		testkit.ExecOn(t, admin, "drop database "+pg.QuoteIdent(server.Database)+" with (force)")
 	}
 }

@@ -499,7 +499,7 @@ func (r *comparison) withoutID(s *sink.Scanned, topic uint16) {
 		return
 	}
 	if r.foreigners++; len(r.foreign) < r.Limit {
-		r.foreign = append(r.foreign, Finding{Kind: Unknown, Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Key: string(s.Key), Time: s.Time})
+		r.foreign = append(r.foreign, Finding{Kind: Unknown, Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Key: shortened(s.Key), Time: s.Time})
 	}
 }
 
