@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go/compress"
@@ -19,6 +20,7 @@ const (
 
 	recordTakes = 192 // what a record takes beside its bytes
 	headerTakes = 40
+	manyHeaders = 1024
 
 	// A message of the form before Kafka 0.11 has its length and its version where a batch has them.
 	oldCRC  = 12
@@ -90,6 +92,8 @@ type recordReader struct {
 	wants func(Producer) bool
 	// larger is how many records were skipped because their batch becomes too large.
 	larger int64
+	// bounded says that a batch is also too large by the memory that its records and headers take.
+	bounded bool
 }
 
 func (r *recordReader) begin(p Partition) {
@@ -173,7 +177,7 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 	count, codec := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&7)
 	plain, done, err := unpack(codec, b[batchHeader:])
 	defer done()
-	if errors.Is(err, errLarger) {
+	if errors.Is(err, errLarger) || err == nil && r.bounded && takesTooMuch(plain, int(count), codec) {
 		r.larger += int64(count)
 		return last, nil
 	}
@@ -212,6 +216,37 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 	return last, nil
 }
 
+// takesTooMuch says whether the records of a batch take more than mostUnpacked beside the answer. An empty header has two bytes there.
+func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
+	room := int64(mostUnpacked)
+	if codec != compress.None {
+		room -= int64(len(plain))
+	}
+	if int64(count)*recordTakes+int64(len(plain)/2)*headerTakes <= room {
+		return false // as nearly always
+	}
+	in := input{rest: plain}
+	for range count {
+		in.varint() // its length
+		in.bytes(1) // its attributes
+		in.varint() // its time
+		in.varint() // its offset
+		in.bytes(in.varint())
+		in.bytes(in.varint())
+		n := max(in.varint(), 0)
+		if in.short || n > int64(len(in.rest)) {
+			return false // the reader says what is wrong
+		}
+		if room -= recordTakes + n*headerTakes; room < 0 {
+			return true
+		}
+		for range 2 * n {
+			in.bytes(in.varint())
+		}
+	}
+	return false
+}
+
 func (r *recordReader) readHeaders(in *input) error {
 	n := in.varint()
 	if in.short || n > int64(len(in.rest)) {
@@ -221,6 +256,9 @@ func (r *recordReader) readHeaders(in *input) error {
 		return err
 	}
 	at := len(r.headers)
+	if more := int(n); more > manyHeaders { // or each step of their growth is garbage
+		r.headers, r.names = slices.Grow(r.headers, more), slices.Grow(r.names, max(more-len(r.names), 0))
+	}
 	for i := range int(max(n, 0)) {
 		name, value := in.bytes(in.varint()), in.bytes(in.varint())
 		if i == len(r.names) {

@@ -41,6 +41,8 @@ type Span struct {
 	Count int // of partitions that the topic has
 	// Larger is how many records were skipped, because they become too large when they are unpacked.
 	Larger int64
+	// Uncommitted is how many were left out, because their transaction was aborted, or had not ended.
+	Uncommitted int64
 }
 
 // At is where the record is.
@@ -61,6 +63,9 @@ const (
 	scanParallel = 2
 	scanBytes    = 256 << 10
 )
+
+// mostOpen is the memory for the records of a partition's open transactions. What has no room is read again if it is committed.
+const mostOpen = 8 << 20
 
 // Scan reads topics, and hands over their records, some at a time and each partition in its
 // order. What a transaction has not committed is left out. It is called from several goroutines,
@@ -90,7 +95,7 @@ func (k *Kafka) Scan(ctx context.Context, opt ScanOptions, each func([]Scanned) 
 func (k *Kafka) ScanAt(ctx context.Context, p Partition, offset int64) ([]Scanned, error) {
 	defer k.disconnect()
 	l := &topicReader{k: k}
-	r := &scanner{ledPartition: ledPartition{Partition: p, leader: -1}}
+	r := newScanner(p, -1, 0)
 	err := l.again(ctx, func(call context.Context) error {
 		r.begin()
 		_, err := k.fetch(call, &r.ledPartition, offset, func(w writer, rec *Scanned) error {
@@ -183,32 +188,104 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 
 func (s *scan) partition(ctx context.Context, p Partition, b bounds) error {
 	span := s.spans[p]
-	r := &scanner{ledPartition: ledPartition{Partition: p, leader: b.leader, most: scanBytes}, open: make(map[int64][]Scanned)}
+	r := newScanner(p, b.leader, scanBytes)
 	for from := b.First; from < b.Last; {
-		var next int64
-		err := s.again(ctx, func(call context.Context) (err error) {
-			r.begin()
-			next, err = s.k.fetch(call, &r.ledPartition, from, func(w writer, rec *Scanned) error {
-				if rec == nil || rec.Offset < b.Last {
-					r.see(w, rec, span.Count)
-				}
-				return nil
-			})
-			return err
-		})
+		next, err := s.answer(ctx, r, from, b.Last)
 		if err != nil {
 			return err
 		}
 		span.Larger += r.records.larger
-		list := r.settled()
-		if len(list) > 0 && span.First.IsZero() {
-			span.First = list[0].Time
-		}
-		if err := s.each(list); err != nil {
+		if err := s.settle(ctx, r, b.Last); err != nil {
 			return err
 		}
 		s.progress(min(next, b.Last) - from)
 		from = next
+	}
+	for _, t := range r.open {
+		span.Uncommitted += t.count
+	}
+	return nil
+}
+
+// answer lets the scanner see what one answer has: the records below end, and the ends of transactions.
+func (s *scan) answer(ctx context.Context, r *scanner, from, end int64) (next int64, err error) {
+	partitions := s.spans[r.Partition].Count
+	err = s.again(ctx, func(call context.Context) (err error) {
+		r.begin()
+		next, err = s.k.fetch(call, &r.ledPartition, from, func(w writer, rec *Scanned) error {
+			if rec == nil || rec.Offset < end {
+				r.see(w, rec, partitions)
+			}
+			return nil
+		})
+		return err
+	})
+	return next, err
+}
+
+func (s *scan) handOver(p Partition, list []Scanned) error {
+	if span := s.spans[p]; len(list) > 0 && span.First.IsZero() {
+		span.First = list[0].Time
+	}
+	return s.each(list)
+}
+
+// settle hands over the records of an answer that are committed, and those of before that are now.
+func (s *scan) settle(ctx context.Context, r *scanner, end int64) error {
+	if !slices.ContainsFunc(r.writers, func(w writer) bool { return w.transactional }) {
+		return s.handOver(r.Partition, r.list)
+	}
+	var list []Scanned
+	for i, w := range r.writers {
+		if !w.transactional {
+			list = append(list, r.list[i])
+			continue
+		}
+		if w.marker == noMarker {
+			r.hold(w.ID, &r.list[i])
+			continue
+		}
+		t := r.open[w.ID]
+		if t == nil {
+			continue
+		}
+		delete(r.open, w.ID)
+		r.held -= t.takes
+		switch {
+		case w.marker == aborted:
+			s.spans[r.Partition].Uncommitted += t.count
+		case !t.dropped:
+			list = append(list, t.records...)
+		default:
+			if err := s.handOver(r.Partition, list); err != nil {
+				return err
+			}
+			list = nil
+			if err := s.readAgain(ctx, r, w.ID, t.first, min(w.offset, end)); err != nil {
+				return err
+			}
+		}
+	}
+	return s.handOver(r.Partition, list)
+}
+
+// readAgain hands over the records of a producer's committed transaction, which lies between these offsets.
+func (s *scan) readAgain(ctx context.Context, of *scanner, producer, from, end int64) (err error) {
+	r := newScanner(of.Partition, of.leader, scanBytes)
+	r.records.wants = func(p Producer) bool { return p.ID == producer }
+	for from < end {
+		if from, err = s.answer(ctx, r, from, end); err != nil {
+			return err
+		}
+		list := r.list[:0]
+		for i, w := range r.writers {
+			if w.transactional && w.marker == noMarker {
+				list = append(list, r.list[i])
+			}
+		}
+		if err := s.handOver(r.Partition, list); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -226,7 +303,20 @@ type scanner struct {
 	ledPartition
 	list    []Scanned
 	writers []writer
-	open    map[int64][]Scanned // of transactions that have not ended, by producer id
+	open    map[int64]*openTransaction // by producer id
+	held    int                        // memory that their records take
+}
+
+func newScanner(p Partition, leader, most int32) *scanner {
+	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: recordReader{bounded: true}}, open: make(map[int64]*openTransaction)}
+}
+
+// openTransaction is one that has not ended.
+type openTransaction struct {
+	first, count int64 // offset of its first record, and how many it has
+	records      []Scanned
+	takes        int  // memory
+	dropped      bool // there was no room for its records
 }
 
 // begin forgets what an answer that broke off has brought.
@@ -242,28 +332,24 @@ func (r *scanner) see(w writer, rec *Scanned, partitions int) {
 	r.list = append(r.list, *rec)
 }
 
-// settled are the records of an answer that are committed, and those of before that are now.
-func (r *scanner) settled() []Scanned {
-	plain := true
-	for i := range r.writers {
-		plain = plain && !r.writers[i].transactional
+// hold keeps a record until its transaction ends. Where there is no room, it keeps none of this transaction.
+func (r *scanner) hold(producer int64, s *Scanned) {
+	t := r.open[producer]
+	if t == nil {
+		t = &openTransaction{first: s.Offset}
+		r.open[producer] = t
 	}
-	if plain {
-		return r.list
+	if t.count++; t.dropped {
+		return
 	}
-	var list []Scanned
-	for i, w := range r.writers {
-		switch s := r.list[i]; {
-		case w.marker == committed:
-			list = append(list, r.open[w.ID]...)
-			delete(r.open, w.ID)
-		case w.marker == aborted:
-			delete(r.open, w.ID)
-		case w.transactional:
-			r.open[w.ID] = append(r.open[w.ID], *s.clone())
-		default:
-			list = append(list, s)
-		}
+	takes := recordTakes + len(s.Key) + len(s.Value)
+	for _, h := range s.Headers {
+		takes += headerTakes + len(h.Name) + len(h.Value)
 	}
-	return list
+	if r.held+takes > mostOpen {
+		r.held -= t.takes
+		t.records, t.takes, t.dropped = nil, 0, true
+		return
+	}
+	t.records, t.takes, r.held = append(t.records, *s.clone()), t.takes+takes, r.held+takes
 }

@@ -482,6 +482,9 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		if span.Larger > 0 {
 			r.report.Other["records that become too large when they are unpacked"] += span.Larger
 		}
+		if span.Uncommitted > 0 {
+			r.report.Other["records of aborted or open transactions of Kafka"] += span.Uncommitted
+		}
 	}
 	return spans, r.records.finish()
 }

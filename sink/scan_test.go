@@ -1,0 +1,84 @@
+package sink
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"github.com/segmentio/kafka-go/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// scanBatches scans a partition that has these batches, each with one record. An answer has so many of them.
+func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64, span *Span) {
+	t.Helper()
+	c, r := withHours(t)
+	for i, b := range batches {
+		binary.BigEndian.PutUint64(b, uint64(i))
+	}
+	c.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		from := int(req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset)
+		p := kmsg.NewFetchResponseTopicPartition()
+		p.HighWatermark, p.RecordBatches = int64(len(batches)), slices.Concat(batches[from:min(from+inAnswer, len(batches))]...)
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: "a", Partitions: []kmsg.FetchResponseTopicPartition{p}}}
+		return resp, nil, true
+	})
+	p, span := Partition{"a", 0}, &Span{Count: 1}
+	s := &scan{topicReader: topicReader{k: r.Kafka}, spans: map[Partition]*Span{p: span}, each: func(list []Scanned) error {
+		for i := range list {
+			offsets = append(offsets, list[i].Offset)
+		}
+		return nil
+	}}
+	must.OK(t, s.partition(r.ctx, p, bounds{Last: int64(len(batches)), leader: -1}))
+	return offsets, span
+}
+
+// TestHeadersThatBecomeLarge: an empty header has two bytes, and takes forty. A scan skips such a batch, and counts it.
+func TestHeadersThatBecomeLarge(t *testing.T) {
+	t.Parallel()
+	with := func(codec protocol.Attributes, headers int) []byte {
+		return recordSet(t, 2, codec, protocol.Record{Headers: make([]protocol.Header, headers)})
+	}
+	many := mostUnpacked/headerTakes + 1
+	large := recordSet(t, 2, protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, 4<<20)), Headers: make([]protocol.Header, 8192)})
+	offsets, span := scanBatches(t, [][]byte{with(protocol.Zstd, many), large, with(0, many), with(0, 1)}, 4)
+	if !slices.Equal(offsets, []int64{1, 3}) || span.Larger != 2 {
+		t.Errorf("offsets %d, and %d skipped", offsets, span.Larger)
+	}
+}
+
+// TestLargeTransactions: a scan does not keep them. It gives each committed record once, and counts the others.
+func TestLargeTransactions(t *testing.T) {
+	t.Parallel()
+	of := func(producer uint64, b []byte) []byte {
+		binary.BigEndian.PutUint64(b[batchProducer:], producer)
+		return signed(b)
+	}
+	record := func(producer uint64, size int) []byte {
+		return of(producer, recordSet(t, 2, protocol.Transactional|protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}))
+	}
+	end := func(producer uint64, commit byte) []byte {
+		return of(producer, recordSet(t, 2, protocol.Transactional|protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, commit})}))
+	}
+	batches := [][]byte{
+		record(1, 1), record(2, mostOpen), record(1, mostOpen), recordSet(t, 2, 0, protocol.Record{}), record(3, 1), record(1, 1), // 0 to 5
+		end(2, 0), end(1, 1), record(1, 1), end(3, 1), end(1, 0), record(4, 1),
+	}
+	for _, inAnswer := range []int{1, len(batches)} {
+		if offsets, span := scanBatches(t, batches, inAnswer); !slices.Equal(offsets, []int64{3, 0, 2, 5, 4}) || span.Uncommitted != 3 {
+			t.Errorf("%d batches in an answer: offsets %d, and %d left out", inAnswer, offsets, span.Uncommitted)
+		}
+	}
+	r := newScanner(Partition{}, -1, 0)
+	for producer := range int64(4) {
+		r.hold(producer, &Scanned{Record: Record{Value: make([]byte, mostOpen/2)}})
+	}
+	if r.held > mostOpen || len(r.open[0].records) != 1 || r.open[1].records != nil {
+		t.Errorf("%d bytes are kept", r.held)
+	}
+}
