@@ -469,6 +469,9 @@ func verified(r *verify.Report, gap bool) string {
 			fmt.Fprintf(&b, " but for %s in %s aggregates, which were published later, behind newer ones", thousands(late), thousands(r.LateAggregates))
 		}
 	}
+	if len(r.Apart) > 0 {
+		b.WriteString("; the order was compared only within each table, not between the events of " + oneLine(strings.Join(r.Apart, " and ")))
+	}
 	for _, s := range r.Settled {
 		text := map[string]string{
 			"quarantined": "are in quarantine", "discarded": "were discarded", "replaced": "were published in another form", "expired": "are older than what their topics keep",
@@ -502,6 +505,9 @@ func verified(r *verify.Report, gap bool) string {
 	}
 	if r.Uncompared > 0 {
 		fmt.Fprintf(&b, "; %s more records are of another time, as their ids tell, and their rows are deleted", thousands(r.Uncompared))
+	}
+	if r.Orderless > 0 {
+		fmt.Fprintf(&b, "; the order of %s events was not compared, because nothing tells it", thousands(r.Orderless))
 	}
 	for _, what := range slices.Sorted(maps.Keys(r.Other)) {
 		fmt.Fprintf(&b, "; %s %s were not compared", thousands(r.Other[what]), what)

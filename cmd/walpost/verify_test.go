@@ -73,3 +73,14 @@ func TestI9VerifyBesideALostSlot(t *testing.T) {
 		}
 	}
 }
+
+// TestSentenceSaysWhatWasNotCompared: "in order" does not stand alone where some order was not looked at.
+func TestSentenceSaysWhatWasNotCompared(t *testing.T) {
+	t.Parallel()
+	text := verified(&verify.Report{Events: 7, Apart: []string{"public.old", "public.new"}, Orderless: 2}, false)
+	for _, want := range []string{"not between the events of public.old and public.new", "the order of 2 events was not compared"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in: %s", want, text)
+		}
+	}
+}

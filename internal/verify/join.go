@@ -36,6 +36,11 @@ func (r *comparison) compare(ctx context.Context) error {
 		r.beyond, r.sought = r.beyond[1:], wantedEvents{}
 		r.begin()
 	}
+	for i, apart := range r.apart {
+		if apart {
+			r.report.Apart = append(r.report.Apart, r.Tables[i].Table.String())
+		}
+	}
 	r.rows.close()
 	r.records.close()
 	return r.aggregates.finish()
@@ -330,15 +335,33 @@ func (r *comparison) compared(row, rec *entry) error {
 	case row.flags&changed != 0:
 		r.doubt("", row, rec)
 	}
-	if row.flags&ordered == 0 || rec.flags&keyed == 0 {
-		return nil
-	}
 	// Each table counts by itself.
 	table := r.heaps[row.at>>heapShift].table
+	if len(r.Tables) > 1 {
+		r.noteTable(rec.topic, table)
+	}
+	if row.flags&ordered == 0 || rec.flags&keyed == 0 {
+		if row.flags&inside != 0 {
+			r.report.Orderless++
+		}
+		return nil
+	}
 	return r.aggregates.add(entry{
 		id: row.id, key: keyIn(rec.key, rec.topic, table), order: row.order, at: rec.at, gap: rec.gap, kind: uint32(table) + 1,
 		flags: row.flags&(inside|fixed) | rec.flags&(home|replay),
 	})
+}
+
+// noteTable notes that a topic has an event of a table, and which tables share a topic.
+func (r *comparison) noteTable(topic uint16, table int) {
+	for len(r.firstTable) <= int(topic) {
+		r.firstTable = append(r.firstTable, -1)
+	}
+	if first := r.firstTable[topic]; first < 0 {
+		r.firstTable[topic] = table
+	} else if first != table {
+		r.apart[first], r.apart[table] = true, true
+	}
 }
 
 // keyIn tells the keys of topics and tables apart.
@@ -365,6 +388,7 @@ func (r *comparison) withoutRow(rec *entry) error {
 		return r.extra.add(*rec)
 	}
 	if rec.flags&ordered == 0 || rec.flags&keyed == 0 {
+		r.report.Orderless++
 		return nil
 	}
 	return r.aggregates.add(entry{

@@ -116,6 +116,10 @@ type Report struct {
 	Replayed   int64
 	// Mended are wrong records that are still in the topics, and for which a replay has published a right copy.
 	Mended int64
+	// Apart are tables that share a topic. The order between events of different tables is not compared.
+	Apart []string
+	// Orderless are events in Kafka whose order is not compared: nothing tells it, or they have no key.
+	Orderless int64
 	// Trusted are the replays that count because the operator says so.
 	Trusted []string
 	Settled []Settled

@@ -123,6 +123,9 @@ type comparison struct {
 	alone  []lonely                  // see settleAlone
 	again  map[int]bool              // see begunAgain
 
+	firstTable []int  // of which each topic has an event, by the topic's number; -1: none
+	apart      []bool // by the tables' numbers: see Report.Apart
+
 	oneByOne bool // a row cannot be read with the others
 	forms    bool // there are entries of that kind
 
@@ -171,7 +174,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 
 // begin forgets what was compared.
 func (r *comparison) begin() {
-	r.untold = nil
+	r.untold, r.firstTable, r.apart = nil, nil, make([]bool, len(r.Tables))
 	for _, s := range []*sorter{r.aggregates, r.extra} {
 		if s != nil {
 			s.close()

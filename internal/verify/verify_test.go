@@ -355,3 +355,26 @@ func TestDiscardedAndDeleted(t *testing.T) {
 		}
 	}
 }
+
+// TestOrderThatIsNotCompared: the report names tables that share a topic, and counts events of which nothing tells the order.
+func TestOrderThatIsNotCompared(t *testing.T) {
+	t.Parallel()
+	opt, own := oneEvent(t)
+	opt.Kafka = holding{records: []sink.Record{own}}
+	writer := testkit.Connect(t, opt.Conn.Config().ConnString())
+	testkit.ExecOn(t, writer, `create table archive as select * from outbox_events limit 0`) // it has no sequence
+	testkit.ExecOn(t, writer, `alter table archive alter created_at set default now()`)
+	archive, err := slot.FindTable(t.Context(), writer, slot.Table{Schema: "public", Name: "archive"})
+	must.OK(t, err)
+	opt.Were, opt.Tables, opt.Whole = map[uint32]slot.Table{archive.OID: opt.Tables[0].Table}, append(opt.Tables, archive), true
+	if report := compare(t, opt); report.Apart != nil || report.Orderless != 0 {
+		t.Errorf("with events of one table: %+v", report)
+	}
+	id := uuid.NewString()
+	testkit.ExecOn(t, writer, `insert into archive (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values ($1, 'order', 'a', 'Created', '{}', now())`, id)
+	opt.Kafka = holding{records: []sink.Record{own, record(id, "a", "{}")}}
+	report := compare(t, opt)
+	if diff := cmp.Diff([]string{"public.outbox_events", "public.archive"}, report.Apart); diff != "" || report.Orderless != 1 || report.Wrong() {
+		t.Errorf("%+v (-want +got):\n%s", report, diff)
+	}
+}
