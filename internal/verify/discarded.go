@@ -6,18 +6,19 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
 )
 
 // Of an event that was refused more than once, the newest decision counts.
 const resolvedSQL = `
-select event_id, coalesce(resolved_by, ''), coalesce(resolved_because, '') from (
+select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, '') from (
   select distinct on (source_table, event_id) * from walpost.quarantine where slot = $1 and event_id <> '' order by source_table, event_id, id desc) q
  where `
 
 // resolved is what was decided on an event in quarantine.
-type resolved struct{ ID, By, Reason string }
+type resolved struct{ ID, State, By, Reason string }
 
 // resolvedAndDeleted gives the decisions that where selects and whose events have no row, by their lines of the ledger.
 // Only the lines count that are wanted.
@@ -65,25 +66,41 @@ func (r *comparison) nameDecided(ctx context.Context) error {
 	return err
 }
 
-// explainDiscarded is for events that an operator has discarded: no topic has them, and the ledger counts their rows if
-// cleanup has deleted them. Another program may have, so they count only where they explain a line of the ledger.
+// explainDiscarded is for events that an operator has discarded, or that wait in quarantine, as after a discard was taken back. No topic
+// has them, and the ledger counts their rows if cleanup has deleted them. Another program may have, so they count only where they
+// explain a line of the ledger.
 func (r *comparison) explainDiscarded(ctx context.Context) error {
-	gone, err := r.resolvedAndDeleted(ctx, `state = 'discarded'`, (*balance).short)
+	gone, err := r.resolvedAndDeleted(ctx, `state <> 'published'`, (*balance).short)
 	if err != nil {
 		return err
 	}
+	waits := func(d resolved) bool { return d.State != string(checkpoint.StateDiscarded) }
 	for b, of := range gone {
-		found := b.found
-		for _, d := range of {
-			count(&b.found, &entry{id: retention.Hash([]byte(d.ID))})
-		}
-		if !b.even() && !b.evenWith(&b.copies) {
-			b.found = found
-			continue
+		if !b.explainedBy(of) {
+			if of = slices.DeleteFunc(of, waits); !b.explainedBy(of) {
+				continue
+			}
 		}
 		for _, d := range of {
-			r.report.settle("discarded", d.By, d.Reason)
+			if waits(d) {
+				r.report.settle("quarantined", "", "")
+			} else {
+				r.report.settle("discarded", d.By, d.Reason)
+			}
 		}
 	}
 	return nil
+}
+
+// explainedBy counts the events as found, if the line is even with them.
+func (b *balance) explainedBy(events []resolved) bool {
+	found := b.found
+	for _, d := range events {
+		count(&b.found, &entry{id: retention.Hash([]byte(d.ID))})
+	}
+	if b.even() || b.evenWith(&b.copies) {
+		return true
+	}
+	b.found = found
+	return false
 }

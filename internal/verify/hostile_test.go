@@ -1,7 +1,9 @@
 package verify_test
 
 import (
+	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,5 +87,29 @@ func TestIDsInOtherEncodings(t *testing.T) {
 		testkit.ExecOn(t, conn, "select $1::text[]", held)
 		must.OK(t, conn.Close(t.Context()))
 		testkit.ExecOn(t, admin, "drop database "+pg.QuoteIdent(server.Database)+" with (force)")
+	}
+}
+
+// decoyed is a Kafka that ends a scan as a broker does: before the first record that has the time To, or a later one.
+type decoyed struct{ holding }
+
+func (d decoyed) Scan(ctx context.Context, opt sink.ScanOptions, each func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+	if end := slices.IndexFunc(d.records, func(r sink.Record) bool { return !opt.To.IsZero() && !r.Time.Before(opt.To) }); end >= 0 {
+		d.records = d.records[:end]
+	}
+	_, err := d.holding.Scan(ctx, opt, each)
+	return map[sink.Partition]*sink.Span{{Topic: "order"}: {Count: 1, Uncommitted: 2}}, err
+}
+
+// TestForgeryBehindTheFuture: a record from the future hides none of a window that ends now. Those of aborted transactions are counted.
+func TestForgeryBehindTheFuture(t *testing.T) {
+	t.Parallel()
+	opt, own := oneEvent(t)
+	forged := own
+	forged.Value = []byte("[]")
+	opt.Kafka = decoyed{holding{records: []sink.Record{own, {Topic: "order", Time: own.Time.Add(5 * time.Hour)}, forged}}}
+	opt.To, opt.Margin = time.Now(), time.Hour
+	if report := compare(t, opt); report.Counts[verify.Changed] != 1 || report.Other["records of aborted or open transactions of Kafka"] != 2 {
+		t.Errorf("%+v", report)
 	}
 }

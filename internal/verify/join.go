@@ -17,9 +17,6 @@ const examineAtOnce = 1000
 // the relay may have taken longer than the margin, or a clock was wrong. So they are read after the
 // window, and then before it, and all is compared again.
 func (r *comparison) compare(ctx context.Context) error {
-	if r.Timed && !r.To.IsZero() {
-		r.beyond = append(r.beyond, sink.ScanOptions{From: r.To.Add(r.Margin)})
-	}
 	if r.Timed && !r.From.IsZero() {
 		r.beyond = append(r.beyond, sink.ScanOptions{To: r.recordsFrom()})
 	}

@@ -397,8 +397,9 @@ func (r *comparison) readRecords(ctx context.Context) (err error) {
 	if r.Timed && !r.From.IsZero() {
 		scan.From = r.recordsFrom()
 	}
-	if r.Timed && !r.To.IsZero() {
-		scan.To = r.To.Add(r.Margin)
+	// The first record with a later time ends the reading, and its writer chooses that time. So a time in the future ends none.
+	if end := r.To.Add(r.Margin); r.Timed && !r.To.IsZero() && end.Before(time.Now()) {
+		scan.To, r.beyond = end, append(r.beyond, sink.ScanOptions{From: end})
 	}
 	r.spans, err = r.scan(ctx, scan, func(*entry) bool { return true })
 	r.noteCut(r.spans)
