@@ -58,3 +58,18 @@ func (k *Kafka) notDeleted(name string) {
 		k.deleted = slices.Concat(k.deleted[:i], k.deleted[i+1:])
 	}
 }
+
+// missing is Status.Missing. The mutex is held.
+func (k *Kafka) missing() []string {
+	if k.topicHolds == 0 {
+		return k.deleted
+	}
+	names, unknown := slices.Clone(k.deleted), verdictOf(kafka.UnknownTopicOrPartition).reason
+	for _, t := range k.topics {
+		if t.hold != nil && t.hold.Reason == unknown && len(t.lanes) > 0 { // an invented topic has no lanes
+			names = append(names, t.name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

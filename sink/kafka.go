@@ -394,6 +394,7 @@ func (k *Kafka) Status() Status {
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
 		Deleted:            k.deleted,
+		Missing:            k.missing(),
 	}
 	if err := k.moved(); err != nil {
 		s.Moved = err

@@ -124,6 +124,8 @@ type Status struct {
 	Protection         Protection
 	// Deleted are topics that predecessors have written, and that the cluster has not known since the start. They are sorted.
 	Deleted []string
+	// Missing are these, and the topics that this process has seen and that the cluster does not know now. No record has to wait for them.
+	Missing []string
 	// ClockAhead is this machine's clock minus that of a broker which has refused the time of a
 	// record in the last hour. Nil: none has.
 	ClockAhead *time.Duration

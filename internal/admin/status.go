@@ -47,6 +47,7 @@ type Status struct {
 	Maintenance   *Maintenance      `json:"maintenance"`
 	Cleanup       *Trouble          `json:"cleanup_failed"` // published rows have not been deleted for long, or get no marks
 	CleanupWaits  *string           `json:"cleanup_waits"`  // why no row may be deleted at the moment, where the database cannot tell
+	MissingTopics []string          `json:"missing_topics"` // Kafka had them, and does not know them now
 	ClockSkew     *float64          `json:"clock_skew_seconds"`
 	Clock         *Trouble          `json:"clock_wrong"`    // a broker has refused the time of events
 	Headers       *Trouble          `json:"headers_absent"` // events lack headers, because their columns are gone
@@ -225,7 +226,7 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 		},
 		PublicationOK: s.PublicationOK, PolledAt: instant(s.SlotAt),
 		LastServerMessage: instant(s.LastServerMessage), LastKafkaContact: instant(s.Sink.LastContact),
-		KafkaCluster: text(s.Sink.Cluster), CleanupWaits: text(s.CleanupWaits),
+		KafkaCluster: text(s.Sink.Cluster), CleanupWaits: text(s.CleanupWaits), MissingTopics: append([]string{}, s.Sink.Missing...),
 	}
 	if c := s.Cursor; c != nil {
 		out.Cursor = &Cursor{c.Outbox, c.Held, c.LeaseUntil.UTC(), c.Windows}

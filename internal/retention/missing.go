@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // TopicMissing is the reason for which events wait when Kafka does not know their topic.
@@ -15,7 +16,7 @@ const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
 
 // Live is what a running relay knows, and the database does not.
 type Live struct {
-	// Missing are the topics that Kafka does not know, and whose events wait in the relay, not yet in quarantine.
+	// Missing are the topics that Kafka does not know: it had them before, or their events wait in the relay.
 	Missing []string
 	// Waits says why no row may be deleted at the moment; empty: the relay knows no reason.
 	Waits string
@@ -56,7 +57,8 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 		return true, nil
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
-	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table. `+
-		`If it was deleted on purpose, cleanup goes on when no event waits for it: "walpost quarantine list%[1]s" shows them, to be discarded or moved to another topic`, of)
+	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table; `+
+		`if no gap shows, restart the relay. If it was deleted on purpose, let walpost forget that it had records: delete from walpost.checkpoint_offset where slot = %s and topic = %s`,
+		of, pg.QuoteLiteral(name), pg.QuoteLiteral(topic))
 	return true, nil
 }

@@ -67,6 +67,7 @@ func LiveOf(s *admin.Status) (live retention.Live) {
 	if s == nil {
 		return live
 	}
+	live.Missing = append(live.Missing, s.MissingTopics...)
 	for _, h := range s.Holds {
 		if h.Reason == retention.TopicMissing && h.Topic != nil {
 			live.Missing = append(live.Missing, *h.Topic)

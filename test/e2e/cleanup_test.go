@@ -169,6 +169,37 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	r.stop()
 }
 
+// TestI9CleanupOfATopicWithoutEvents: no event waits for the deleted topic. The rows stay, until an operator says that it was deleted on purpose.
+func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	o.insertOld("order", 1, 10, 3)
+	r := o.start("--poll-interval", "1s", "--quarantine-topic-missing-after", "1s")
+	o.awaitDeletable(10)
+	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
+	testkit.Await(t, "an event in quarantine", func() bool { // the broker may still take the first ones
+		o.insertMany("order", 11, 1, 1)
+		return query[bool](o, `select exists (select from walpost.quarantine)`)
+	})
+	o.awaitConfirmed()
+	o.exec(`update walpost.quarantine set state = 'discarded', resolved_at = now()`)
+	cleanup := []string{"cleanup", "--retention-published", "24h", "--admin-listen", r.Admin()}
+	before := o.rows()
+	_, stderr, code := o.run(cleanup...)
+	_, hint, found := strings.Cut(stderr, "forget that it had records: ")
+	if code != 3 || !found || o.rows() != before {
+		t.Fatalf("exit %d, and %d of %d rows are left\n%s", code, o.rows(), before, stderr)
+	}
+	o.exec(hint)
+	o.must(cleanup...)
+	if left := o.rows(); left != before-10 {
+		t.Errorf("%d of %d rows are left, want ten fewer", left, before)
+	}
+	r.stop()
+}
+
 // TestI9CleanupWhileTheRelayRecovers: a topic is made again while no relay runs. From the start of the next one until it has noted
 // the gap, neither its own cleanup nor the command deletes a row.
 func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {
