@@ -46,6 +46,8 @@ type Gap struct {
 	// Younger are names that a table has which is none of Tables, and did not take the name from
 	// one of them: others may have had it in between, and are gone.
 	Younger []string
+	// Others are tables that may have had the name of an outbox table, and that walpost does not read. See namesakesSQL.
+	Others []string
 	// Recent are transactions whose events were published last before the gap was noted, and rows
 	// up to which everything was: see Checkpoint.Recent.
 	Recent []string
@@ -375,7 +377,7 @@ const youngerSQL = `
 
 // openGaps also gives the partitions that were first written since: all that is in them
 // from then on may come from the table again.
-const openGaps = `
+var openGaps = `
 select id, slot, from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, detail, coalesce(published_before::text, ''), noted_at,
        requested_at is not null, problem, coalesce((to_jsonb(g) ->> 'rows_read')::bigint, 0), (to_jsonb(g) ->> 'deleted')::bigint,
        coalesce(to_jsonb(g) ->> 'counted_in', ''), coalesce((to_jsonb(g) ->> 'deletes')::boolean, true), coalesce((to_jsonb(g) ->> 'dropped')::boolean, true), recent,
@@ -387,7 +389,7 @@ select id, slot, from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, detail, 
        array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t where t not like '0 %'),
        array(select substr(t, 3) from unnest(tables) t where t like '0 %'),
        array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t
-              where t ~ '^[1-9][0-9]* ' and not exists (select from pg_class where oid::text = split_part(t, ' ', 1))),` + youngerSQL + `
+              where t ~ '^[1-9][0-9]* ' and not exists (select from pg_class where oid::text = split_part(t, ' ', 1))),` + youngerSQL + `,` + namesakesSQL + `
   from walpost.gap g where slot = $1 and closed_at is null order by id`
 
 const requestRefill = `
@@ -588,7 +590,7 @@ func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
 		var from, to string
 		var offsets []offsetOf
 		if err = row.Scan(&g.ID, &g.Slot, &from, &to, &g.Reason, &g.Detail, &g.PublishedBefore, &g.NotedAt,
-			&g.Requested, &g.Problem, &g.Read, &g.Deleted, &g.CountedIn, &g.Deletes, &g.PartitionsDropped, &g.Recent, &offsets, &g.Copied, &g.Entries, &g.Tables, &g.Replaced, &g.Dropped, &g.Younger); err != nil {
+			&g.Requested, &g.Problem, &g.Read, &g.Deleted, &g.CountedIn, &g.Deletes, &g.PartitionsDropped, &g.Recent, &offsets, &g.Copied, &g.Entries, &g.Tables, &g.Replaced, &g.Dropped, &g.Younger, &g.Others); err != nil {
 			return g, err
 		}
 		if err = g.takeEntries(); err != nil {

@@ -7,7 +7,24 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/pg"
 )
+
+// namesakesSQL finds, for a gap g of a swap, the tables with the columns of one of its tables that got their name since it began: a row
+// type is rewritten with the name. Those that a relay has read are left out.
+var namesakesSQL = `
+       array(select format('%I.%I', n.nspname, c.relname) from pg_class c join pg_namespace n on n.oid = c.relnamespace
+              where (g.slot like '%.%' and g.reason = 'publication_changed' or exists (select from unnest(g.tables) t where t like '0 %'))
+                and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
+                and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
+                and not exists (select from unnest(g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)) t where split_part(t, ' ', 1) = c.oid::text)
+                and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("split_part(t, ' ', 1)::oid") + ` from unnest(g.tables) t where t ~ '^[1-9][0-9]* ')
+              order by c.oid)`
+
+func columnsOf(oid string) string {
+	return `array(select attname from pg_attribute where attrelid = ` + oid + ` and attnum > 0 and not attisdropped order by attname)`
+}
 
 // polledHint is how an operator fills a gap of a relay that polls.
 func (g Gap) polledHint() string {
@@ -44,6 +61,8 @@ func (g Gap) check() string {
 	switch {
 	case len(g.Replaced) > 0:
 		return "No command of walpost reads the other table that had the name: copy its rows into the outbox, without the columns that the server fills. If it is gone, " + compare
+	case len(g.Others) > 0:
+		return "No command of walpost reads " + strings.Join(g.Others, ", ") + ": if events were written there, copy the rows into the outbox, without the columns that the server fills. If a table is gone, " + compare
 	case g.Unseen() != "":
 		return "No command of walpost can publish the rows of a table that is gone, or tell whether they are in Kafka: " + compare
 	case g.Marks.Column != "": // verify cannot read rows with marks
@@ -62,6 +81,7 @@ func (g Gap) Unseen() string {
 		}
 	}
 	tell("what was written to another table while that had the name %s is not in the outbox", g.Replaced)
+	tell("%s may have had the name of the outbox for a while, and was not read", g.Others)
 	if !g.FromDump() { // there each table has another OID
 		tell("what waited in %s when it was dropped is missing", g.Dropped)
 		tell("%s is younger than the gap, and another table may have had its name before", g.Younger)

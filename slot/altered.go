@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -53,4 +54,26 @@ func PolledTable(ctx context.Context, conn *pgx.Conn, def *Definition, tx int16)
 	_, err := t.lookAltered(ctx, conn)
 	t.Toast = 0 // a query finds the rows of a table that was written anew
 	return t, err
+}
+
+// Replaced gives the tables of a Mark that had another name for a while since, whatever the publication names.
+// What was written to a table that had their name then is not among their rows.
+func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definition) (replaced []Table, err error) {
+	before := marked(mark)
+	if before == nil {
+		return nil, nil
+	}
+	for _, was := range before.Tables {
+		if was.Named == "" || !slices.ContainsFunc(tables, func(def *Definition) bool { return def.OID == was.OID && def.Table == was.Table }) {
+			continue
+		}
+		now := PublishedTable{Table: was.Table, OID: was.OID}
+		if _, err := now.lookAltered(ctx, s.conn); err != nil {
+			return nil, err
+		}
+		if now.Named != was.Named && !now.Reowned || was.schemaSwapped(now) {
+			replaced = append(replaced, was.Table)
+		}
+	}
+	return replaced, nil
 }

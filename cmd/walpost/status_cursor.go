@@ -223,7 +223,7 @@ func (v *cursorView) problems() (list problems) {
 		list = append(list, e)
 	}
 	if v.kafkaOnly.Events > 0 {
-		list = append(list, &problem{text: v.kafkaOnly.String(), hint: checkpoint.KafkaOnlyHint})
+		list = append(list, &problem{text: v.kafkaOnly.String() + "; or their rows are in a table that was the outbox before a swap", hint: checkpoint.KafkaOnlyHint})
 	}
 	return v.live.addTo(list)
 }
@@ -297,7 +297,7 @@ func (v *cursorView) print(a *app) error {
 		t.Row("maintenance", "until "+m.Until.UTC().Format(time.RFC3339), m.Reason+", announced by "+m.By)
 	}
 	if v.kafkaOnly.Events > 0 {
-		t.Row("kafka only", fmt.Sprintf("%d events", v.kafkaOnly.Events), "the database has lost them; they are in Kafka")
+		t.Row("kafka only", fmt.Sprintf("%d events", v.kafkaOnly.Events), "the outbox does not have them; they are in Kafka")
 	}
 	for _, g := range v.gaps {
 		t.Row("gap", "", g.Detail)

@@ -120,18 +120,25 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 	if doubt := from.Emptied(); doubt != nil {
 		return "", doubt, nil
 	}
-	var replaced, inserts []string
+	var replaced, others, inserts []string
 	for _, gap := range gaps {
-		replaced = append(replaced, gap.Replaced...)
+		replaced, others = append(replaced, gap.Replaced...), append(others, gap.Others...)
 	}
 	if replaced = unique(replaced); len(replaced) > 0 {
 		for _, name := range replaced {
 			inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
 		}
-		return "", &slot.Error{
+		doubt := &slot.Error{
 			Text:     "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
 			HintText: "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
-		}, nil
+		}
+		if len(others) > 0 {
+			doubt.Text += ": " + strings.Join(unique(others), ", ") + " may have had that name"
+		}
+		if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.Reason != checkpoint.PublicationChanged }) {
+			doubt.HintText = "if that table was in the publication, the stream may have brought its rows: look in Kafka first, and leave those out; " + doubt.HintText
+		}
+		return "", doubt, nil
 	}
 	switch waited, unpublished := droppedTables(gaps); {
 	case len(waited) > 0:

@@ -52,6 +52,8 @@ type Missing interface {
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
 	// Emptied tells of rows that Rows has left out, because they have lost their payloads; nil: there were none.
 	Emptied() *slot.Error
+	// Replaced are those of the tables that had another name for a while, since the publication was as in the mark.
+	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
 	// Unread are published tables with the columns of an outbox table, which is not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
 }

@@ -33,9 +33,10 @@ type publication struct {
 
 	mended chan struct{} // a token when the publication is right again
 
-	mu       sync.Mutex
-	expected *slot.Published // what sessions must agree with
-	growing  *checkpoint.Gap // see passedover.go
+	mu         sync.Mutex
+	expected   *slot.Published // what sessions must agree with
+	growing    *checkpoint.Gap // see passedover.go
+	uncompared string          // the mark that the checkpoint keeps until there is expected; see Relay.sinceLastLook
 }
 
 // changed is called by the monitor when the publication is as it must be,
@@ -70,7 +71,13 @@ func (p *publication) changed(change slot.PublicationChange) {
 func (p *publication) set(expected *slot.Published) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.expected = expected
+	p.expected, p.uncompared = expected, ""
+}
+
+func (p *publication) keepUncompared(mark string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.uncompared = mark
 }
 
 // current is what sessions must agree with; nil before the first one.
@@ -221,10 +228,13 @@ func (p *publication) state() string {
 
 // mark describes the publication, for the next relay to compare.
 func (p *publication) mark() string {
-	if now := p.current(); now != nil {
+	p.mu.Lock()
+	now, uncompared := p.expected, p.uncompared
+	p.mu.Unlock()
+	if now != nil {
 		return now.MarkAt(p.monitor.Latest().Good)
 	}
-	return ""
+	return uncompared
 }
 
 // unpublishedUpTo is where the stream can go on that lacks rows at a position: the end of the nearest gap that has the

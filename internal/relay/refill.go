@@ -130,6 +130,9 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	if err := addAbove(intake, r.pump.onlyTables, rows); err != nil {
 		return err
 	}
+	if err := r.sinceLastLook(intake, gaps, rows); err != nil {
+		return err
+	}
 	r.log.Info("publishing what may be missing from the table", zap.Int("gaps", len(gaps)), zap.Stringer("up_to_lsn", rows.History().LSN))
 	r.status.connecting(r.now(), rows.History())
 	is := reasonsOf(gaps)
@@ -186,6 +189,48 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	}
 	r.log.Info("gap refilled", zap.Int("rows", n), zap.Uint64("published", published), zap.String("complete", proof))
 	return r.refilled(intake, gaps, rows, found+": those that were missing, and later ones of their aggregates; "+proof)
+}
+
+// sinceLastLook comes before a refill writes the checkpoint. Until a session has compared the publication with it, only the
+// checkpoint tells what has changed while no relay ran. A refill of some topics or tables leaves that to the session.
+// One of all rows makes up for each change but one: another table had the name of an outbox table. The gap keeps that.
+func (r *Relay) sinceLastLook(ctx context.Context, gaps []checkpoint.Gap, rows Missing) error {
+	r.publication.keepUncompared("")
+	partial := r.pump.onlyTopics != nil || r.pump.onlyTables != nil
+	at := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool {
+		return r.publication.current() == nil || !partial && g.Reason != checkpoint.PublicationChanged
+	})
+	if at < 0 {
+		return nil
+	}
+	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	stored, err := r.opt.Store.Load(call)
+	if err != nil || stored == nil || stored.SystemID != rows.History().SystemID {
+		return err
+	}
+	if partial {
+		r.publication.keepUncompared(stored.Publication)
+		return nil
+	}
+	tables, err := rows.Replaced(ctx, stored.Publication, rows.Tables())
+	if err != nil || len(tables) == 0 {
+		return err
+	}
+	more := gaps[at]
+	more.Lengthened, more.Tables = true, replacedIn(&slot.ReplacedError{Tables: tables}) // no new gap
+	if err := r.gaps.change(ctx, func(ctx context.Context) error { return r.opt.Store.NoteGap(ctx, more) }); err != nil {
+		return err
+	}
+	for _, t := range tables {
+		gaps[at].Replaced = append(slices.Clip(gaps[at].Replaced), t.String())
+	}
+	for _, g := range r.gaps.all() {
+		if g.ID == more.ID {
+			gaps[at].Others = g.Others
+		}
+	}
+	return nil
 }
 
 // narrow leaves rows out that were published before the gaps, where transaction ids do not tell it. Where

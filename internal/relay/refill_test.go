@@ -36,12 +36,15 @@ func (n noRows) Taken() time.Time           { return time.Now() }
 func (n noRows) Rows(context.Context, *slot.Definition, func([][]byte, *slot.Long) error) error {
 	return nil
 }
-func (n noRows) Start() pglogrepl.LSN                          { return n.history.LSN }
-func (n noRows) History() slot.History                         { return n.history }
-func (n noRows) MakeSlot(context.Context) error                { return nil }
-func (n noRows) Close(context.Context)                         {}
-func (n noRows) Holes(context.Context, []string, bool) error   { return nil }
-func (n noRows) Emptied() *slot.Error                          { return nil }
+func (n noRows) Start() pglogrepl.LSN                        { return n.history.LSN }
+func (n noRows) History() slot.History                       { return n.history }
+func (n noRows) MakeSlot(context.Context) error              { return nil }
+func (n noRows) Close(context.Context)                       {}
+func (n noRows) Holes(context.Context, []string, bool) error { return nil }
+func (n noRows) Emptied() *slot.Error                        { return nil }
+func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
+	return nil, nil
+}
 func (n noRows) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (n noRows) Above(context.Context, string) (string, error) { return "", nil }
 func (n noRows) Written(context.Context, string, string, bool) (written, known bool, err error) {

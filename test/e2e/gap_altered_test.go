@@ -167,3 +167,56 @@ func TestI9ColumnAddedWhileAway(t *testing.T) {
 		checkNumbers(t, o.read("order"), 15)
 	})
 }
+
+// TestI9SwapTakenBackThenLost: the slot is lost, too, and the refill comes before the first session. The gap stays open, and names the other table.
+func TestI9SwapTakenBackThenLost(t *testing.T) {
+	t.Parallel()
+	o := afterTen(t, 0)
+	o.statements(`begin; alter table outbox_events rename to o1; create table outbox_events (like o1 including all); alter publication PUB add table outbox_events; commit`)
+	o.insertMany("order", 11, 5, 3)
+	o.statements(`begin; alter table outbox_events rename to o2; alter table o1 rename to outbox_events; commit`)
+	o.dropSlot()
+	o.recoverAlone()
+	r := o.start()
+	testkit.Await(t, "the end of the refill", func() bool {
+		return query[bool](o, `select exists (select from walpost.gap where closed_at is not null or problem <> '')`)
+	})
+	_, stderr, code := o.run("recover", "--wait", "1m") // the second refill knows it from the gap alone
+	_, hint, _ := strings.Cut(stderr, "publish its rows: ")
+	hint, _, found := strings.Cut(hint, "; then")
+	if code != 3 || !found || !strings.Contains(stderr, "public.o2 may have had that name") {
+		t.Fatalf("recover: exit %d\n%s", code, stderr)
+	}
+	o.exec(strings.Replace(hint, "THAT_TABLE", "o2", 1))
+	o.awaitCount("order", 15)
+	o.must("recover", "--give-up", "its rows are copied")
+	r.awaitReady()
+	r.stop()
+}
+
+// TestI9AlteredBeforeARefillOfOneTopic: the publication leaves rows out while no relay runs. The next relay begins with the refill
+// of another topic, and finds that change all the same.
+func TestI9AlteredBeforeARefillOfOneTopic(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("tick")
+	o.insertMany("tick", 1, 1, 1)
+	o.createTopic("order")
+	r := o.start()
+	o.insertMany("order", 1, 10, 3)
+	o.awaitCount("order", 10)
+	o.awaitConfirmed()
+	r.stop()
+	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
+	o.createTopic("order")
+	r = o.start()
+	o.wantGap(r, "kafka_lost")
+	r.stop()
+	o.statements(`alter publication PUB set (publish = 'update')`)
+	o.insertMany("tick", 2, 3, 1)
+	o.statements(`alter publication PUB set (publish = 'insert')`)
+	o.recoverAlone()
+	r = o.start()
+	o.awaitCount("tick", 4)
+	r.stop()
+}

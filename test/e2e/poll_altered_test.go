@@ -103,3 +103,23 @@ func TestI9PolledQuarantineLost(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 }
+
+// TestI9PolledSwappedTwice: no command reads the table in the middle. The gap names it, and no other.
+func TestI9PolledSwappedTwice(t *testing.T) {
+	t.Parallel()
+	o := outboxOf(t, "poll")
+	o.exec(`create table older (like outbox_events including all)`)
+	r := o.publishTen()
+	o.awaitPolled()
+	r.stop()
+	for i, to := range []string{"o1", "o2"} {
+		o.exec(`begin; alter table outbox_events rename to ` + to + `; create table outbox_events (like ` + to + ` including all); commit`)
+		o.insertMany("order", 11+5*i, 5, 3)
+	}
+	r = o.start()
+	o.wantGapOf(r, "another table has taken the place")
+	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "; public.o2 may have had the name") || !strings.Contains(stderr, "reads public.o2: ") {
+		t.Errorf("status: exit %d\n%s", code, stderr)
+	}
+	r.stop()
+}
