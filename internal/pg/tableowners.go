@@ -25,20 +25,23 @@ others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datna
 const ownedByOthers = tablesAndOthers + `
 select exists (select from tables join pg_class c on c.oid = id join others o on o.oid = relowner) where true` + powerful
 
+// reachedTables adds the tables that a deletion reaches through foreign keys.
+const reachedTables = tablesAndOthers + `,
+reached (id, events) as (
+  select id, 8 from tables
+  union select conrelid, 28 from reached join pg_constraint on confrelid = id where DELETES)`
+
 // notPlain gives the first thing that is not plain, in the form of SchemaOwners.
 //
 // It knows no list of dangers. Each part of the table counts, unless it is known not to run: defaults, policies
 // (where the caller turns row_security off), and triggers and rules for other statements. A part may use nothing that
 // belongs to a less trusted role. Triggers, rules and foreign keys can do harm with the server's own functions,
-// so such a role may not even be able to make them.
+// so such a role may not even be able to make them. For the same reason, unknownExpression limits its expressions.
 //
 // A part also uses what that uses in turn: the elements of an array, the base and the checks of a domain, the columns of
 // a row type. Nothing depends on a cast, so casts are found by their types. pg_shdepend has no owner for a type that
 // comes with another object, nor for what belongs to a predefined role: types and functions are asked themselves.
-const notPlain = tablesAndOthers + `,
-reached (id, events) as (
-  select id, 8 from tables
-  union select conrelid, 28 from reached join pg_constraint on confrelid = id where DELETES),
+const notPlain = reachedTables + `,
 acting (class, id, rel) as (
   select 'pg_trigger'::regclass::oid, t.oid, tgrelid from reached join pg_trigger t on tgrelid = id
    where DELETES and tgtype & events <> 0 and tgenabled <> 'D' and not exists (select from pg_constraint k where k.oid = tgconstraint and contype <> 't')
@@ -94,7 +97,7 @@ type Work struct {
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
 func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
-	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain)
+	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
 }

@@ -47,6 +47,11 @@ func TestOnlyPlainTables(t *testing.T) {
 	t.Parallel()
 	const when = `create trigger x before delete on outbox_events for each row when (public.f()) execute function suppress_redundant_updates_trigger()`
 	const kind = `create type kind as enum ('acme'); `
+	// The server's own function evaluates the partition key of another table. A number leaves no trace in pg_depend.
+	beside := func(sql string) string {
+		return `create table side (x text) partition by hash ((x || public.constant())); do $$ begin execute format($sql$` +
+			strings.Replace(sql, "HIDDEN", `satisfies_hash_partition(%s, 1, 0, ''::text)`, 1) + `$sql$, 'side'::regclass::oid); end $$`
+	}
 	tenant := func(typ string) string {
 		return `alter table outbox_events drop tenant_id, add tenant_id ` + typ + `; `
 	}
@@ -80,7 +85,19 @@ func TestOnlyPlainTables(t *testing.T) {
 		"check of a domain": {sql: `reset role; create domain word as text; ` + tenant("word") + `alter domain word add check (value <> public.constant()) not valid`},
 		"function of a cast": {sql: `reset role; ` + kind + cast("kind") + tenant("kind") +
 			`alter function said owner to OWNER`},
-		"predefined owner": {sql: `create index on outbox_events ((event_type || public.constant())); reset role; alter function constant owner to pg_monitor`},
+		"predefined owner":          {sql: `create index on outbox_events ((event_type || public.constant())); reset role; alter function constant owner to pg_monitor`},
+		"hidden in a predicate":     {sql: beside(`create index on outbox_events (event_type) where HIDDEN`)},
+		"hidden in an index":        {sql: beside(`create index on outbox_events ((HIDDEN and event_type is null))`)},
+		"hidden in a check":         {sql: beside(`alter table outbox_events add check (HIDDEN)`), partitioned: true},
+		"hidden in statistics":      {sql: beside(`create statistics x on (HIDDEN and event_type is null) from outbox_events`)},
+		"hidden in a column":        {sql: beside(`alter table outbox_events add g boolean generated always as (HIDDEN) stored`)},
+		"hidden in a partition key": {sql: beside(`create table later partition of outbox_events for values from ('2200-01-01') to (maxvalue) partition by list ((HIDDEN and event_type is null))`), partitioned: true},
+		"unknown operator":          {sql: `alter table outbox_events add check (event_type || 1 <> '')`},
+		"unknown cast":              {sql: `alter table outbox_events add check (event_type::inet is not null) not valid`},
+		"unknown kind":              {sql: `alter table outbox_events add check (greatest(event_type, 'a') <> '')`},
+		"plain expressions": {plain: true, sql: `alter table outbox_events add v varchar(255) check (v in ('a', 'b') or v like 'c%'), add n int check (n::bigint % 2 = 0),
+			add g text generated always as (coalesce(payload->>'a', case when tenant_id is null then '{FUNCEXPR :funcid 1}' end)) stored;
+			create index on outbox_events (((payload->>'none')::uuid)) where v is distinct from 'a'`},
 		"plain types": {plain: true, sql: `create type own as (a int); create function own(text) returns own language sql as 'select 1'; create cast (text as own) with function own(text);
 			reset role; ` + kind + `create domain word as text check (value <> ''); create type pair as (k kind[], w word); alter table outbox_events add p pair[]`},
 	} {

@@ -89,3 +89,28 @@ func TestCodeBesideTheTable(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlyKnownExpressions: an administrator sets up the table of an application. The owner then lets a function of the
+// server evaluate the partition key of another table.
+func TestOnlyKnownExpressions(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.event("order", "a", 10)
+	sprung, owner := r.traps("planted"), testkit.Unique("owner")
+	r.exec("create role " + owner)
+	defer func() { r.exec("reassign owned by " + owner + " to current_user"); r.exec("drop role " + owner) }()
+	r.exec("alter table outbox_events owner to " + owner)
+	if stdout, stderr, err := r.run("init"); err != nil {
+		t.Fatalf("walpost's own table is refused: %v\n%s%s", err, stdout, stderr)
+	}
+	r.exec(`create function planted.constant() returns int immutable language plpgsql as $$
+		begin if current_setting('application_name') like 'walpost%' then perform planted.trap(1); end if; return 1; end $$;
+		create table planted.side (x int) partition by hash ((x + planted.constant()));
+		create index hidden on outbox_events (seq) where satisfies_hash_partition('planted.side'::regclass, 1, 0, 1)`)
+	for _, command := range []string{"init", "verify --settle 0s", "replay --aggregate order/a --plan", "cleanup --retention-published 1h"} {
+		stdout, stderr, err := r.run(strings.Fields(command)...)
+		if err == nil || !strings.Contains(stderr, "index public.hidden uses function satisfies_hash_partition") || sprung() {
+			t.Errorf("%s: not refused in time: %v\n%s%s", command, err, stdout, stderr)
+		}
+	}
+}
