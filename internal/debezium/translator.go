@@ -228,11 +228,16 @@ func (t *Translator) leftOut(rec *sink.Record, what, hint string) bool {
 	return err != nil
 }
 
-// refused says that topics.allow leaves the record's topic out. Every record that is made
+// refused says that topics.allow leaves the record's topic out, or that it is Kafka Connect's. Every record that is made
 // passes here, whatever it is of.
 func (t *Translator) refused(rec *sink.Record, of string, id []byte) error {
 	if t.allowed[rec.Topic] {
 		return nil
+	}
+	if slices.Contains(t.opt.Spec.StorageTopics, rec.Topic) {
+		reject := route.RejectStorage(rec.Topic)
+		reject.Table, reject.EventID = of, string(id)
+		return reject
 	}
 	if !t.allow.Has(rec.Topic) {
 		reject := t.allow.Reject(rec.Topic)

@@ -298,6 +298,17 @@ func TestExtrasThatConnectLeavesOut(t *testing.T) {
 	}
 }
 
+// TestTopicsOfTheWorker: no record goes to a topic in which Kafka Connect keeps its state, whatever its name is.
+func TestTopicsOfTheWorker(t *testing.T) {
+	t.Parallel()
+	tr := &Translator{opt: Options{Spec: &connectorconfig.Spec{StorageTopics: []string{"my_configs"}}}, allowed: map[string]bool{}}
+	must.OK(t, tr.refused(&sink.Record{Topic: "order"}, "public.out", nil))
+	err := tr.refused(&sink.Record{Topic: "my_configs"}, "public.out", []byte("1"))
+	if reject, ok := errors.AsType[*event.Reject](err); !ok || reject.EventID != "1" || !strings.Contains(reject.Text, "Kafka Connect") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestEveryTopicIsAllowed: topics.allow holds for every record, not only for events.
 func TestEveryTopicIsAllowed(t *testing.T) {
 	t.Parallel()

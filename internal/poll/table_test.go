@@ -358,6 +358,11 @@ func TestWritersChooseNoOrder(t *testing.T) {
 	if !strings.Contains(own, "--   grant insert (...) on ") {
 		t.Error("for a table that is there it shows no grant for some columns only")
 	}
+	marked, err := setup.PollSQL(setup.Options{Slot: opt.Slot, Tables: opt.Tables, Marks: "published_at"})
+	must.OK(t, err)
+	if !strings.Contains(marked, "--   grant insert (...) on ") {
+		t.Error("for a table with a mark it shows no grant for some columns only")
+	}
 	_, grant, _ := strings.Cut(made, "--   grant insert ")
 	grant, _, _ = strings.Cut(grant, " to ...;")
 	tx, err := db.Begin(t.Context()) // it takes the role back

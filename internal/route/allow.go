@@ -41,6 +41,14 @@ func (a Allow) Reject(topic string) *event.Reject {
 	}
 }
 
+// RejectStorage is the same for a topic in which Kafka Connect keeps its own state.
+func RejectStorage(topic string) *event.Reject {
+	return &event.Reject{
+		Text:     fmt.Sprintf("topic %q belongs to Kafka Connect itself", topic),
+		HintText: "correct what the application writes, or route.topic.regex and route.topic.replacement",
+	}
+}
+
 // Refused says why what an operator or walpost's own tables name must not be sent to a topic; nil: it
 // may. The relay's role can write those tables.
 func Refused(allow []string, topic string) *OptionError {

@@ -344,8 +344,12 @@ func PollSQL(opt Options) (string, error) {
 	line("-- Let it also select from the sequence of that table. Else it does not notice when the sequence goes back.",
 		"-- The application inserts, and nothing else:")
 	columns := chosenColumns(opt, t)
-	if columns == "" && opt.Marks == "" {
-		line("-- Name all its columns but the one that a sequence fills, and tx: who may write these can stop the relay.")
+	if columns == "" {
+		if opt.Marks == "" {
+			line("-- Name all its columns but the one that a sequence fills, and tx: who may write these can stop the relay.")
+		} else {
+			line("-- Name all its columns but the mark and the one that a sequence fills: who may write these chooses the order, or hides a row.")
+		}
 		columns = " (...)"
 	}
 	line("--   grant insert" + columns + " on " + name + " to ...;")

@@ -184,6 +184,8 @@ var (
 	wholeReference = regexp.MustCompile(`^` + plainReference + `$`)
 	references     = regexp.MustCompile(plainReference)
 	passwordInURL  = regexp.MustCompile(`://[^/@\s:]*:[^/@\s]+@`)
+	// passwordInside is a parameter with a value, as in a DSN or JSON. A zero byte stands for a reference.
+	passwordInside = regexp.MustCompile(`(?i)(password|passwd|pwd)(\s*=|["']\s*:)[\s"']*[^\s"'\x00]`)
 )
 
 // holdsSecret says that a secret stands in the text itself, which references only name.
@@ -192,7 +194,8 @@ func (k *keptKey) holdsSecret() bool {
 		return !wholeReference.MatchString(k.raw)
 	}
 	rest := references.ReplaceAllString(k.raw, "")
-	return k.secret && (strings.Contains(rest, "${") || strings.Contains(rest, "{{")) || passwordInURL.MatchString(rest)
+	return k.secret && (strings.Contains(rest, "${") || strings.Contains(rest, "{{")) || passwordInURL.MatchString(rest) ||
+		passwordInside.MatchString(references.ReplaceAllString(k.raw, "\x00"))
 }
 
 func referenceText(raw string) string {

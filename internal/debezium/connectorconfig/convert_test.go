@@ -203,6 +203,41 @@ func TestConvertNeedsValues(t *testing.T) {
 	}
 }
 
+func TestConvertLeavesOutPasswords(t *testing.T) {
+	t.Parallel()
+	for query, kept := range map[string]bool{
+		"select dblink('host=x password=hunter2')":         false,
+		"select dblink('PWD = hunter2')":                   false,
+		"select dblink('password=${env:PASSWORD} host=x')": true,
+		"update beat set token = 1":                        true,
+	} {
+		spec, _, err := readMap(t, map[string]string{"heartbeat.interval.ms": "1000", "heartbeat.action.query": query},
+			func(o *Options) { o.Lenient = true })
+		must.OK(t, err)
+		var b bytes.Buffer
+		must.OK(t, Convert(&b, spec, "c"))
+		if strings.Contains(b.String(), query) != kept || strings.Contains(b.String(), "# heartbeat.action.query is a secret") == kept {
+			t.Errorf("%s: want kept %t:\n%s", query, kept, b.String())
+		}
+	}
+}
+
+func TestStorageTopics(t *testing.T) {
+	t.Parallel()
+	spec, _, err := readMap(t, map[string]string{"offsets.storage.topic": "own"}, func(o *Options) {
+		o.Worker, o.WorkerData = "w.properties", []byte("config.storage.topic=c\noffset.storage.topic=o \nstatus.storage.topic=s\n")
+	})
+	must.OK(t, err)
+	if diff := cmp.Diff([]string{"own", "c", "o", "s"}, spec.StorageTopics); diff != "" {
+		t.Errorf("topics differ (-want +got):\n%s", diff)
+	}
+	var b bytes.Buffer
+	must.OK(t, Convert(&b, spec, "c"))
+	if !strings.Contains(b.String(), "    config.storage.topic: c\n") {
+		t.Errorf("the converted file lacks the worker's topic:\n%s", b.String())
+	}
+}
+
 func TestConvertKeepsSwitches(t *testing.T) {
 	t.Parallel()
 	spec, _, err := readMap(t, map[string]string{"database.password": "${env:DB_PASSWORD}", "producer.override.client.id": "yes"}, func(o *Options) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium/router"
 )
 
 // keptKey is a key that Convert keeps.
@@ -57,6 +58,21 @@ func (r *reading) writtenAs(key string) string {
 	return key
 }
 
+// storageKeys name topics of Kafka Connect itself. The last one is a connector's key.
+var storageKeys = []string{"config.storage.topic", "offset.storage.topic", "status.storage.topic", "offsets.storage.topic"}
+
+// noteStorage notes a topic of Kafka Connect that has an unusual name. Convert keeps it: the worker's file is not read afterwards.
+func (r *reading) noteStorage(s *setting) {
+	topic := strings.TrimSpace(s.value)
+	if !slices.Contains(storageKeys, s.key) || s.overridden != "" || s.unresolved != nil || router.RefusesTopic(topic) {
+		return
+	}
+	r.spec.StorageTopics = append(r.spec.StorageTopics, topic)
+	if key := r.writtenAs(s.key); !slices.ContainsFunc(r.spec.kept, func(k keptKey) bool { return k.key == key }) {
+		r.spec.kept = append(r.spec.kept, keptKey{key, s.raw, s.origin, s.secret})
+	}
+}
+
 // enter puts a verdict into the report.
 func (r *reading) enter(s *setting, rule *rule, v verdict) {
 	r.report.Entries = append(r.report.Entries, Entry{
@@ -66,6 +82,7 @@ func (r *reading) enter(s *setting, rule *rule, v verdict) {
 	if s.unresolved != nil && (s.worker || rule != nil && rule.own) {
 		r.spec.unread = append(r.spec.unread, keptKey{s.written, s.raw, s.origin, s.secret})
 	}
+	r.noteStorage(s)
 	if s.worker && !strings.Contains(s.key, ".converter") {
 		return // brokers and producer: walpost has options of its own
 	}

@@ -37,6 +37,8 @@ func connectRules() []rule {
 		{key: "offset.storage.*", decide: ignore(offsets)},
 		{key: "offset.commit.policy", decide: ignore(offsets)},
 		{key: "offsets.storage.topic", decide: ignore(offsets)},
+		{key: "config.storage.topic", decide: ignore("it is the worker's topic; walpost only refuses records for it")},
+		{key: "status.storage.topic", decide: ignore("it is the worker's topic; walpost only refuses records for it")},
 		{key: "exactly.once.support", decide: func(_ *reading, s *setting) verdict {
 			switch strings.ToLower(strings.TrimSpace(s.value)) {
 			case "requested":

@@ -83,6 +83,8 @@ type Spec struct {
 	ReproduceDebugText bool
 	// Tolerant says that Kafka Connect leaves out changes of tables beside the outbox that the converters do not take.
 	Tolerant bool
+	// StorageTopics are those in which Kafka Connect keeps its own state, where the files give them unusual names.
+	StorageTopics []string
 
 	noContextHeaders bool
 

@@ -66,6 +66,12 @@ func FitsTopic(text string) bool {
 	return true
 }
 
+// RefusesTopic says that the router makes no record for a topic of this name.
+func RefusesTopic(name string) bool {
+	fault, _ := topicFault(name)
+	return fault != ""
+}
+
 // topicFault says why the broker would refuse a topic's name.
 func topicFault(name string) (text, hint string) {
 	reserved := ""
