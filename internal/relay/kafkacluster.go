@@ -129,7 +129,7 @@ func (r *recovery) cleanupWaits(kafka *sink.Status) string {
 		return "the relay has yet to look whether Kafka still has what was published"
 	case kafka.Lost || r.noting.Load() || r.gaps.unwritten():
 		return "the relay has found a gap, and has yet to note it"
-	case !r.quarantine.replayed.Load(), events > 0 && kafka.HoldCount == 0 && uint64(r.tracker.Mark()) < r.replayedTo.Load():
+	case !r.quarantine.replayed.Load(), events > 0 && kafka.HoldCount == 0 && uint64(r.tracker.Mark()) < r.quarantine.replayedTo.Load():
 		// Only an event shows that its topic is missing.
 		return "the relay has yet to look whether Kafka has the topics of the events that waited at its start"
 	}

@@ -179,6 +179,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		return r.sinkError(ctx, err)
 	}
 	r.kafkaLost(ctx, h.LSN)
+	r.quarantine.lacksOlder.Store(!rows && aside != nil && len(aside.Open) > 0 && (r.wentBack || r.compare.wanted()))
 	if err := r.quarantine.begin(ctx, aside); err != nil {
 		return err
 	}

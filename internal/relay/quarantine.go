@@ -41,6 +41,7 @@ type QuarantineStore interface {
 	TryAgain(ctx context.Context, topic string, most int) error
 	TopicsAfter(ctx context.Context, topic string) ([]string, error)
 	Orphans(context.Context) error
+	Reorder(context.Context) error
 	Forget(context.Context) error
 	Quarantine(context.Context) (*checkpoint.QuarantineSummary, error)
 }
@@ -106,15 +107,17 @@ type quarantine struct {
 
 	sink quarantiningSink // nil: the sink has no such thing
 
-	on        atomic.Bool
-	exists    atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
-	handled   map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
-	rows      map[[16]byte]int64               // rows that an operator has decided on; the pump's
-	discarded map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
-	replayed  atomic.Bool                      // nothing comes any more that is older than what is in quarantine
-	full      atomic.Bool                      // nothing more is kept
-	beyond    atomic.Bool                      // what is in flight is kept all the same
-	table     atomic.Uint32                    // the transaction under which rows of a table are published; 0: none are
+	on         atomic.Bool
+	exists     atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
+	handled    map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
+	rows       map[[16]byte]int64               // rows that an operator has decided on; the pump's
+	discarded  map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
+	replayed   atomic.Bool                      // nothing comes any more that is older than what is in quarantine
+	replayedTo atomic.Uint64                    // where the WAL ended when the session began; set with replayed
+	lacksOlder atomic.Bool                      // after a restore; see awaitsOlder
+	full       atomic.Bool                      // nothing more is kept
+	beyond     atomic.Bool                      // what is in flight is kept all the same
+	table      atomic.Uint32                    // the transaction under which rows of a table are published; 0: none are
 
 	mu           sync.Mutex
 	summary      checkpoint.QuarantineSummary
@@ -587,7 +590,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		}
 	}
 	if fresh > 0 {
-		full := !q.beyond.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes) // a list is kept as a whole, and may exceed them alone
+		full := !q.beyond.Load() && !q.lacksOlder.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes) // a list is kept as a whole, and may exceed them alone
 		if q.full.Store(full); full {
 			return &FullError{events, bytes, q.table.Load() != 0}
 		}

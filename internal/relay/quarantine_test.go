@@ -30,6 +30,7 @@ type tenRefused struct{ QuarantineStore }
 func (tenRefused) InQuarantine(context.Context, pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
 	return &checkpoint.InQuarantine{}, nil
 }
+func (tenRefused) Reorder(context.Context) error { return nil }
 func (tenRefused) Orphans(context.Context) error { return nil }
 func (tenRefused) Quarantine(context.Context) (*checkpoint.QuarantineSummary, error) {
 	return &checkpoint.QuarantineSummary{Events: 10}, nil

@@ -120,7 +120,6 @@ type recovery struct {
 	recovered     atomic.Bool   // the sink knows what Kafka has: Recover was called
 	otherHeldSlot bool          // another instance has had the slot since then
 	replayEnd     pglogrepl.LSN // events below it may be in Kafka already
-	replayedTo    atomic.Uint64 // replayEnd once the stream has passed it, for other goroutines
 	noting        atomic.Bool   // what the sink has lost is on its way to the gaps
 	replayOver    bool          // the stream has passed replayEnd
 
@@ -403,7 +402,7 @@ func (r *recovery) whyOff() string {
 func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 	if !r.replayOver && r.recovered.Load() && lsn >= r.replayEnd {
 		r.replayOver = true
-		r.replayedTo.Store(uint64(r.replayEnd))
+		r.quarantine.replayedTo.Store(uint64(r.replayEnd))
 		r.quarantine.replayed.Store(true)
 		r.sink.ReplayOver(uint64(r.replayEnd))
 		failpoint.Hit("relay.replay-over")

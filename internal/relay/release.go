@@ -61,7 +61,11 @@ func (q *quarantine) run(delivery, intake context.Context) {
 		q.round = resets
 		// After a start, the relay publishes an event once more if it cannot tell whether Kafka has
 		// it. That must come before newer events of its key.
-		if !q.confirmer.onProvenStream() || !q.replayed.Load() && !q.stuck() {
+		older, err := q.awaitsOlder(delivery)
+		if err != nil {
+			q.log.Warn("events stay in quarantine", zap.Error(err))
+		}
+		if older || !q.confirmer.onProvenStream() || !q.replayed.Load() && !q.stuck() {
 			if err := q.look(delivery, false); err != nil { // what an operator discards makes room all the same
 				q.log.Debug("quarantine not read", zap.Error(err))
 			}

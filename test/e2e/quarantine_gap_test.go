@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -126,4 +127,40 @@ func TestQuarantineRestored(t *testing.T) {
 	o.inOrder("doc", 4)
 	r.awaitReady()
 	r.stop()
+}
+
+// TestI2QuarantineRestoredUnderEventsInFlight: the restore takes event 3 out of a full quarantine, while the newer event 4 is in flight.
+// The relay keeps that one before the stream brings event 3 again. It still publishes them in their order.
+func TestI2QuarantineRestoredUnderEventsInFlight(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"slot", "poll"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
+			o := bareOutbox(t, server.DSN("postgres"), testkit.Kafka(t).Addr()).initAs(source)
+			testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1})
+			r := o.start("--quarantine-max-events", "2")
+			o.insertLarge("doc", "b", 1, 2_000_000)
+			o.awaitQuarantined("refused", 1)
+			o.insertLarge("doc", "a", 2, 2_000_000)
+			o.awaitQuarantined("refused", 2)
+			o.insertLarge("doc", "a", 3, 2_000_000) // so large that it is kept alone
+			o.insertLarge("doc", "a", 4, 10)
+			r.awaitSaid("the quarantine is full")
+			snapshot, err := server.Snapshot(t.Context())
+			must.OK(t, err)
+			o.must("quarantine", "discard", "1", "--reason", "makes room for one")
+			o.awaitQuarantined("behind", 1)
+			r.await("only event 4 in flight", func(s admin.Status) bool { return s.Received == 4 && s.InFlight.Events == 1 })
+			must.OK(t, server.Restore(t.Context(), snapshot, pgserver.Restoration{}))
+			o.reconnect()
+			r.awaitSaid("beginning again")
+			o.takeLarge()
+			o.retryAll()
+			o.awaitCount("doc", 4)
+			o.awaitConfirmed()
+			o.inOrder("doc", 4)
+			r.stop()
+		})
+	}
 }

@@ -16,7 +16,7 @@ import (
 // quarantined counts the events in quarantine, by state.
 func (o *outbox) quarantined(state string) int {
 	o.t.Helper()
-	return query[int](o, `select count(*) from walpost.quarantine where slot = $1 and state = $2`, o.slot, state)
+	return query[int](o, `select count(*) from walpost.quarantine where slot in ($1, $1 || '.poll') and state = $2`, o.slot, state)
 }
 
 func (o *outbox) awaitQuarantined(state string, n int) {

@@ -392,6 +392,9 @@ func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 	})
 }
 
+// Reorder implements relay.QuarantineStore. Only a relay that polls calls it, and the simulation has none.
+func (s *store) Reorder(context.Context) error { panic("the simulation does not poll") }
+
 // Orphans implements relay.QuarantineStore.
 func (s *store) Orphans(ctx context.Context) error {
 	return s.do(ctx, "orphans", func() error {
