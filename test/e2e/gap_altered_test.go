@@ -217,7 +217,10 @@ func TestI9AlteredBeforeARefillOfOneTopic(t *testing.T) {
 	o.statements(`alter publication PUB set (publish = 'insert')`)
 	o.recoverAlone()
 	r = o.start()
-	o.heals(r, "publication_changed")
+	testkit.Await(t, "the gap of the publication", func() bool {
+		return query[bool](o, `select exists (select from walpost.gap where reason = 'publication_changed')`)
+	})
+	o.must("recover", "--wait", "1m") // by itself the relay may ask only after a minute
 	o.awaitCount("doc", 4)
 	r.stop()
 }
