@@ -39,7 +39,7 @@ func assemble(e *env) (*Relay, error) {
 	}
 	*r.quarantine = quarantine{
 		env: e, tracker: r.tracker, status: r.status, confirmer: r.confirmer, compare: &r.recovery.compare, recovery: r.recovery, pumpState: r.pump.state,
-		releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time),
+		releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time), flowing: make(map[string]bool),
 	}
 	r.quarantine.sink, _ = r.sink.(quarantiningSink)
 	r.refills = &refills{

@@ -149,6 +149,7 @@ type quarantine struct {
 	page     []string               // see watched
 	again    bool                   // the same page is asked for once more
 	probed   map[string]time.Time   // topics of which a partition was tried
+	flowing  map[string]bool        // see noteFlowing
 }
 
 // gatherTime is how long the slot's position may wait because of events that go into quarantine one by one.

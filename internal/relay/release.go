@@ -484,6 +484,7 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 		}
 	}
 	q.sink.Resolved(found)
+	q.noteFlowing(list)
 	failpoint.Hit("relay.after-released")
 	return !q.releaseRefused.Load() || groups[0].All && !q.releaseTopicHeld.Load(), nil
 }

@@ -24,7 +24,9 @@ func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 		if q.probed[topic].IsZero() {
 			q.probed[topic] = now
 		}
-		if !q.sink.PartitionsBack(topic) {
+		flows := q.flowing[topic]
+		delete(q.flowing, topic)
+		if !q.sink.PartitionsBack(topic) && !flows {
 			if now.Sub(q.probed[topic]) <= probeInterval {
 				continue
 			}
@@ -32,6 +34,16 @@ func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 		}
 		if err := q.within(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.TryAgain(call, topic, most) }); err != nil {
 			q.log.Warn("events stay in quarantine", zap.String("topic", topic), zap.Error(err))
+		}
+	}
+}
+
+// noteFlowing notes that a partition has taken an event that waited for it. Then all others of the topic are tried. The sink says only once
+// that a partition is back, and events that were still on their way into quarantine then would be tried one a minute.
+func (q *quarantine) noteFlowing(released []checkpoint.Quarantined) {
+	for i := range released {
+		if e := &released[i]; e.Reason == sink.Unavailable && !q.refusedKeys[nameOf(e.Topic, e.Key)] {
+			q.flowing[e.Topic] = true
 		}
 	}
 }

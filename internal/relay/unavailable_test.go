@@ -1,0 +1,43 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/sink"
+)
+
+// tries notes how many events the relay lets be tried; zero is all.
+type tries struct {
+	QuarantineStore
+	most []int
+}
+
+func (s *tries) TryAgain(_ context.Context, _ string, most int) error {
+	s.most = append(s.most, most)
+	return nil
+}
+
+type nothingBack struct{ quarantiningSink }
+
+func (nothingBack) PartitionsBack(string) bool { return false }
+
+// TestAllFollowAnEventThatItsPartitionTakes: the sink does not say again that the partition is back. An event that is refused
+// again has no others tried: that would never end.
+func TestAllFollowAnEventThatItsPartitionTakes(t *testing.T) {
+	t.Parallel()
+	for refused, want := range map[bool][]int{false: {0}, true: nil} {
+		q, store := withLeft(t, &left{}).relay.quarantine, &tries{}
+		q.opt.Quarantine.Store, q.sink = store, nothingBack{}
+		q.refusedKeys = map[string]bool{nameOf("t", []byte("a")): refused}
+		q.noteFlowing([]checkpoint.Quarantined{{Topic: "t", Key: []byte("a"), Reason: sink.Unavailable}})
+		for range 2 {
+			q.partitionsBack(t.Context(), []string{"t"})
+		}
+		if !slices.Equal(store.most, want) {
+			t.Errorf("refused again: %t; tried %v, want %v", refused, store.most, want)
+		}
+	}
+}
