@@ -19,13 +19,13 @@ const (
 //
 // It reads the trees that the server has stored, where each call is a number. Constants are bytes there, so no text
 // can hide a part. Objects with a number below 16384 came with the server, and language 12 is "internal": a function
-// in SQL would look for casts.
+// in SQL would look for casts. PostgreSQL 13 has no column stxexprs, so that is read through JSON.
 const unknownExpression = reachedTables + `,
 owner as (select rolname from reached join pg_class c on c.oid = id join others o on o.oid = relowner where true` + powerful + ` order by 1 limit 1),
 trees (class, id, col, tree) as (
   select 'pg_class'::regclass::oid, indexrelid, 0, concat(indexprs, ' ', indpred) from reached join pg_index on indrelid = id
   union all select 'pg_constraint'::regclass, k.oid, 0, conbin::text from reached join pg_constraint k on conrelid = id
-  union all select 'pg_statistic_ext'::regclass, s.oid, 0, stxexprs::text from reached join pg_statistic_ext s on stxrelid = id
+  union all select 'pg_statistic_ext'::regclass, s.oid, 0, to_jsonb(s) ->> 'stxexprs' from reached join pg_statistic_ext s on stxrelid = id
   union all select 'pg_class'::regclass, id, 0, partexprs::text from reached join pg_partitioned_table on partrelid = id
   union all select 'pg_class'::regclass, id, adnum, adbin::text from reached join pg_attrdef on adrelid = id
     join pg_attribute on attrelid = id and attnum = adnum where attgenerated <> ''),
