@@ -62,8 +62,6 @@ func TestBrokerOutages(t *testing.T) {
 	}
 	o.awaitConfirmed()
 	r.awaitReady()
-	// Where the brokers took more than a minute, a partition was set aside. Its events are confirmed before Kafka has them.
-	testkit.Await(t, "an empty quarantine", func() bool { return o.quarantined("topic")+o.quarantined("behind") == 0 })
 	t.Logf("%d events; the broker recognised %.0f batches", written, r.metric("walpost_broker_duplicates_total"))
 	if lost := r.metric("walpost_sequence_errors_total"); lost != 0 {
 		t.Errorf("%.0f unexplained sequence errors", lost)
@@ -164,6 +162,8 @@ func TestThreeBrokers(t *testing.T) {
 	must.OK(t, cluster.StartAgain(t.Context()))
 	written := l.stop()
 	o.awaitConfirmed()
+	// Where the brokers took more than a minute, a partition was set aside. Its events are confirmed before Kafka has them.
+	testkit.Await(t, "an empty quarantine", func() bool { return o.quarantined("refused")+o.quarantined("behind") == 0 })
 	r.awaitReady()
 	t.Logf("%d events; the broker recognised %.0f batches", written, r.metric("walpost_broker_duplicates_total"))
 	if lost := r.metric("walpost_sequence_errors_total"); lost != 0 {
