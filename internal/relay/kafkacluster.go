@@ -123,13 +123,12 @@ func (r *recovery) cleanupWaits(kafka *sink.Status) string {
 	if r.sink == nil {
 		return ""
 	}
-	_, events, _ := r.tracker.Pending()
 	switch {
 	case r.mustRecover():
 		return "the relay has yet to look whether Kafka still has what was published"
 	case kafka.Lost || r.noting.Load() || r.gaps.unwritten():
 		return "the relay has found a gap, and has yet to note it"
-	case !r.quarantine.replayed.Load(), events > 0 && kafka.HoldCount == 0 && uint64(r.tracker.Mark()) < r.quarantine.replayedTo.Load():
+	case !r.quarantine.replayed.Load(), kafka.HoldCount == 0 && r.quarantine.replayInFlight():
 		// Only an event shows that its topic is missing.
 		return "the relay has yet to look whether Kafka has the topics of the events that waited at its start"
 	}

@@ -11,10 +11,7 @@ func (q *quarantine) awaitsOlder(ctx context.Context) (bool, error) {
 	if !q.lacksOlder.Load() {
 		return false, nil
 	}
-	if !q.confirmer.onProvenStream() || !q.replayed.Load() {
-		return true, nil
-	}
-	if _, events, _ := q.tracker.Pending(); events > 0 && uint64(q.tracker.Mark()) < q.replayedTo.Load() {
+	if !q.confirmer.onProvenStream() || !q.replayed.Load() || q.replayInFlight() {
 		return true, nil
 	}
 	if q.opt.Polls { // those of a slot kept their positions, and Keep has ordered them
@@ -24,4 +21,10 @@ func (q *quarantine) awaitsOlder(ctx context.Context) (bool, error) {
 	}
 	q.lacksOlder.Store(false)
 	return false, nil
+}
+
+// replayInFlight says that events are not settled yet which were committed before the session began. The stream has passed them all.
+func (q *quarantine) replayInFlight() bool {
+	_, events, _ := q.tracker.Pending()
+	return events > 0 && uint64(q.tracker.Mark()) < q.replayedTo.Load()
 }
