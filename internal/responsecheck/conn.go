@@ -15,7 +15,7 @@ import (
 // largest batch that a broker takes has about 95 MiB.
 const most = 128 << 20
 
-// mostOfLogin is the size of a response before the login has ended: anybody may give that.
+// mostOfLogin is the size of a response before the login has ended: a false broker can give that, too.
 const mostOfLogin = 1 << 20
 
 // Error is a wrong response.

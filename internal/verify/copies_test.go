@@ -82,7 +82,7 @@ func TestReplayedCopies(t *testing.T) {
 	}
 }
 
-// TestForgedRecords: somebody else writes to the topic. Neither a gap that was filled nor the header of a replay hides that.
+// TestForgedRecords: another producer writes to the topic. Neither a gap that was filled nor the header of a replay hides that.
 func TestForgedRecords(t *testing.T) {
 	t.Parallel()
 	base, own := oneEvent(t)

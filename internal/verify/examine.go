@@ -409,7 +409,7 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	for i := range list {
 		ids[i] = list[i].ID
 	}
-	ids, err := pg.Holdable(ctx, r.Conn, ids) // whoever writes to the topic chooses them
+	ids, err := pg.Holdable(ctx, r.Conn, ids) // any producer of the topic can choose them
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func record(id, key, value string) sink.Record {
 	return sink.Record{Topic: "order", Key: []byte(key), Value: []byte(value), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now()}
 }
 
-// TestForgedHash: whoever knows a hash function can make other bytes with the same hash.
+// TestForgedHash: a producer that knows the hash function can make other bytes with the same hash.
 func TestForgedHash(t *testing.T) {
 	t.Parallel()
 	const id, otherID = "8f14e45f-ceea-467f-a0e6-8f14e45fceea", `{"amount":9897,"1%lTj~^{":7}`

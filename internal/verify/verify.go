@@ -199,7 +199,7 @@ func (r *comparison) topic(name string) uint16 {
 	return n
 }
 
-// seed is new in each process. So nobody who writes to a topic can choose bytes that have the hash of a row's.
+// seed is new in each process. So no producer can choose bytes that have the hash of a row's.
 var seed = maphash.MakeSeed()
 
 // hashOf tells a missing value from an empty one. It is good for this process only.

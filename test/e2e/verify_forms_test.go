@@ -236,3 +236,41 @@ func TestVerifyUnknownReplay(t *testing.T) {
 	}
 	r.stop()
 }
+
+// TestVerifyIDsOfSeveralTables: events of different tables can have one id, and ids of other types. An operator has
+// decided only on one of them, and the command that verify names publishes the others.
+func TestVerifyIDsOfSeveralTables(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	tables := []string{"--table", "public.first", "--table", "public.second"}
+	for _, name := range []string{"first", "second", "order"} {
+		o.createTopic(name)
+		if name != "order" {
+			o.exec(`create table ` + name + ` (event_id bigint primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb, occurred_at timestamptz, created_at timestamptz not null default now())`)
+		}
+	}
+	o.exec(`alter publication ` + o.slot + ` add table first, second`)
+	r := o.start(tables...)
+	o.insertMany("order", 1, 1, 1)
+	r.awaitPublished(1)
+	o.awaitConfirmed()
+	r.stop()
+	o.insertMany("order", 2, 1, 1)
+	for _, name := range []string{"first", "second"} {
+		o.exec(`insert into ` + name + ` values (5, '` + name + `', 'a', 'Created', '{}', now())`)
+	}
+	o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by, resolved_because, resolved_at)
+		values ($1, 'discarded', '0/0', 1, gen_random_uuid(), '', '', '5', 'public.first', $2, 0, false, '[]', now(), 'anna', 'test data', now())`, o.slot, o.topic("first"))
+	o.must(append([]string{"slot", "advance", "--skip-undelivered", "--reason", "test"}, tables...)...)
+	r = o.start(tables...)
+	o.insertMany("order", 3, 1, 1)
+	r.awaitPublished(1)
+	o.awaitConfirmed()
+	v := o.verify(3, tables...)
+	if v.Counts["missing"] != 2 || !strings.Contains(v.Text, "1 were discarded by anna") {
+		t.Errorf("%+v", v)
+	}
+	o.must(append(strings.Fields(v.Replay)[1:], tables...)...)
+	o.verify(0, tables...)
+	r.stop()
+}
