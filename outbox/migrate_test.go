@@ -373,6 +373,8 @@ func TestTableRefusesWhatPrintsLarge(t *testing.T) {
 		"jsonb": {
 			`('[' || repeat('1e131071,', 9000) || '1]')::jsonb, null`:                      "22036",
 			`('{"a":[' || repeat('[-1e1001],', 2000) || '1]}')::jsonb, null`:               "22036",
+			`('[' || repeat('1e131071,', 100) || '1]')::jsonb, null`:                       "22036",
+			`jsonb_build_object('a', repeat('x', 12582912)), null`:                         "23514",
 			`(select v from compressed), null`:                                             "23514",
 			`'{}', (select jsonb_object_agg(n, 1e131071) from generate_series(1, 3000) n)`: "22036",
 			`'{}', ('{"a":[' || repeat('1e-16383,', 100) || '1]}')::jsonb`:                 "23514",
@@ -380,8 +382,8 @@ func TestTableRefusesWhatPrintsLarge(t *testing.T) {
 			`('[' || repeat('1e999,', 2000) || '-1e999]')::jsonb, '{"a": "b"}'`:            "",
 			`jsonb_build_object('a', repeat('x', 1000000)), null`:                          "",
 		},
-		"json":  {`to_json(repeat('x', 100000000)), null`: "23514", `'{}', null`: ""},
-		"bytea": {`convert_to(repeat('x', 50000001), 'UTF8'), null`: "23514", `'x', null`: ""},
+		"json":  {`to_json(repeat('x', 12582912)), null`: "23514", `'{}', null`: ""},
+		"bytea": {`convert_to(repeat('x', 6291457), 'UTF8'), null`: "23514", `'x', null`: ""},
 	} {
 		t.Run(payload, func(t *testing.T) {
 			t.Parallel()
