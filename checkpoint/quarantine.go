@@ -369,11 +369,6 @@ func column[E, T any](list []E, of func(*E) T) []T {
 // guarded runs a statement that does nothing when the checkpoint is not ours any more,
 // and counts whether it is.
 func (s *Store) guarded(ctx context.Context, conn *pgx.Conn, sql string, args ...any) error {
-	return s.guardedWith(ctx, conn, nil, sql, args...)
-}
-
-// guardedWith is guarded, with options for pgx.
-func (s *Store) guardedWith(ctx context.Context, conn *pgx.Conn, options []any, sql string, args ...any) error {
 	if s.epoch == 0 {
 		return errors.New("the checkpoint is not ours yet: it cannot be written")
 	}
@@ -381,7 +376,12 @@ func (s *Store) guardedWith(ctx context.Context, conn *pgx.Conn, options []any, 
 		return err
 	}
 	var mine int
-	args = slices.Concat(options, []any{s.slot, s.epoch}, args)
+	args = append([]any{s.slot, s.epoch}, args...)
+	// Without a description of the statement pgx sends bytes as hexadecimal text. That takes three times as long,
+	// and the events of all others may wait for it.
+	if conn.Config().DescriptionCacheCapacity > 0 { // the DSN can turn it off
+		args = append([]any{pgx.QueryExecModeCacheDescribe}, args...)
+	}
 	if err := numbered(ctx, conn, func() error { return conn.QueryRow(ctx, sql, args...).Scan(&mine) }); err != nil {
 		return err
 	}

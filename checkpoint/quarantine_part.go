@@ -65,14 +65,8 @@ func (s *Store) KeepPart(ctx context.Context, at Position, number int, data []by
 	})
 }
 
-// keepPiece sends the bytes as they are. Without a description of the statement pgx sends them as hexadecimal text. That
-// takes three times as long, and the events of all others may wait for it.
 func (s *Store) keepPiece(ctx context.Context, conn *pgx.Conn, commit string, ordinal int64, number int, data []byte) error {
-	var options []any
-	if conn.Config().DescriptionCacheCapacity > 0 { // the DSN can turn it off
-		options = []any{pgx.QueryExecModeCacheDescribe}
-	}
-	return s.guardedWith(ctx, conn, options, keepPartSQL, commit, ordinal, number, data)
+	return s.guarded(ctx, conn, keepPartSQL, commit, ordinal, number, data)
 }
 
 // Parts gives the whole row; nothing: it is not there.
