@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -19,6 +20,8 @@ import (
 type cleanupFlags struct {
 	plan, yes bool
 	wait      time.Duration
+	forget    string // a topic
+	reason    string
 }
 
 func newCleanupCommand(a *app) *cobra.Command {
@@ -41,10 +44,14 @@ fill a gap by itself. No row is deleted while events wait for a topic that had r
 and is missing now, while nobody has decided on rows from before "walpost init", or while
 the relay at admin.listen has yet to look at Kafka after its start.
 
+--forget-topic says that a missing topic was deleted on purpose. It deletes no row itself.
+Later runs delete the rows of that topic like all others, and its events are gone then.
+
 It works in short transactions, and rests four times as long as it works. A partition whose time is
 over is dropped as a whole if this role owns it.`,
 		Example: `  walpost cleanup --retention-published 72h --plan
-  walpost cleanup --retention-published 72h --yes`,
+  walpost cleanup --retention-published 72h --yes
+  walpost cleanup --forget-topic outbox.event.cart --reason "the cart service is gone"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.cleanup(cmd, f) },
 	}
@@ -52,6 +59,8 @@ over is dropped as a whole if this role owns it.`,
 	flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
 	flags.BoolVar(&f.yes, "yes", false, "delete, also on a terminal")
 	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long other readers of the database may take to confirm what is committed now")
+	flags.StringVar(&f.forget, "forget-topic", "", "keep no rows for this missing `topic` any more")
+	flags.StringVar(&f.reason, "reason", "", "why the topic was deleted; for --forget-topic")
 	config.AddFlags(flags, func(o *config.Option) bool {
 		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen"
 	})
@@ -65,6 +74,9 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	}
 	if err := needsTable(cfg, "there is nothing to clean up", "PostgreSQL removes the messages with its WAL"); err != nil {
 		return err
+	}
+	if f.forget != "" {
+		return a.forgetTopic(cmd, cfg, f)
 	}
 	if cfg.Retention.Published == 0 {
 		return cli.UsageError("nothing says how long published rows stay", "set retention.published, or --retention-published 72h")
@@ -132,6 +144,40 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		return err
 	}
 	return blocked(done)
+}
+
+// forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
+func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags) error {
+	if err := needReason(f.reason, f.plan); err != nil {
+		return err
+	}
+	ctx, slot := cmd.Context(), cfg.Postgres.Slot
+	conn, err := a.operatorConn(ctx, cfg, "cleanup")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	had, err := retention.HadRecords(ctx, conn, slot, f.forget, askingRelay(ctx, cfg)())
+	if err != nil {
+		return setupExit(pg.Describe(err))
+	}
+	if !had {
+		return cli.UsageError("cleanup keeps no rows for topic "+f.forget+": no relay has found it missing, or it had no records",
+			`"walpost cleanup --plan" names the topic that keeps rows; give both commands the same --admin-listen`)
+	}
+	op := operation{reason: f.reason, givesUp: true, plan: []string{
+		"forget that topic " + f.forget + " had records: cleanup deletes its rows then, and they may be the last copy of its events",
+		`keep the events that wait for the topic in quarantine: "walpost quarantine discard" gives them up`,
+	}}
+	if f.plan {
+		return op.print(a)
+	}
+	return a.operate(cmd, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
+		if err := retention.ForgetTopic(ctx, conn, slot, f.forget); err != nil {
+			return "", setupExit(pg.Describe(err))
+		}
+		return "cleanup keeps no rows for topic " + f.forget + " any more", nil
+	})
 }
 
 // askingRelay asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.

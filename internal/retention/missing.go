@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 // TopicMissing is the reason for which events wait when Kafka does not know their topic.
@@ -58,7 +58,26 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
 	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table; `+
-		`if no gap shows, restart the relay. If it was deleted on purpose, let walpost forget that it had records: delete from walpost.checkpoint_offset where slot = %s and topic = %s`,
-		of, pg.QuoteLiteral(name), pg.QuoteLiteral(topic))
+		`if no gap shows, restart the relay. If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, of, topic)
 	return true, nil
+}
+
+// hadRecordsSQL counts the partitions of a topic that a relay has found missing. The offsets of another topic keep
+// a relay from publishing events twice after a crash, so they must stay.
+const hadRecordsSQL = `
+select count(*) from walpost.checkpoint_offset o
+ where slot = $1 and topic = $2
+   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + TopicMissing + `'))`
+
+// HadRecords says whether a topic is missing, and the checkpoint of a slot still says that it had records.
+func HadRecords(ctx context.Context, conn *pgx.Conn, slot, topic string, live Live) (bool, error) {
+	var partitions int
+	err := conn.QueryRow(ctx, hadRecordsSQL, slot, topic, slices.Contains(live.Missing, topic)).Scan(&partitions)
+	return partitions > 0, err
+}
+
+// ForgetTopic deletes the offsets of a topic that an operator has deleted on purpose. Cleanup keeps no rows for it any more.
+func ForgetTopic(ctx context.Context, conn *pgx.Conn, slot, topic string) error {
+	_, err := conn.Exec(ctx, "delete from walpost.checkpoint_offset where slot = $1 and topic = $2", slot, topic)
+	return err
 }

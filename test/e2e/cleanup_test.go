@@ -188,11 +188,25 @@ func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
 	cleanup := []string{"cleanup", "--retention-published", "24h", "--admin-listen", r.Admin()}
 	before := o.rows()
 	_, stderr, code := o.run(cleanup...)
-	_, hint, found := strings.Cut(stderr, "forget that it had records: ")
-	if code != 3 || !found || o.rows() != before {
+	if code != 3 || !strings.Contains(stderr, "--forget-topic "+o.topic("order")+" --reason") || o.rows() != before {
 		t.Fatalf("exit %d, and %d of %d rows are left\n%s", code, o.rows(), before, stderr)
 	}
-	o.exec(hint)
+	forget := func(name string, more ...string) []string {
+		return append([]string{"cleanup", "--admin-listen", r.Admin(), "--forget-topic", o.topic(name)}, more...)
+	}
+	for _, refused := range [][]string{forget("order"), forget("tick", "--reason", "a topic that exists")} {
+		if _, stderr, code := o.run(refused...); code != 2 {
+			t.Errorf("%v: exit %d\n%s", refused, code, stderr)
+		}
+	}
+	o.must(forget("order", "--plan")...)
+	if _, stderr, code := o.run(cleanup...); code != 3 {
+		t.Fatalf("after a plan: exit %d\n%s", code, stderr)
+	}
+	o.must(forget("order", "--reason", "the service is gone")...)
+	if !query[bool](o, `select exists (select from walpost.operator_log where reason = 'the service is gone')`) {
+		t.Error("the reason is not in the operator log")
+	}
 	o.must(cleanup...)
 	if left := o.rows(); left != before-10 {
 		t.Errorf("%d of %d rows are left, want ten fewer", left, before)
