@@ -23,6 +23,9 @@ import (
 // nothing, while others did. Their Detail has Kafka's own.
 const Unavailable = "partition_unavailable"
 
+// TopicMissing is the Reason of a hold whose topic Kafka does not know.
+const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
+
 // NoLeader is the Reason of a hold whose partition no broker leads, while the cluster answers.
 const NoLeader = "LEADER_NOT_AVAILABLE"
 

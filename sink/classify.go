@@ -40,7 +40,7 @@ type verdict struct {
 // followers (DelayedProduce.tryComplete), and the new leader may have it.
 var codes = map[int16]verdict{
 	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
-	3:   {class: Passing, reason: "UNKNOWN_TOPIC_OR_PARTITION", unknown: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
+	3:   {class: Passing, reason: TopicMissing, unknown: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
 	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs"},
 	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", unknown: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
 	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", unknown: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},

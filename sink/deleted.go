@@ -64,9 +64,9 @@ func (k *Kafka) missing() []string {
 	if k.topicHolds == 0 {
 		return k.deleted
 	}
-	names, unknown := slices.Clone(k.deleted), verdictOf(kafka.UnknownTopicOrPartition).reason
+	names := slices.Clone(k.deleted)
 	for _, t := range k.topics {
-		if t.hold != nil && t.hold.Reason == unknown && len(t.lanes) > 0 { // an invented topic has no lanes
+		if t.hold != nil && t.hold.Reason == TopicMissing && len(t.lanes) > 0 { // an invented topic has no lanes
 			names = append(names, t.name)
 		}
 	}

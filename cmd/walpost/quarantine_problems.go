@@ -33,7 +33,7 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 			where = " for topic " + r.Topic
 		}
 		why, hint := meaning(&r), mend(r)
-		if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == "UNKNOWN_TOPIC_OR_PARTITION" && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
+		if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
 			why, hint, _ = strings.Cut(now, "; ")
 			why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
 		}
@@ -53,7 +53,7 @@ func nextTry(reason string, at time.Time, wholeTopic bool) string {
 		return at.UTC().Format(time.RFC3339)
 	case reason == sink.Unavailable:
 		return "within a minute"
-	case wholeTopic && reason == "UNKNOWN_TOPIC_OR_PARTITION":
+	case wholeTopic && reason == sink.TopicMissing:
 		return "when the topic is there"
 	case wholeTopic:
 		return "within 5 minutes"
@@ -63,7 +63,7 @@ func nextTry(reason string, at time.Time, wholeTopic bool) string {
 
 // meanings are the reasons in words.
 var meanings = map[string]string{
-	"UNKNOWN_TOPIC_OR_PARTITION": "the topic does not exist",
+	sink.TopicMissing: "the topic does not exist",
 	"MESSAGE_TOO_LARGE":          "they are larger than the topic allows",
 	"RECORD_LIST_TOO_LARGE":      "they are larger than a segment of the topic",
 	"REQUEST_TOO_LARGE":          "they are larger than a broker reads",
@@ -103,7 +103,7 @@ func mend(r checkpoint.QuarantineReason) string {
 	case sink.Unavailable:
 		_, hint := r.Words()
 		return hint + "; these events are published by themselves then"
-	case "UNKNOWN_TOPIC_OR_PARTITION":
+	case sink.TopicMissing:
 		why, hint, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
 		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way
 			return fmt.Sprintf(`%s; %s; the events are published by themselves when the topic is there. They keep this topic also with another template: `+

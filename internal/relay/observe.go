@@ -348,7 +348,7 @@ func (s *Snapshot) tell(reason, detail, hint string) {
 
 // doubtsTopic says whether a start waits to see if a topic is really deleted.
 func doubtsTopic(h *sink.Hold) bool {
-	return h != nil && h.Topic == "" && h.Class == sink.Passing && h.Reason == "UNKNOWN_TOPIC_OR_PARTITION"
+	return h != nil && h.Topic == "" && h.Class == sink.Passing && h.Reason == sink.TopicMissing
 }
 
 // stands says whether something does not go on, though other events may flow.
@@ -387,7 +387,7 @@ func holdReason(h *sink.Hold) string {
 		return "kafka_throttled"
 	case h.Class == sink.Passing:
 		return "kafka_unreachable"
-	case h.Reason == "UNKNOWN_TOPIC_OR_PARTITION":
+	case h.Reason == sink.TopicMissing:
 		return "topic_missing"
 	default:
 		return "kafka_refuses"

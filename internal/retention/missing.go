@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 )
 
-// TopicMissing is the reason for which events wait when Kafka does not know their topic.
-const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
+// topicMissing is sink.TopicMissing, as the quarantine stores it. This package must not import sink.
+const topicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
 
 // Live is what a running relay knows, and the database does not.
 type Live struct {
@@ -28,7 +28,7 @@ type Live struct {
 const missingSQL = `
 select slot, topic, waits from (
   select slot, topic, state = 'topic' as waits from walpost.quarantine q
-   where reason = '` + TopicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
+   where reason = '` + topicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
      and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, unnest(c.tables) t where substr(t, strpos(t, ' ') + 1) = $2))
   union
   select $1, unnest($3::text[]), true) m
@@ -67,7 +67,7 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 const hadRecordsSQL = `
 select count(*) from walpost.checkpoint_offset o
  where slot = $1 and topic = $2
-   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + TopicMissing + `'))`
+   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + topicMissing + `'))`
 
 // HadRecords says whether a topic is missing, and the checkpoint of a slot still says that it had records.
 func HadRecords(ctx context.Context, conn *pgx.Conn, slot, topic string, live Live) (bool, error) {

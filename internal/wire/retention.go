@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -69,7 +70,7 @@ func LiveOf(s *admin.Status) (live retention.Live) {
 	}
 	live.Missing = append(live.Missing, s.MissingTopics...)
 	for _, h := range s.Holds {
-		if h.Reason == retention.TopicMissing && h.Topic != nil {
+		if h.Reason == sink.TopicMissing && h.Topic != nil {
 			live.Missing = append(live.Missing, *h.Topic)
 		}
 	}
