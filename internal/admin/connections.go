@@ -3,6 +3,7 @@ package admin
 import (
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 )
@@ -11,8 +12,8 @@ import (
 // client that reaches the port can open any number of them.
 const mostConnections = 64
 
-// connections ends the one on which nothing has happened for longest when there are too many.
-// A probe asks at once and takes its answer: those that never do cannot keep it out.
+// connections ends one when there are too many. It takes the host that has the most, and of those the one on which
+// nothing has happened for longest. So a flood ends its own connections, and not a probe from another host.
 type connections struct {
 	mu   sync.Mutex
 	open []net.Conn
@@ -27,11 +28,30 @@ func (c *connections) state(conn net.Conn, s http.ConnState) {
 		c.open = append(c.open, conn)
 	}
 	if len(c.open) > mostConnections {
-		oldest = c.open[0]
-		c.open = slices.Delete(c.open, 0, 1)
+		i := oldestOfBusiestHost(c.open)
+		oldest = c.open[i]
+		c.open = slices.Delete(c.open, i, i+1)
 	}
 	c.mu.Unlock()
 	if oldest != nil {
 		_ = oldest.Close()
 	}
+}
+
+func oldestOfBusiestHost(open []net.Conn) int {
+	counts, most := make(map[netip.Addr]int), 0
+	for _, conn := range open {
+		host := peerOf(conn)
+		counts[host]++
+		most = max(most, counts[host])
+	}
+	return slices.IndexFunc(open, func(conn net.Conn) bool { return counts[peerOf(conn)] == most })
+}
+
+// peerOf is the zero address for the Unix socket.
+func peerOf(conn net.Conn) netip.Addr {
+	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
+		return a.AddrPort().Addr()
+	}
+	return netip.Addr{}
 }
