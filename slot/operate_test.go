@@ -1,0 +1,32 @@
+package slot
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+)
+
+// TestUsersHaveARelaysRights: any session can take a relay's name. It must not keep an operator from a slot.
+func TestUsersHaveARelaysRights(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := database(t, srv, "shop")
+		exec(t, conn, "create role stranger login", "create role reads login replication", "create role polls login",
+			"create role rds_replication", "create role managed login in role rds_replication",
+			"create schema walpost", "create table walpost.checkpoint ()", "grant update on walpost.checkpoint to polls")
+		asking := connect(t, srv.DSNAs("shop", "stranger", ""))
+		for _, c := range []struct {
+			role, slot string
+			want       int
+		}{{"stranger", "a", 0}, {"stranger", "a.poll", 0}, {"reads", "b", 1}, {"managed", "c", 1}, {"polls", "d.poll", 1}} {
+			exec(t, connect(t, srv.DSNAs("shop", c.role, "")), "set application_name = "+pg.QuoteLiteral("walpost/"+c.slot+"/0123456789ab"))
+			users, err := Users(t.Context(), asking, c.slot)
+			must.OK(t, err)
+			if len(users) != c.want {
+				t.Errorf("role %s with the name of a relay of %s: %v", c.role, c.slot, users)
+			}
+		}
+	})
+}
