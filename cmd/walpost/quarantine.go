@@ -97,7 +97,8 @@ with the time at which it was discarded.`
 	replace.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
 	replace.Long = `replace publishes events that are refused in another form. What is not replaced stays, also
 the headers. Of a row that made no event, the rest is made of the row, as the configuration
-says.`
+says. Where that fails and you give topic, key and payload, the event has no other header than its id.
+The events behind one that gets another topic or key are published at once. --to-topic must exist.`
 	some(sub("export", "Print the selected events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*quarantineRun).export))
 	return cmd
 }

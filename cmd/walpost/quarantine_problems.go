@@ -63,7 +63,7 @@ func nextTry(reason string, at time.Time, wholeTopic bool) string {
 
 // meanings are the reasons in words.
 var meanings = map[string]string{
-	sink.TopicMissing: "the topic does not exist",
+	sink.TopicMissing:            "the topic does not exist",
 	"MESSAGE_TOO_LARGE":          "they are larger than the topic allows",
 	"RECORD_LIST_TOO_LARGE":      "they are larger than a segment of the topic",
 	"REQUEST_TOO_LARGE":          "they are larger than a broker reads",

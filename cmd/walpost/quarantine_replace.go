@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -25,6 +26,9 @@ type replacing struct {
 	topic, key *string
 	payload    []byte
 	remaking   *wire.Remaking // for rows that have made no event; nil: none has come yet
+	// For the plan:
+	bare  bool // an event is made of the flags alone
+	moved bool // an event leaves its topic or its key
 }
 
 func (r *quarantineRun) replace(ctx context.Context) error {
@@ -40,6 +44,9 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 		return err
 	}
 	if op.plan, err = f.plan(ctx); err != nil {
+		return err
+	}
+	if err := f.refuseMissingTopic(ctx); err != nil {
 		return err
 	}
 	op.givesUp = true // what they were
@@ -89,6 +96,30 @@ func (f *replacing) read() (err error) {
 	return nil
 }
 
+// refuseMissingTopic finds a misspelt --to-topic. The events behind a replaced one would be published at once, and
+// a second replace could not put it before them again. Where Kafka does not answer, replace goes on.
+func (f *replacing) refuseMissingTopic(ctx context.Context) error {
+	r := f.run
+	if f.topic == nil || r.cfg.Topics.Create || len(r.cfg.Kafka.Brokers) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	var topics map[string]sink.TopicInfo
+	k, err := r.app.commandSink(r.cfg, "replace", nil)
+	if err == nil {
+		topics, err = k.DescribeTopics(ctx, []string{*f.topic})
+	}
+	if err != nil {
+		r.app.warn("Kafka does not tell whether topic "+*f.topic+" exists: "+err.Error(), "")
+		return nil
+	}
+	if t := topics[*f.topic]; !t.Exists && !t.Hidden {
+		return cli.UsageError("--to-topic: topic "+*f.topic+" does not exist", "correct the name, or create the topic first")
+	}
+	return nil
+}
+
 // looksCutOff is only a reason to warn: a payload may be any bytes.
 func looksCutOff(payload []byte) bool {
 	payload = bytes.TrimSpace(payload)
@@ -114,6 +145,12 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		steps = append(steps, fmt.Sprintf("publish %d events in their new form to topic %s, with the header walpost-replaced", topics[name], name))
+	}
+	if f.bare {
+		steps = append(steps, "publish it with no other header than its id, so without its type, version and tenant: its row or message makes no event")
+	}
+	if f.moved {
+		steps = append(steps, "publish the events that wait only behind these, in the old topic and under the old key: they do not wait for the new form")
 	}
 	if len(unfit) > 0 {
 		steps = append(steps, fmt.Sprintf("leave %d events as they are, which still make none: %s", len(unfit), oneLine(unfit[0].Error())))
@@ -173,6 +210,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 		if errors.Is(err, errNoTranslation) || err != nil && (f.payload == nil || f.key == nil || f.topic == nil && q.Topic == "") {
 			return one, err
 		}
+		f.bare = f.bare || err != nil
 	}
 	if f.topic != nil {
 		one.Topic = *f.topic
@@ -183,6 +221,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 	if f.payload != nil {
 		one.Value = f.payload
 	}
+	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
 	return one, nil
 }
 

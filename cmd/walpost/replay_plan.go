@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/route"
@@ -268,11 +269,16 @@ func (r *replaying) lookAtTopics(ctx context.Context) error {
 
 // sink makes one of the run's own.
 func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
-	opt, err := wire.SinkOptions(r.cfg, r.app.readFile)
+	return r.app.commandSink(r.cfg, "replay", acked)
+}
+
+// commandSink makes a sink whose client id names the command. acked may be nil.
+func (a *app) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+	opt, err := wire.SinkOptions(cfg, a.readFile)
 	if err != nil {
 		return nil, &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	opt.ClientID += "-replay"
+	opt.ClientID += "-" + command
 	opt.Acked = acked
 	if acked == nil {
 		opt.Acked = func([]sink.Ack) {}

@@ -46,7 +46,8 @@ func TestI9ChangedEventsLost(t *testing.T) {
 	payload := filepath.Join(t.TempDir(), "small.json")
 	must.OK(t, os.WriteFile(payload, []byte(`{"n": 2, "cut": true}`), 0o600))
 	o.must("quarantine", "replace", number(replaced), "--payload", payload, "--reason", "cut")
-	o.must("quarantine", "replace", "--in-topic", o.topic("misspelt"), "--to-topic", o.topic("other"), "--reason", "misspelt")
+	o.says(2, "does not exist", "quarantine", "replace", "--in-topic", o.topic("misspelt"), "--to-topic", o.topic("misspelt.too"), "--reason", "misspelt")
+	o.says(0, "they do not wait for the new form", "quarantine", "replace", "--in-topic", o.topic("misspelt"), "--to-topic", o.topic("other"), "--reason", "misspelt")
 	o.must("quarantine", "discard", number(discarded), number(back), "--reason", "test")
 	alterTopic(t, o.brokers, o.topic("doc"), "max.message.bytes", "1000000")
 	testkit.Await(t, "what was discarded by mistake", func() bool {
