@@ -205,7 +205,7 @@ func apart(gaps []Gap) bool {
 func (g Gap) hint() string {
 	if g.Reason == OldPrimary {
 		return `keep applications away from the old primary. Before you rewind it, save what only it has: the business rows, and their events. ` +
-			`Write to this server what shall count: walpost publishes these events. Then close the gap: "walpost recover --give-up REASON"`
+			`Write to this server what shall count: walpost publishes these events` + g.asNewRows() + `. Then close the gap: "walpost recover --give-up REASON"`
 	}
 	if g.Unconfigured() && len(g.Dropped) > 0 {
 		return `if it was a copy, nothing is missing; if it was an outbox, let the services write its events again. Then: "walpost recover --give-up REASON"`

@@ -69,6 +69,7 @@ func (g Gap) check() string {
 		return "If rows of the gap were deleted, or their table was dropped, " + compare
 	}
 	return `"walpost verify --settle 0s" must find no event missing, but it sees only the rows that the outbox still has. ` +
+		"It does not find a row missing that is older than what its topic keeps. " +
 		"If rows of the gap were deleted, or were in a table or database that it does not read, " + compare
 }
 
@@ -118,4 +119,12 @@ func (m Marks) hint(reason string, anyAge bool) string {
 	return fmt.Sprintf("restart the relay, so that it knows what was discarded in quarantine; then "+
 		"update %s set %s = null where %[2]s >= 'TIME': the relay publishes again what it had published since TIME; %s",
 		m.Table, m.Column, take)
+}
+
+// asNewRows says how an operator copies rows into a table that is polled. With its old tx or mark, a row counts as published.
+func (g Gap) asNewRows() string {
+	if !g.Polled {
+		return ""
+	}
+	return ", but only if you insert them in their order and without two columns: " + cmp.Or(g.Marks.Column, "tx") + ", and the one that a sequence fills. " + g.check()
 }

@@ -159,6 +159,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		return setupExit(err)
 	}
 	ofSource(cfg, result.Gaps)
+	if f.copy {
+		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
+			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")
+	}
 	if f.original {
 		a.warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
 			`"walpost verify" names them: it finds no row for them (unknown)`)
@@ -181,8 +185,21 @@ func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, tables []s
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfColumns(ctx, conn, cfg, tables)
+	if cfg.Source == config.SourcePoll {
+		a.warnOfCursors(ctx, conn, cfg)
+	}
 	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
 		a.tellPublicationIsBack(ctx, conn)
+	}
+}
+
+// warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
+func (a *app) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+	for _, share := range sharesOf(cfg) {
+		err := wire.CheckCursor(ctx, conn, wire.OfShare(cfg, share))
+		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
+			a.warn("a relay will not start: "+refused.Error(), refused.Hint())
+		}
 	}
 }
 

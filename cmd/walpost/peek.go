@@ -123,6 +123,9 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if failed == nil {
 		failed = p.slot(ctx, at, name)
 	}
+	if cfg.Messages() {
+		failed = slot.WithoutTable(failed)
+	}
 	if failed != nil {
 		p.out.Slot.Problem = new(failed.Error())
 	}

@@ -311,7 +311,8 @@ func mendGap(g checkpoint.Gap) string {
 	case g.Reason == checkpoint.OldPrimary, g.Unseen() != "":
 		return g.Hint()
 	case g.Polled:
-		return fmt.Sprintf("once nothing is missing, also of rows that the outbox does not have any more: walpost recover --source poll --give-up REASON --gap %d", g.ID)
+		return fmt.Sprintf("verify cannot tell whether rows that are older than what their topics keep were ever published: publish those of the gap with walpost replay --from TIME; "+
+			"once nothing is missing, also of rows that the outbox does not have any more: walpost recover --source poll --give-up REASON --gap %d", g.ID)
 	case g.Apart:
 		return fmt.Sprintf("walpost recover --gap %d", g.ID)
 	}
@@ -462,7 +463,7 @@ func verified(r *verify.Report, gap bool) string {
 	case r.Events > 0:
 		some := "every one"
 		if len(r.Settled) > 0 {
-			some = "every other one"
+			some = "each of the others"
 		}
 		b.WriteString("; " + some + " is in its topic exactly once, under its key, and in order per aggregate")
 		if late > 0 {

@@ -147,7 +147,7 @@ func isStandby(s *Server) error {
 	return &Error{
 		Err:      ErrStandby,
 		Text:     s.Address + " is a standby",
-		HintText: "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to decode on the standby, add target_session_attrs=standby",
+		HintText: "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to read a slot on the standby, add target_session_attrs=standby",
 	}
 }
 

@@ -84,12 +84,27 @@ func find(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, ma
 	if marks != "" {
 		anew = `make the cursor anew, and the marks tell what is published: "Another database" in docs/polling.md has the steps`
 	}
+	differs := fmt.Sprintf("system identifier %s, this one is %s", madeIn, c.systemID)
+	if madeIn == c.systemID {
+		differs = "of this cluster, with another OID"
+	}
 	return c, &slot.Error{
 		Kind: slot.ErrForeign,
-		Text: fmt.Sprintf("cursor %q was made in another database (system identifier %s, this one is %s): its transaction ids may mean nothing here", name, madeIn, c.systemID),
+		Text: fmt.Sprintf("cursor %q was made in another database (%s): its transaction ids may mean nothing here", name, differs),
 		HintText: fmt.Sprintf("in a database that was made from a template and after pg_upgrade they still do: update walpost.poll_cursor set system_identifier = %s, database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
 			"update walpost.checkpoint set system_identifier = %[1]s, publication = '', written_by = pg_current_xact_id() where slot = %[2]s; "+
 			"after a dump they do not: %[3]s", pg.QuoteLiteral(c.systemID), pg.QuoteLiteral(name), anew),
+	}
+}
+
+// needsPrimary explains an error of a server that takes no writes. Other errors stay as they are.
+func needsPrimary(err error) error {
+	if pg.SQLState(err) != "25006" {
+		return err
+	}
+	return &pg.Error{
+		Err: pg.ErrStandby, Text: "the server is a standby, and a relay that polls has to write its cursor",
+		HintText: "let --dsn lead to the primary, without target_session_attrs=standby",
 	}
 }
 

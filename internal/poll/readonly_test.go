@@ -1,8 +1,11 @@
 package poll_test
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/poll"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -22,6 +25,9 @@ func TestReadOnlyByDefault(t *testing.T) {
 	standby, err := primary.Standby(t.Context(), pgserver.StandbyOptions{})
 	must.OK(t, err)
 	t.Cleanup(func() { _ = standby.Close() })
+	if _, err := poll.Open(t.Context(), options(t, standby.DSN("postgres"), "writes")); !errors.Is(err, pg.ErrStandby) {
+		t.Errorf("a relay on the standby: %v", err)
+	}
 	looks := options(t, standby.DSN("postgres"), "looks")
 	looks.Unmoved = true
 	for _, r := range []*reader{read(open(t, looks)), read(open(t, options(t, dsn, "one")))} {

@@ -187,7 +187,7 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 	}
 	s.cursor.name, s.cursor.owner, s.cursor.lease, s.cursor.outbox = opt.Cursor, opt.Instance, opt.Lease, outbox
 	if err := s.cursor.claim(ctx, opt.Table, opt.Initial, opt.Unmoved); err != nil {
-		return nil, err
+		return nil, needsPrimary(err)
 	}
 	claimed := time.Now()
 	err = s.hold(ctx, func(ctx context.Context) error { return s.begin(ctx, def) })

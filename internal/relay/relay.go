@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -395,7 +396,7 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			}
 			r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
 		default:
-			if wait = passing.Next(); !r.copies.elsewhereSince.IsZero() {
+			if wait = passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(err, pg.ErrStandby) {
 				wait = min(wait, 3*time.Second) // after a failover, all events wait for this
 			}
 			r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))

@@ -83,6 +83,9 @@ func TestI9EventsOfAnOldPrimary(t *testing.T) {
 				t.Errorf("%s: exit %d\n%s", command, code, stderr)
 			}
 		}
+		if c.source == "poll" { // a row that is copied with its tx would never be published
+			c.onNew.says(3, "without two columns: tx,", "status", "--source", c.source)
+		}
 		c.giveUp(r)
 		r.stop()
 		c.onNew.noRepeats("order", 15)

@@ -54,7 +54,7 @@ func TestCloneDoesNotStopProduction(t *testing.T) {
 	production = o.start()
 	production.awaitReady()
 
-	clone.must("init", "--copy")
+	clone.says(0, "topics of the original", "init", "--copy")
 	r = clone.start()
 	r.awaitReady()
 	clone.insertMany("order", 101, 10, 3)

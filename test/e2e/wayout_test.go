@@ -70,6 +70,9 @@ func TestStatusKnowsWhyNoRelayPolls(t *testing.T) {
 		o.says(4, c.reason, "run")
 		o.says(3, c.reason, "status")
 		o.says(4, c.reason, "recover", "--give-up", "in vain")
+		if strings.Contains(c.reason, "another") {
+			o.says(0, c.reason, "init")
+		}
 		o.exec(c.undo)
 	}
 }
