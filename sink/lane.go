@@ -131,6 +131,17 @@ func (k *Kafka) delay(l *lane, d time.Duration) {
 	signal(k.wake)
 }
 
+// retryOthers ends the pauses of a topic's lanes that wait for a reason which is gone: one partition has shown
+// that, as after a grant. The mutex is held.
+func (k *Kafka) retryOthers(t *topic, reason string) {
+	for _, l := range t.lanes {
+		if l.state == delayed && l.hold != nil && l.hold.Reason == reason {
+			l.due = time.Now()
+		}
+	}
+	signal(k.wake)
+}
+
 // retryLoop offers delayed lanes again when they are due.
 func (k *Kafka) retryLoop(ctx context.Context) error {
 	timer := time.NewTimer(runsEvery)
@@ -198,6 +209,9 @@ func (k *Kafka) settled(l *lane, b *batch, offset int64) {
 	}
 	l.maybeStored, l.limit, l.attempts = 0, 0, 0
 	l.headRefused, l.troubled = false, false
+	if l.hold != nil && topicAtFault(l.hold.Reason) {
+		k.retryOthers(l.topic, l.hold.Reason)
+	}
 	k.endHold(l)
 	k.records -= b.n
 	if l.queue.count == 0 {

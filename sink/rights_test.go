@@ -51,3 +51,23 @@ func TestRightsTakenAway(t *testing.T) {
 	r.until(t, "the protections", func() bool { return r.Status().Protection == Protection{} })
 	r.check(t, "t")
 }
+
+// TestGrantReachesAllPartitions: when one partition takes records again, the topic's others do not wait until their pauses end.
+func TestGrantReachesAllPartitions(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	r := newRig(t, c, nil)
+	r.timing.permanentMin, r.timing.permanentMax = time.Hour, time.Hour // longer than the test
+	r.start(t)
+	for partition := range int32(2) {
+		c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Partitions: []int32{partition}, Err: kerr.TopicAuthorizationFailed, Count: 1})
+		r.send(t, "t", partition, "key")
+		r.holdOf(t, "t", partition, "TOPIC_AUTHORIZATION_FAILED")
+	}
+	r.Kafka.mu.Lock()
+	r.topics["t"].lanes[0].due = time.Now()
+	r.Kafka.mu.Unlock()
+	signal(r.wake)
+	r.drained(t)
+	r.check(t, "t")
+}
