@@ -138,6 +138,12 @@ func (w Work) Do(ctx context.Context, conn *pgx.Conn, do func(pgx.Tx) error) err
 	})
 }
 
+// IsChecked says whether Do checks the table before each transaction of this role. That takes some milliseconds.
+func (w Work) IsChecked(ctx context.Context, conn *pgx.Conn) (bool, error) {
+	isPowerful, _, err := w.roles(ctx, conn)
+	return isPowerful, err
+}
+
 // roles says whether this role is powerful, and then whether a less trusted role owns the table.
 func (w Work) roles(ctx context.Context, conn *pgx.Conn) (isPowerful, owned bool, err error) {
 	rows, err := conn.Query(ctx, ownedByOthers, w.Table)

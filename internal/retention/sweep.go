@@ -19,6 +19,9 @@ import (
 const (
 	// batch is how many rows one transaction deletes at most.
 	batch = 1000
+	// checkedBatch is that for a role whose transactions begin with a check of the table's owners. The check takes longer than
+	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
+	checkedBatch = 5000
 	// piece is how many blocks of the heap one statement looks at.
 	piece = 128
 	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
@@ -282,7 +285,14 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	if err != nil {
 		return r, err
 	}
-	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r}
+	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r, batch: batch}
+	checked, err := t.work(true).IsChecked(ctx, s.Conn)
+	if err != nil {
+		return r, err
+	}
+	if checked {
+		w.batch = checkedBatch
+	}
 	for i := range leaves {
 		if err := w.leaf(ctx, &leaves[i]); err != nil {
 			return r, s.refused(ctx, t, err)
@@ -392,6 +402,7 @@ type walk struct {
 	since  time.Time
 	ledger *ledger
 	result *Result
+	batch  int // rows of one transaction
 }
 
 func (w *walk) leaf(ctx context.Context, l *leaf) error {
@@ -475,7 +486,7 @@ func (w *walk) piece(ctx context.Context, block int64) (more bool, err error) {
     from ` + t.from() + ` t where ` + within + `)`
 	if !w.Plan {
 		sql += `, gone as (
-  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(batch) + `))
+  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.batch) + `))
   returning ` + t.id() + ` as id, coalesce(` + t.Written + `, now()) as written, ` + w.rule.unpublished() + ` as unpublished)
 select '' as fate, id, 1::bigint, written, written, unpublished from gone union all`
 	}

@@ -474,7 +474,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newPlace(t, 0)
-			p.old("order", 2500)
+			p.old("order", 2*checkedBatch)
 			p.old("order", 1)
 			p.published()
 			s, pauses := p.sweeper(false), 0
@@ -486,7 +486,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 			}
 			results, err := s.Sweep(t.Context(), p.tables())
 			must.OK(t, err)
-			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > batch || r.Blocked == "" || r.HintText == "" {
+			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > checkedBatch || r.Blocked == "" || r.HintText == "" {
 				t.Errorf("%+v", r)
 			}
 		})
