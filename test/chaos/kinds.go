@@ -13,7 +13,9 @@ type kinds struct {
 	mu   sync.Mutex
 	late []string
 	made int // so many of late have their topic
-	old  int // so many of late had their topic before this round
+	// So many of late had their topic before this round, and before the last one. A round can end before the relay has
+	// found its topic, so the database may not know of that one either.
+	old, older int
 	// Topics that are younger than what a database was restored to: it does not know that
 	// it has written them.
 	forgotten map[string]bool
@@ -22,14 +24,14 @@ type kinds struct {
 func (k *kinds) newRound() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.old = k.made
+	k.old, k.older = k.made, k.old
 }
 
 // leap comes when a database is restored to a time in this round.
 func (k *kinds) leap() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, kind := range k.late[k.old:k.made] {
+	for _, kind := range k.late[k.older:k.made] {
 		k.forgotten[kind] = true
 	}
 }
