@@ -71,6 +71,9 @@ var hostileRows = []struct {
 		row.aggregateType, row.payload = fmt.Sprint("t", r.Uint32()), padding(2e6+r.IntN(10e6))
 	}},
 	{"13 to 20 MB, which the relay does not read", func(row *hostileRow, r *rand.Rand) { row.payload = padding(13e6 + r.IntN(7e6)) }},
+	{"1 to 3 million JSON values", func(row *hostileRow, r *rand.Rand) {
+		row.payload = "[" + strings.Repeat("0,", 1e6+r.IntN(2e6)) + "1]"
+	}},
 	{"numbers that print as 2 to 20 MB", func(row *hostileRow, r *rand.Rand) {
 		row.payload = "[" + strings.Repeat("1e131071,", 16+r.IntN(136)) + "1]"
 	}},
