@@ -149,10 +149,10 @@ func TestRule(t *testing.T) {
 		want map[Kept]int64
 	}{
 		"published": {func(t *testing.T, p *place) {
-			p.old("order", 2500)
+			p.old("order", checkedBatch + 500)
 			p.exec(insertOld, "order", 3, "1 hour")
 			p.published()
-		}, map[Kept]int64{deletable: 2500, Young: 3}},
+		}, map[Kept]int64{deletable: checkedBatch + 500, Young: 3}},
 		"nobody has decided on the older rows": {func(t *testing.T, p *place) {
 			p.old("order", 5)
 			must.OK(t, checkpoint.NoteUndecided(t.Context(), p.conn, p.slot))
