@@ -77,6 +77,9 @@ func (s *Stream) receive() (Message, error) {
 // ErrClosed is what Receive returns after Close or Abort.
 var ErrClosed = errors.New("replication stream closed")
 
+// ErrAltered is ErrClosed where the table was altered. The server is still there, and the next session can begin at once.
+var ErrAltered = fmt.Errorf("the table was altered: %w", ErrClosed)
+
 // errServerEnded is how a fast shutdown looks from here.
 var errServerEnded = errors.New("the server ended the replication stream")
 

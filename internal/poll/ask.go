@@ -53,6 +53,9 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 	err = s.answered(func() error {
 		return s.page.query(s.reader.PgConn().Exec(context.Background(), s.outbox.settings(within)+"; "+sql), behind, most)
 	})
+	if pg.SQLState(err) == "42703" { // a migration has dropped or renamed a column that the query names
+		s.page.replaced = true
+	}
 	if err != nil && !s.page.replaced { // else the query may name a column that is gone
 		return told(err)
 	}
@@ -61,7 +64,7 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 	}
 	if s.page.replaced {
 		return &pg.Error{
-			Text: fmt.Sprintf("table %s, its sequence or its schema was altered, or another table has its name now", s.outbox.table), Err: slot.ErrClosed,
+			Text: fmt.Sprintf("table %s, its sequence or its schema was altered, or another table has its name now", s.outbox.table), Err: slot.ErrAltered,
 			HintText: "nothing is to be done yet: the relay looks at the table again, and says what is wrong with it",
 		}
 	}

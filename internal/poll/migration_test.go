@@ -203,3 +203,22 @@ func TestWindowAge(t *testing.T) {
 		})
 	})
 }
+
+// TestColumnIsDropped: the queries name each column whose values can be large. When one is gone, a new session begins, and nothing holds.
+func TestColumnIsDropped(t *testing.T) {
+	t.Parallel()
+	dsn := database(t, 0)
+	db := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, db, "alter table outbox_events add note text")
+	opt := options(t, dsn, "one")
+	opt.LongMessage = 1 << 20
+	r := read(open(t, opt))
+	testkit.ExecOn(t, db, "alter table outbox_events drop note")
+	testkit.ExecOn(t, db, insertSQL, "a", 1)
+	if err := r.ends(t); !errors.Is(err, slot.ErrAltered) {
+		t.Errorf("the session has ended with: %v", err)
+	}
+	if e := read(open(t, opt)).await(t); e.version != "1" {
+		t.Errorf("the next session gives %v", e)
+	}
+}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -106,6 +107,14 @@ func (c *copyCheck) off() (why string, inVain bool) {
 		return "", false
 	}
 	return c.opt.CopyDetector.Off()
+}
+
+// sessionEnded lets the relay of another server begin: after a failover that is the right one. A migration is no such
+// reason. The relay of a copy could begin in that moment, and this one would be taken for the copy.
+func (c *copyCheck) sessionEnded(err error) {
+	if !errors.Is(err, slot.ErrAltered) {
+		c.leave()
+	}
 }
 
 func (c *copyCheck) leave() {

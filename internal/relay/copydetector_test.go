@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -19,5 +20,24 @@ func TestTransactionalIDOfACursor(t *testing.T) {
 	}
 	if got := id(false, "a", ""); got != "walpost-7000-walpost.poll" { // else a relay of the last release would not be fenced off
 		t.Errorf("of a slot: %q", got)
+	}
+}
+
+type leavingDetector struct {
+	CopyDetector
+	left bool
+}
+
+func (d *leavingDetector) Leave() { d.left = true }
+
+// TestCopySeesRelayDuringAMigration: the relay of a copy that starts between two sessions has to see this one.
+func TestCopySeesRelayDuringAMigration(t *testing.T) {
+	t.Parallel()
+	for err, want := range map[error]bool{&pg.Error{Err: slot.ErrAltered}: false, slot.ErrClosed: true, nil: true} {
+		d := &leavingDetector{}
+		(&copyCheck{env: &env{opt: Options{CopyDetector: d}}}).sessionEnded(err)
+		if d.left != want {
+			t.Errorf("after %v it has left the group: %t", err, d.left)
+		}
 	}
 }

@@ -291,9 +291,11 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 	permanent := retry.Backoff{Min: 5 * time.Second, Max: 60 * time.Second}
 	costly := retry.Backoff{Min: 10 * time.Minute, Max: time.Hour}
 	inVain := false // the last session ended for a gap, and nothing was due
+	defer r.copies.leave()
 	for intake.Err() == nil {
 		mark, began := r.tracker.Mark(), r.now()
 		err := r.session(intake, delivery)
+		r.copies.sessionEnded(err)
 		if r.opt.Messages {
 			err = slot.WithoutTable(err)
 		}
@@ -421,7 +423,6 @@ func (r *Relay) undelivered() error {
 // session runs one replication session until it fails or intake ends; then it
 // drains. It returns nil only after a clean drain, or when only older rows were to be published.
 func (r *Relay) session(intake, delivery context.Context) error {
-	defer r.copies.leave()
 	r.streamed = false
 	if r.opt.Locate != nil {
 		if err := r.opt.Locate(intake); err != nil {
