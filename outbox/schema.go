@@ -53,12 +53,10 @@ var payloads = []string{"jsonb", "json", "text", "bytea"}
 
 // bounds refuse a payload that PostgreSQL prints with more than 12 MiB, or cannot print at all. A relay takes
 // no more by default, and all other events would wait while it reads such a row. In jsonb 1e131071 has 16 bytes,
-// and 131,072 digits. A payload of 1000 bytes cannot exceed the bound, so the check does not print
-// it. The method double ends the statement with an error: to say that a row violates a
+// and 131,072 digits. The method double ends the statement with an error: to say that a row violates a
 // constraint, the server would print it.
 var bounds = map[string]string{
-	"jsonb": `pg_column_size(payload) <= 1000 and pg_column_compression(payload) is null or ` +
-		`not jsonb_path_exists(payload, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and octet_length(payload::text) <= 12582912`,
+	"jsonb": `not jsonb_path_exists(payload, '$.** ? (@ >= 1e1000 || @ <= -1e1000).double()') and octet_length(payload::text) <= 12582912`,
 	"json":  `octet_length(payload::text) <= 12582912`,
 	"text":  `octet_length(payload) <= 12582912`,
 	"bytea": `octet_length(payload) <= 6291456`,

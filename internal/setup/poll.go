@@ -21,15 +21,10 @@ import (
 // oldestPolled is the first version with pg_snapshot and xid8.
 const oldestPolled = 130000
 
-// notIn13 skips small payloads in a check of our table. PostgreSQL 13 has no such function, and looks
-// at all of them.
-const notIn13 = "pg_column_size(payload) <= 10000 and pg_column_compression(payload) is null or "
-
 var replacedTrigger = regexp.MustCompile(`^create or replace (trigger (\w+) [\w ]+ on ([\w.]+))`)
 
 // in13 is a statement as PostgreSQL 13 takes it.
 func in13(statement string) string {
-	statement = strings.Replace(statement, notIn13, "", 1)
 	return replacedTrigger.ReplaceAllString(statement, "drop trigger if exists $2 on $3; create $1")
 }
 
