@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/shell"
 )
 
 // topicMissing is sink.TopicMissing, as the quarantine stores it. This package must not import sink.
@@ -58,7 +59,7 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
 	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table; `+
-		`if no gap shows, restart the relay. If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, of, topic)
+		`if no gap shows, restart the relay. If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, of, shell.Quote(topic))
 	return true, nil
 }
 
