@@ -149,7 +149,7 @@ func TestRule(t *testing.T) {
 		want map[Kept]int64
 	}{
 		"published": {func(t *testing.T, p *place) {
-			p.old("order", checkedBatch + 500)
+			p.old("order", checkedBatch+500)
 			p.exec(insertOld, "order", 3, "1 hour")
 			p.published()
 		}, map[Kept]int64{deletable: checkedBatch + 500, Young: 3}},
