@@ -74,7 +74,8 @@ type broker struct {
 	throttled       time.Time // the broker reads nothing of ours until then, for a quota
 	throttledSince  time.Time
 	clock           clock
-	closed          int  // repeated requests that it has ended with their connection
+	closed          int  // repeated requests that it has ended with their connection; see hasRead
+	closedBytes     int  // the size of the last of these
 	hidesWidest     bool // it has answered the last question for widest, and did not tell it
 	widest          int  // batches that it takes; 0: not known
 	doubtful        bool // a connection has ended, and another broker may have the address now

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -164,4 +165,30 @@ func TestNarrowBroker(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestClosedForAnotherReason: a broker refuses a topic, and closes every second connection because its login
+// has expired. It reads the same request on the next connection, so the size is not at fault.
+func TestClosedForAnotherReason(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	r := newRig(t, c, nil)
+	var requests atomic.Int32
+	r.network.setDecide(func(request []byte) cut {
+		if len(request) > 5000 && requests.Add(1)%2 == 0 {
+			return cutBefore
+		}
+		return pass
+	})
+	r.send(t, "t", 0, strings.Repeat("x", 5000))
+	r.start(t)
+	r.until(t, "closed connections", func() bool {
+		for _, h := range r.Status().Holds {
+			if h.Reason == closedOn.reason {
+				t.Fatalf("the size is blamed: %s", hintOf(h))
+			}
+		}
+		return requests.Load() > 6*quietFailures
+	})
 }

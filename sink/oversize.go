@@ -30,6 +30,14 @@ func (b *broker) most(n int) int {
 	return n
 }
 
+// hasRead notes that the broker has answered a request. If it closed the connection on one that was not
+// larger, it had another reason for that, such as an expired login.
+func (b *broker) hasRead(size int) {
+	if size >= b.closedBytes {
+		b.closed, b.hidesWidest = 0, false
+	}
+}
+
 func closedByBroker(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
@@ -47,6 +55,7 @@ func (s *sender) unsent(ctx context.Context, err error, size int) (v verdict, wi
 	if !slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.attempts > 0 || l.aside }) {
 		return v, b.widest // a broker also closes connections that were idle
 	}
+	b.closedBytes = size
 	if b.closed++; b.closed%quietFailures == 0 {
 		k.mu.Unlock()
 		limit, err := k.widestRequest(ctx, b.id)

@@ -252,6 +252,7 @@ func (s *sender) produce(ctx context.Context) error {
 		}
 	} else {
 		k.reached()
+		s.broker.hasRead(size)
 		k.throttle(s.broker, time.Duration(resp.(*produce.Response).ThrottleTimeMs)*time.Millisecond)
 		fatal = s.settle(resp.(*produce.Response))
 	}
