@@ -142,6 +142,24 @@ func TestI10UnknownAnswerOfTheCoordinator(t *testing.T) {
 	}
 }
 
+// TestWaitForTheFenceIsSaid: while the coordinator refuses, the status says that the wait has an end.
+func TestWaitForTheFenceIsSaid(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	refuseIDs(c, kafka.Unknown)
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
+	r.timing.protect = time.Hour
+	r.start(t)
+	ctx, cancel := context.WithCancel(r.ctx)
+	ended := make(chan error)
+	go func() { ended <- r.Recover(ctx, Recovery{TransactionalID: "id"}) }()
+	if hint := hintOf(r.holdOf(t, "", -1, "KAFKA_ERROR_-1")); !strings.Contains(hint, "without its fence") {
+		t.Errorf("hint %q", hint)
+	}
+	cancel()
+	<-ended
+}
+
 // TestShortTransactions: the brokers allow less time for a transaction than is asked for first.
 func TestShortTransactions(t *testing.T) {
 	t.Parallel()
