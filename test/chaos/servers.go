@@ -42,9 +42,6 @@ var postgresSettings = map[string]string{
 	"checkpoint_timeout": "30s",   // slots reach the disk with a checkpoint
 	"max_wal_size":       "256MB", // copies of the data have it too
 	"deadlock_timeout":   "200ms",
-	// Without it PostgreSQL 18.6 cannot replay a DELETE of all rows and the vacuum that truncates the table:
-	// "WAL contains references to invalid pages", for the visibility map.
-	"full_page_writes": "on",
 }
 
 // servers are what the relay stands between.

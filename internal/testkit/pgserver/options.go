@@ -71,8 +71,9 @@ func (s *Server) config() string {
 		"hba_file":                  s.path("pg_hba.conf"),
 	}
 	if s.opts.FsyncOff {
+		// full_page_writes stays on. Without it a standby of PostgreSQL 18.6 cannot replay a DELETE of all rows
+		// and the vacuum that truncates the table: "WAL contains references to invalid pages".
 		settings["fsync"] = "off"
-		settings["full_page_writes"] = "off"
 	}
 	if s.certs != nil {
 		settings["ssl"] = "on"
