@@ -85,7 +85,7 @@ func TestPeek(t *testing.T) {
 			t.Errorf("in quarantine: %+v", p.Events)
 		}
 		// The slot of a relay that is frozen keeps what it has not confirmed.
-		must.OK(t, r.Freeze(t.Context())) // after a mere signal it can run on for a moment
+		r.signal(syscall.SIGSTOP)
 		frozen := newEvent("doc", "b", 6)
 		o.insert(frozen)
 		p, list := o.peek()

@@ -90,6 +90,10 @@ func (r *relay) wait() int {
 
 func (r *relay) signal(s syscall.Signal) {
 	r.t.Helper()
+	if s == syscall.SIGSTOP { // after the signal alone it can run on for a moment
+		must.OK(r.t, r.Freeze(r.t.Context()))
+		return
+	}
 	must.OK(r.t, r.Signal(s))
 }
 
