@@ -75,7 +75,7 @@ func (k *Kafka) setTopicsAside() {
 			}
 		case l.hold.Class == Poison || l.noPartition || l.state == sending:
 		case l.topic.countDoubted: // for some seconds; then its records may belong to other partitions
-		case k.late(l.hold, full), k.atFault(l) && (k.waited(l.hold) || k.inTheWay() && k.lasts(l)):
+		case k.late(l.hold, full), k.atFault(l) && k.waited(l.hold), k.inTheWay() && k.lasts(l) && (k.atFault(l) || k.anotherIsBetter(l)):
 			k.setLaneAside(l)
 		}
 	}
@@ -226,16 +226,34 @@ func (t *topic) takes() bool {
 // flows says whether a partition has taken records, and nothing speaks against more. The mutex is held.
 func (k *Kafka) flows() bool {
 	for _, t := range k.topics {
-		if t.hold == nil && slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.hold == nil && !l.aside && l.leader >= 0 && l.endOffset > 0 }) {
+		if t.hold == nil && slices.ContainsFunc(t.lanes, (*lane).flows) {
 			return true
 		}
 	}
 	return false
 }
 
+func (l *lane) flows() bool { return l.hold == nil && !l.aside && l.leader >= 0 && l.endOffset > 0 }
+
 // atFault says whether it is the partition that takes nothing, and not the cluster. The mutex is held.
 func (k *Kafka) atFault(l *lane) bool {
 	return l.leader < 0 && k.leads() || k.lastAck.After(k.since(l.hold))
+}
+
+// anotherIsBetter takes the place of atFault where the memory is full, so that nothing else can be delivered. It says whether another
+// partition has taken records, and has what this one lacks: a follower in sync, or a leader that is not the one which does not answer.
+// The mutex is held.
+func (k *Kafka) anotherIsBetter(l *lane) bool {
+	better := func(other *lane) bool { return other.leader != l.leader }
+	if Answered(l.hold.Reason) {
+		better = func(other *lane) bool { return len(l.replicas.behind) > 0 && !other.replicas.alone }
+	}
+	for _, t := range k.topics {
+		if t.hold == nil && slices.ContainsFunc(t.lanes, func(other *lane) bool { return other.flows() && better(other) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // lasts says whether a partition takes nothing for longer than an election, or the death of a
@@ -557,7 +575,9 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 		return why
 	}
 	if end, known := tail.ends[p]; known && end < all[p].at {
-		return failure(p.Topic, p.Number, verdictOf(kafka.NotEnoughReplicas), "Kafka has stored events that it does not show yet")
+		v := verdictOf(kafka.NotEnoughReplicas)
+		v.hint = l.replicas.named(toHidden)
+		return failure(p.Topic, p.Number, v, "Kafka has stored events that it does not show yet")
 	}
 	d.read, d.stored = true, tail.there
 	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.total > 0

@@ -41,8 +41,9 @@ type lane struct {
 	looked        written // the newest that was there at the last look, or the first since; see lookFor
 	shared        bool    // others write here, too
 	doubt         *doubtful
-	leaderChanged time.Time  // when the leader changed, or there was none any more
-	toLeader      string     // what brings a leader back, while there is none
+	leaderChanged time.Time // when the leader changed, or there was none any more
+	toLeader      string    // what brings a leader back, while there is none
+	replicas      replicas
 	attempts      int        // failed ones in a row
 	runs          []Ack      // reused between batches
 	batchEnds     []batchEnd // acked batches that Progress has not passed, oldest first
@@ -237,6 +238,7 @@ func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord in
 	}
 	l.attempts++
 	l.troubled = l.troubled || v.trouble
+	v.hint = l.replicas.named(v.hint)
 	switch {
 	case v.unknown:
 		l.maybeStored = b.n

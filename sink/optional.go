@@ -93,6 +93,7 @@ type noFenceError struct {
 }
 
 func (e *noFenceError) Error() string {
+	_, answered := errors.AsType[kafka.Error](e.err)
 	switch {
 	case e.hint != "":
 		return "the cluster has no transaction coordinator; " + e.hint
@@ -101,7 +102,7 @@ func (e *noFenceError) Error() string {
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas; " +
 			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left"
-	case undialed(classify(e.err).reason):
+	case !answered && classify(e.err).reason != "connection": // a broker also closes the connection on a request that it does not know
 		return errorText(e.err) + "; " + classify(e.err).hint
 	}
 	return errorText(e.err) + "; the cluster has to support transactions"

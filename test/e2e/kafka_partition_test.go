@@ -83,17 +83,16 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	o.inOrder("order", written)
 }
 
-// TestStoredWithTooFewReplicas: a partition has stored events, and then lacks a replica for long. Kafka neither
-// answers for them nor shows them to a reader. They are set aside, and tried meanwhile. When the replica is back,
-// the relay finds them, and none comes twice.
-func TestStoredWithTooFewReplicas(t *testing.T) {
-	t.Parallel()
-	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
-	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+// withoutAFollower freezes the follower of topic "pair", which wants two replicas. Its leader stores the events 11 to 20, and
+// shows them to no reader. Topic "order" has 10 events, and enough replicas.
+func withoutAFollower(t *testing.T) (o *outbox, r *relay, cluster *kafkaserver.Cluster, broker int) {
+	t.Helper()
+	cluster = privateKafka(t, kafkaserver.Options{Brokers: 3})
+	o = newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
 	name := o.topic("pair")
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: name, Partitions: 1, Replication: 2, Config: map[string]string{"min.insync.replicas": "2"}})
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 3, Replication: 3})
-	r := o.start("--quarantine-topic-missing-after", "3s")
+	r = o.start("--quarantine-topic-missing-after", "3s")
 	o.insertMany("pair", 1, 10, 3)
 	o.insertMany("order", 1, 10, 3)
 	r.awaitPublished(20)
@@ -107,6 +106,39 @@ func TestStoredWithTooFewReplicas(t *testing.T) {
 	}
 	must.OK(t, cluster.Pause(follower-1))
 	o.insertMany("pair", 11, 10, 3)
+	return o, r, cluster, follower - 1
+}
+
+// TestFollowerGoneForGood: what waits for the partition fills the memory at once, so no other delivery shows that the cluster
+// works. The other topic gets its events all the same. The hint names the broker, and leads to the end without it.
+func TestFollowerGoneForGood(t *testing.T) {
+	t.Parallel()
+	o, r, cluster, follower := withoutAFollower(t)
+	must.OK(t, cluster.Kill9(t.Context(), follower))
+	for n := 21; n <= 40; n++ {
+		o.insertLarge("pair", "large", n, 500_000)
+	}
+	o.insertMany("order", 11, 10, 3)
+	o.awaitCount("order", 20)
+	testkit.Await(t, "the hint", func() bool {
+		_, stderr, _ := o.run("quarantine", "retry", "--all")
+		return strings.Contains(stderr, "start broker ") && strings.Contains(stderr, "and then restart walpost")
+	})
+	alterTopic(t, o.brokers, o.topic("pair"), "min.insync.replicas", "1")
+	r.stop()
+	r = o.start()
+	o.retryAll()
+	o.awaitCount("pair", 40)
+	r.stop()
+	o.inOrder("pair", 40)
+}
+
+// TestStoredWithTooFewReplicas: a partition has stored events, and then lacks a replica for long. Kafka neither
+// answers for them nor shows them to a reader. They are set aside, and tried meanwhile. When the replica is back,
+// the relay finds them, and none comes twice.
+func TestStoredWithTooFewReplicas(t *testing.T) {
+	t.Parallel()
+	o, r, cluster, follower := withoutAFollower(t)
 	l := o.startLoad("order", 11, 10, 7)
 	o.awaitQuarantined("refused", 3)
 	o.awaitConfirmed()
@@ -114,7 +146,7 @@ func TestStoredWithTooFewReplicas(t *testing.T) {
 		_, stderr, code := o.run("quarantine", "retry", "--all")
 		return code == 3 && strings.Contains(stderr, "min.insync.replicas")
 	})
-	must.OK(t, cluster.Resume(follower-1))
+	must.OK(t, cluster.Resume(follower))
 	o.retryAll()
 	o.insertMany("pair", 21, 10, 3)
 	o.awaitCount("pair", 30)
