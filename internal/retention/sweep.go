@@ -16,14 +16,19 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-const (
-	// batch is how many rows one transaction deletes at most.
-	batch = 1000
-	// checkedBatch is that for a role whose transactions begin with a check of the table's owners. The check takes longer than
+// step is the work of one transaction: it looks at so many blocks of the heap, and deletes so many rows at most.
+type step struct{ blocks, rows int64 }
+
+var (
+	// smallStep is short, so that an insert on the same processor does not wait long. Its blocks seldom have more rows
+	// than it deletes: else the next transaction looks at them again.
+	smallStep = step{blocks: 16, rows: 1000}
+	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
 	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
-	checkedBatch = 5000
-	// piece is how many blocks of the heap one statement looks at.
-	piece = 128
+	checkedStep = step{blocks: 128, rows: 5000}
+)
+
+const (
 	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
 	lockTimeout = 200 * time.Millisecond
 	waitStep    = 100 * time.Millisecond
@@ -285,13 +290,13 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	if err != nil {
 		return r, err
 	}
-	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r, batch: batch}
+	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r, step: smallStep}
 	checked, err := t.work(true).IsChecked(ctx, s.Conn)
 	if err != nil {
 		return r, err
 	}
 	if checked {
-		w.batch = checkedBatch
+		w.step = checkedStep
 	}
 	for i := range leaves {
 		if err := w.leaf(ctx, &leaves[i]); err != nil {
@@ -402,7 +407,7 @@ type walk struct {
 	since  time.Time
 	ledger *ledger
 	result *Result
-	batch  int // rows of one transaction
+	step   step
 }
 
 func (w *walk) leaf(ctx context.Context, l *leaf) error {
@@ -426,7 +431,7 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 			return err
 		}
 		if !more {
-			block += piece
+			block += w.step.blocks
 			if w.Show != nil {
 				w.Show(w.result.Table, min(block, l.Blocks), l.Blocks)
 			}
@@ -486,7 +491,7 @@ func (w *walk) piece(ctx context.Context, block int64) (more bool, err error) {
     from ` + t.from() + ` t where ` + within + `)`
 	if !w.Plan {
 		sql += `, gone as (
-  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.batch) + `))
+  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.step.rows) + `))
   returning ` + t.id() + ` as id, coalesce(` + t.Written + `, now()) as written, ` + w.rule.unpublished() + ` as unpublished)
 select '' as fate, id, 1::bigint, written, written, unpublished from gone union all`
 	}
@@ -495,7 +500,7 @@ select '' as fate, id, 1::bigint, written, written, unpublished from gone union 
 	counts := make(map[string]Count)
 	w.ledger.begin()
 	do := func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+piece))
+		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+w.step.blocks))
 		if err != nil {
 			return err
 		}

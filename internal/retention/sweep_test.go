@@ -149,10 +149,10 @@ func TestRule(t *testing.T) {
 		want map[Kept]int64
 	}{
 		"published": {func(t *testing.T, p *place) {
-			p.old("order", checkedBatch+500)
+			p.old("order", int(checkedStep.rows)+500)
 			p.exec(insertOld, "order", 3, "1 hour")
 			p.published()
-		}, map[Kept]int64{deletable: checkedBatch + 500, Young: 3}},
+		}, map[Kept]int64{deletable: checkedStep.rows + 500, Young: 3}},
 		"nobody has decided on the older rows": {func(t *testing.T, p *place) {
 			p.old("order", 5)
 			must.OK(t, checkpoint.NoteUndecided(t.Context(), p.conn, p.slot))
@@ -474,7 +474,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newPlace(t, 0)
-			p.old("order", 2*checkedBatch)
+			p.old("order", 2*int(checkedStep.rows))
 			p.old("order", 1)
 			p.published()
 			s, pauses := p.sweeper(false), 0
@@ -486,7 +486,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 			}
 			results, err := s.Sweep(t.Context(), p.tables())
 			must.OK(t, err)
-			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > checkedBatch || r.Blocked == "" || r.HintText == "" {
+			if r := results[0]; r.Deleted.Rows == 0 || r.Deleted.Rows > checkedStep.rows || r.Blocked == "" || r.HintText == "" {
 				t.Errorf("%+v", r)
 			}
 		})

@@ -158,7 +158,10 @@ func (w *wiring) cleanup(ctx context.Context) {
 	tick := time.NewTicker(w.opt.Config.Retention.Interval)
 	defer tick.Stop()
 	first, hurry := true, false
+	db := &cleanupSession{connect: w.ownSession}
+	defer db.close(ctx)
 	for {
+		db.closeBefore(ctx, time.Now().Add(w.opt.Config.Retention.Interval))
 		select {
 		case <-ctx.Done():
 			return
@@ -169,8 +172,9 @@ func (w *wiring) cleanup(ctx context.Context) {
 		if !streams && len(w.relay.Snapshot().Gaps) == 0 {
 			continue // another instance does, or the server is away
 		}
+		db.follow(ctx, s)
 		began := time.Now()
-		err := w.makePartitions(ctx)
+		err := w.makePartitions(ctx, db)
 		if ctx.Err() != nil {
 			return
 		}
@@ -185,7 +189,7 @@ func (w *wiring) cleanup(ctx context.Context) {
 		if w.walIsScarce() {
 			continue // deletions are WAL, too
 		}
-		hurry, err = w.sweep(ctx, hurry)
+		hurry, err = w.sweep(ctx, db, hurry)
 		if ctx.Err() != nil {
 			return
 		}
@@ -200,15 +204,15 @@ func (w *wiring) ownSession(ctx context.Context) (*pgx.Conn, error) {
 }
 
 // makePartitions needs nothing of what a cleanup needs.
-func (w *wiring) makePartitions(ctx context.Context) error {
+func (w *wiring) makePartitions(ctx context.Context, db *cleanupSession) (err error) {
 	if w.opt.Config.Retention.PartitionsAhead == 0 {
 		return nil
 	}
-	conn, err := w.ownSession(ctx)
+	conn, err := db.open(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	defer func() { db.closeAfter(ctx, err) }()
 	var tables []*slot.Definition
 	var failed error
 	for _, t := range w.translation.Tables {
@@ -226,16 +230,16 @@ func (w *wiring) makePartitions(ctx context.Context) error {
 }
 
 // sweep deletes published rows. slow says that this took longer than the interval.
-func (w *wiring) sweep(ctx context.Context, hurry bool) (slow bool, err error) {
+func (w *wiring) sweep(ctx context.Context, db *cleanupSession, hurry bool) (slow bool, err error) {
 	translator, err := w.translation.Again(ctx) // the relay's own belongs to the stream
 	if err != nil {
 		return false, err
 	}
-	conn, err := w.ownSession(ctx)
+	conn, err := db.open(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	defer func() { db.closeAfter(ctx, err) }()
 	s, interval := Retaining(w.opt.Config, conn), w.opt.Config.Retention.Interval
 	if err := s.AwaitTurn(ctx, interval); err != nil {
 		return false, err
