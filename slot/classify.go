@@ -154,6 +154,16 @@ func heldBy(info *Info) *Error {
 	if e := Stranger(info); e != nil {
 		return e
 	}
+	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
+		e := &Error{
+			Kind: ErrInUse, SQLState: "55006", Text: "nothing is published yet: slot " + quote(info.Name) + " is being made" + holder(info),
+			HintText: "PostgreSQL waits for open transactions before it makes a slot; the relay goes on when they have ended",
+		}
+		if p := info.RestartPinner; p != nil {
+			e.HintText += ". The oldest is " + p.name() + "; to end it: " + p.End()
+		}
+		return e
+	}
 	return &Error{Kind: ErrInUse, SQLState: "55006", Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 

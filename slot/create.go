@@ -82,6 +82,9 @@ func noFreeSlot(used, limit int, cause error) *Error {
 	}
 }
 
+// DefaultWait is how long open transactions are waited for, unless the caller says it.
+const DefaultWait = 30 * time.Second
+
 // CreateOptions say what slot to make.
 type CreateOptions struct {
 	Name string
@@ -92,6 +95,8 @@ type CreateOptions struct {
 	Standby bool
 	// Wait bounds how long open transactions are waited for. Default 30 s.
 	Wait time.Duration
+	// WaitFlag is the flag that sets Wait, for a hint; empty: there is none.
+	WaitFlag string
 	// Patient says that the caller will try again. When the time is over, Create then
 	// returns an ErrInUse.
 	Patient bool
@@ -122,13 +127,15 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 		return 0, err
 	}
 	if opt.Wait <= 0 {
-		opt.Wait = 30 * time.Second
+		opt.Wait = DefaultWait
 	}
 	if _, err := conn.Exec(ctx, setTimeoutsSQL, strconv.FormatInt(opt.Wait.Milliseconds(), 10)); err != nil {
 		return 0, describe("create slot "+quote(opt.Name), err)
 	}
 	var lsn string
-	if err := conn.QueryRow(ctx, CreateSQL(opt.Name, opt.Failover && !opt.Standby, version)).Scan(&lsn); err != nil {
+	stop := NameOpenTransaction(ctx, conn)
+	err = conn.QueryRow(ctx, CreateSQL(opt.Name, opt.Failover && !opt.Standby, version)).Scan(&lsn)
+	if stop(); err != nil {
 		if err = createFailed(ctx, conn, opt, err); opt.Patient {
 			err = passes(err)
 		}
@@ -140,6 +147,35 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 	}
 	return at, nil
 }
+
+// ErrOpenTransaction says that PostgreSQL makes no slot and no snapshot yet. It waits for the transactions of all databases.
+var ErrOpenTransaction = errors.New("PostgreSQL waits for an open transaction before it makes a slot or a snapshot")
+
+// NameOpenTransaction is pg.WhileWaiting for such a wait. It asks the server of conn, on a connection of its own.
+func NameOpenTransaction(ctx context.Context, conn *pgx.Conn) (stop func()) {
+	cfg := unprepared(conn.Config())
+	return pg.WhileWaiting(ctx, func(ctx context.Context) *pg.Error {
+		aside, err := pg.Connect(ctx, cfg, cfg.RuntimeParams["application_name"])
+		if err != nil {
+			return nil
+		}
+		defer func() { _ = aside.Close(context.WithoutCancel(ctx)) }()
+		e := &pg.Error{Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error(), HintText: "walpost goes on when it has ended"}
+		var hidden bool
+		if oldest, _ := oldestTransaction(ctx, aside, 0); oldest != nil {
+			e.Text += ": " + oldest.name()
+			e.HintText += "; to end it: " + oldest.End()
+		} else if aside.QueryRow(ctx, anyOpenSQL).Scan(&hidden) == nil && hidden {
+			e.HintText += "; an administrator sees it in pg_stat_activity, with a backend_xid"
+		} else {
+			return nil
+		}
+		return e
+	})
+}
+
+// anyOpenSQL also counts transactions of other roles, whose age this role may not see.
+const anyOpenSQL = `select exists (select from pg_stat_activity where backend_xid is not null)`
 
 // Creating is Create, to be called later.
 func Creating(ctx context.Context, conn *pgx.Conn, opt CreateOptions) func() (pglogrepl.LSN, error) {
@@ -177,7 +213,7 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		}
 	case "55P03", "57014":
 		e.Err = nil
-		e.Text = fmt.Sprintf("%s: waited %s for transactions that were open before", doing, opt.Wait)
+		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
 		e.HintText = "end them, or let them end, and run it again"
 		if opt.Standby {
 			e.HintText = "on the primary: select pg_log_standby_snapshot(); and run it again; with the primary among the hosts of --dsn, that is done for you"
@@ -185,6 +221,9 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if oldest, err := oldestTransaction(ctx, conn, 0); err == nil && oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
 			e.HintText = oldest.hint()
+		}
+		if opt.WaitFlag != "" {
+			e.HintText += "; " + opt.WaitFlag + " gives them more time"
 		}
 		if opt.Standby && paused(ctx, conn) {
 			lags := Lagging(ctx, conn)
@@ -195,15 +234,18 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 }
 
 func (p *Pinner) describe() string {
-	age := p.Age.Round(time.Second)
+	return fmt.Sprintf("%s, %s old", p.name(), p.Age.Round(time.Second))
+}
+
+func (p *Pinner) name() string {
 	if p.Prepared != "" {
-		return fmt.Sprintf("the prepared transaction %q, %s old", p.Prepared, age)
+		return fmt.Sprintf("the prepared transaction %q", p.Prepared)
 	}
 	who := fmt.Sprintf("PID %d", p.PID)
 	if p.Application != "" {
 		who += " (" + p.Application + ")"
 	}
-	return fmt.Sprintf("that of %s, %s old", who, age)
+	return "that of " + who
 }
 
 func (p *Pinner) hint() string {

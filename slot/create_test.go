@@ -69,7 +69,7 @@ func TestCreateDoesNotWaitForEver(t *testing.T) {
 		conn, holder := database(t, srv, "app"), connect(t, srv.DSN("postgres"))
 		exec(t, holder, "begin", "create table held (id int)")
 		_, err := Create(t.Context(), conn, CreateOptions{Name: "orders", Wait: 200 * time.Millisecond})
-		want := regexp.MustCompile(fmt.Sprintf(`^error: create slot "orders": waited 200ms for transactions that were open before; `+
+		want := regexp.MustCompile(fmt.Sprintf(`^error: create slot "orders": waited 200ms for open transactions to end; `+
 			`the oldest is that of PID %[1]d \(walpost/test\), \d+s old
 hint: let it end, or end it \(select pg_terminate_backend\(%[1]d\)\), and run it again$`, holder.PgConn().PID()))
 		if !want.MatchString(twoLines(err)) {

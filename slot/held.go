@@ -21,6 +21,7 @@ type held struct {
 const heldFor = 15 * time.Second
 
 func (s *Stream) heldBack(text string) {
+	s.warned = true
 	s.mu.Lock()
 	now := time.Now()
 	loud := now.Sub(s.held.logged) > time.Minute
@@ -33,6 +34,14 @@ func (s *Stream) heldBack(text string) {
 		err := heldError(text)
 		s.log.Warn("nothing comes until a standby is back", zap.Error(err), zap.String("hint", err.HintText))
 	}
+}
+
+// heldNoMore is called with the first data after a warning: the server sends again.
+func (s *Stream) heldNoMore() {
+	s.warned = false
+	s.mu.Lock()
+	s.held.at = time.Time{}
+	s.mu.Unlock()
 }
 
 // HeldBack says why the server keeps events back; nil: it does not.

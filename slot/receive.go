@@ -98,6 +98,9 @@ func (s *Stream) copyData(data []byte) (m Message, skip bool, err error) {
 	if m.Keepalive {
 		return m, s.noteReceived(m.ServerWALEnd, reply), nil
 	}
+	if s.warned {
+		s.heldNoMore()
+	}
 	s.lent = m.Data
 	return m, s.noteReceived(m.WALStart, false), nil
 }

@@ -79,7 +79,7 @@ func OpenSnapshot(ctx context.Context, opt SnapshotOptions) (*Snapshot, error) {
 		return nil, err
 	}
 	if opt.Wait <= 0 {
-		opt.Wait = 30 * time.Second
+		opt.Wait = DefaultWait
 	}
 	s := &Snapshot{opt: opt}
 	if err := s.open(ctx); err != nil {
@@ -136,10 +136,11 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return describe("identify system", err)
 	}
 	s.temporary = fmt.Sprintf("walpost_snapshot_%d", s.repl.PID())
+	stop := NameOpenTransaction(ctx, s.conn)
 	created, err := pglogrepl.CreateReplicationSlot(ctx, s.repl, s.temporary, "pgoutput", pglogrepl.CreateReplicationSlotOptions{
 		Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT", Mode: pglogrepl.LogicalReplication,
 	})
-	if err != nil {
+	if stop(); err != nil {
 		return passes(createFailed(ctx, s.conn, CreateOptions{Name: s.temporary, Wait: s.opt.Wait}, err))
 	}
 	lsn, err := pglogrepl.ParseLSN(created.ConsistentPoint)

@@ -488,7 +488,7 @@ func TestSnapshotRefused(t *testing.T) {
 	must.OK(t, err)
 	testkit.ExecOn(t, open, "insert into out values (2)")
 	short := func(o *SnapshotOptions) { o.Wait = 300 * time.Millisecond }
-	refused(short, ErrInUse, "waited 300ms for transactions that were open before; the oldest is that of PID", "let it end")
+	refused(short, ErrInUse, "waited 300ms for open transactions to end; the oldest is that of PID", "let it end")
 	must.OK(t, open.Rollback(t.Context()))
 	first, err := snapshotOf(t, dsn, nil, "out")
 	must.OK(t, err)

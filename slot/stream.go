@@ -76,6 +76,7 @@ type Stream struct {
 	start   pglogrepl.LSN
 	tables  *Published
 	walEnd  pglogrepl.LSN
+	warned  bool          // the server has warned of a standby, and has sent no data since
 	lent    []byte        // the last message's data, which the caller may use until the next Receive
 	slotAt  pglogrepl.LSN // its position when the stream began
 	pid     int32         // of our walsender

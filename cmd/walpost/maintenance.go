@@ -158,7 +158,7 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 // explainedReasons are reasons why a relay stands still that planned work explains. They end with it.
 var explainedReasons = []string{
 	"waiting_for_slot", "kafka_connecting", "kafka_unreachable", "kafka_silent", sink.Unavailable, "kafka_throttled", "postgres_unreachable", "postgres_silent", "table_locked",
-	"registry_unreachable", "standby_missing", "standby_behind", "newer_primary", "recovering",
+	"registry_unreachable", "standby_missing", "standby_behind", "newer_primary", "recovering", "open_transaction",
 }
 
 // explainedByMaintenance says whether planned work explains a problem.

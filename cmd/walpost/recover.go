@@ -83,7 +83,7 @@ reach as far as they did. It exits with 3 while one does not tell, or lacks reco
 	flags.StringVar(&f.from, "from", "", "publish only rows that were written from this time on; all: of any age")
 	flags.StringVar(&f.giveUp, "give-up", "", "close a gap without publishing anything, for this reason")
 	flags.Int64SliceVar(&f.gaps, "gap", nil, "only this gap, by its number, or several, as 3,4")
-	flags.DurationVar(&f.wait, "wait", 10*time.Minute, "how long to wait for the relay to do it")
+	flags.DurationVar(&f.wait, "wait", 10*time.Minute, "how long to wait for the relay to do it; and before that, for open transactions that keep a new slot from being made")
 	addOfflineFlags(cmd, &f.offline)
 	return cmd
 }
@@ -396,6 +396,7 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 	opt := setup.Options{
 		Slot: r.cfg.Postgres.Slot, Publication: r.cfg.Postgres.Publication, Tables: wire.SlotTables(r.cfg.Postgres.Tables),
 		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.cfg.Messages(),
+		Wait: max(r.flags.wait, slot.DefaultWait),
 	}
 	if r.app.connector != nil {
 		if err := r.app.connectorSetup(ctx, r.cfg, &opt); err != nil {

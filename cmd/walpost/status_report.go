@@ -142,7 +142,7 @@ func (s *statusView) print(w io.Writer) error {
 	if i.Exists {
 		t.Row("", "", "wal_status "+orUnknown(i.WALStatus)+", retained "+size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 		if p := i.RestartPinner; p != nil {
-			t.Row("", "", "held back by "+pinner(p))
+			t.Row("", "", "WAL is held back by "+pinner(p))
 			t.Row("", "", "to end it: "+p.End())
 		}
 		if text := s.wal.String(); text != "" && !s.wal.ByOther() && (s.wal.Stage > guard.Calm || s.wal.Left >= 0) {

@@ -145,9 +145,10 @@ func twoWritten(ours, old *Server) error {
 
 func isStandby(s *Server) error {
 	return &Error{
-		Err:      ErrStandby,
-		Text:     s.Address + " is a standby",
-		HintText: "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to read a slot on the standby, add target_session_attrs=standby",
+		Err:  ErrStandby,
+		Text: s.Address + " is a standby",
+		HintText: "it passes when the address leads to the primary again; else name all hosts of the cluster in --dsn; to read a slot on the standby, add target_session_attrs=standby; " +
+			"if it is a restore that has paused at its target, select pg_wal_replay_resume() makes it a primary",
 	}
 }
 

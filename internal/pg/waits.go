@@ -75,10 +75,20 @@ func watch(ctx context.Context, conn *pgx.Conn, sql string) context.Context {
 		return ctx
 	}
 	pid := conn.PgConn().PID()
+	stop := WhileWaiting(ctx, func(ctx context.Context) *Error { return waitsFor(ctx, &conn.Config().Config, pid) })
+	return context.WithValue(ctx, watchKey{}, stop)
+}
+
+// WhileWaiting asks for the reason of a wait, from LongWait on until stop is called, and gives it to the function of OnWait.
+// ask gives nil where it knows none. It runs in another goroutine.
+func WhileWaiting(ctx context.Context, ask func(context.Context) *Error) (stop func()) {
+	if ctx.Value(tellKey{}) == nil {
+		return func() {}
+	}
 	running, end := context.WithCancel(ctx)
 	timer := time.AfterFunc(LongWait, func() {
 		for {
-			if why := waitsFor(running, &conn.Config().Config, pid); why != nil && running.Err() == nil {
+			if why := ask(running); why != nil && running.Err() == nil {
 				TellWait(ctx, why)
 			}
 			select {
@@ -88,7 +98,7 @@ func watch(ctx context.Context, conn *pgx.Conn, sql string) context.Context {
 			}
 		}
 	})
-	return context.WithValue(ctx, watchKey{}, func() { timer.Stop(); end() })
+	return func() { timer.Stop(); end() }
 }
 
 func unwatch(ctx context.Context) {

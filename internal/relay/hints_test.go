@@ -36,6 +36,7 @@ var followedBy = map[string]string{
 	"newer_primary":         "TestNewestPrimary",
 	"not_permitted":         "TestSnapshotRowSecurity",
 	"only_printed":          "TestOnlyPrinted",
+	"open_transaction":      "TestGapWaitsForATransaction",
 	"other_template":        "TestSharesOfAnotherTemplate",
 	"partition_unavailable": "TestPartitionWithoutLeader",
 	"poison":                "TestLargePayloads",

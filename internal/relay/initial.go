@@ -65,7 +65,9 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	if r.initialDone || r.opt.Initial == nil {
 		return false, nil
 	}
-	rows, err := r.opt.Initial(intake)
+	naming, stopNaming := r.status.whileNaming(intake)
+	rows, err := r.opt.Initial(naming)
+	stopNaming()
 	if err != nil {
 		return false, err
 	}

@@ -308,6 +308,8 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		connected = s.State != Holding
 	}
 	switch {
+	case t.openTransaction != nil:
+		s.tell("open_transaction", "events wait: "+t.openTransaction.Error(), hint(t.openTransaction))
 	case !connected:
 	case s.Sink.LastContact.IsZero():
 		s.tell("kafka_connecting", "no broker has answered yet", "check kafka.brokers, and that a broker runs there; it is tried for ever")

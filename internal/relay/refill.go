@@ -91,7 +91,9 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	if err := r.awaitKafka(intake); err != nil {
 		return err
 	}
-	if err := r.refills.awaitOlder(intake, UntilEnded); errors.Is(err, ErrOlder) {
+	naming, stopNaming := r.status.whileNaming(intake)
+	defer stopNaming()
+	if err := r.refills.awaitOlder(naming, UntilEnded); errors.Is(err, ErrOlder) {
 		return nil
 	} else if err != nil {
 		return err
@@ -119,7 +121,8 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 		}
 	}()
 
-	rows, err := r.opt.Refill(intake, checkpoint.OldestOf(gaps))
+	rows, err := r.opt.Refill(naming, checkpoint.OldestOf(gaps))
+	stopNaming()
 	if _, definite := errors.AsType[*slot.Error](err); definite && !errors.Is(err, slot.ErrInUse) {
 		return r.notRefilled(intake, gaps, err)
 	}

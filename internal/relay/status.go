@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -25,6 +28,8 @@ type status struct {
 	err     error
 	known   slot.History // of the last session
 	initial bool         // rows are published that come before the stream
+
+	openTransaction error // what a snapshot of the tables waits for; see whileNaming
 
 	failed *failure // of the last session; nil: it ended in another way
 
@@ -86,6 +91,25 @@ func (s *status) ended(streamed bool, f failure) {
 	defer s.mu.Unlock()
 	if s.failed = nil; streamed && (f.reason == unsendableRow || f.reason == postgresRefuses) {
 		s.failed = &f
+	}
+}
+
+// whileNaming gives a context for calls that wait for open transactions. Until stop is called, the status names the one
+// that they wait for.
+func (s *status) whileNaming(ctx context.Context) (_ context.Context, stop func()) {
+	stopped := false
+	tell := func(why *pg.Error) {
+		pg.TellWait(ctx, why)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !stopped && errors.Is(why, slot.ErrOpenTransaction) {
+			s.openTransaction = why
+		}
+	}
+	return pg.OnWait(ctx, tell), func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		stopped, s.openTransaction = true, nil
 	}
 }
 

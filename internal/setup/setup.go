@@ -544,7 +544,7 @@ func finish(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot
 						return 0, err
 					}
 				}
-				return slot.Create(ctx, server, slot.CreateOptions{Name: opt.Slot, Failover: opt.Failover, Standby: info.InRecovery, Wait: opt.Wait})
+				return slot.Create(ctx, server, slot.CreateOptions{Name: opt.Slot, Failover: opt.Failover, Standby: info.InRecovery, Wait: opt.Wait, WaitFlag: "--wait"})
 			})
 		})
 		if err == nil {

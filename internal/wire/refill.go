@@ -269,6 +269,7 @@ func awaitOlder(ctx context.Context, conn *pgx.Conn, xid string, wait time.Durat
 	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
 		return "", pg.Describe(err)
 	}
+	defer slot.NameOpenTransaction(ctx, conn)()
 	for began := time.Now(); ; {
 		var ended bool
 		if err := conn.QueryRow(ctx, "select pg_snapshot_xmin(pg_current_snapshot()) >= $1::xid8", xid).Scan(&ended); err != nil {

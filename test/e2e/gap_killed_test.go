@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -47,7 +48,9 @@ func TestGapWaitsForATransaction(t *testing.T) {
 	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
 	o.insertMany("order", 21, 10, 3)
 	r := o.start()
-	r.awaitSaid("events wait for a transaction to end")
+	if s := r.awaitReason("open_transaction"); !strings.Contains(value(s.Hint), "pg_terminate_backend(") {
+		t.Errorf("hint %q", value(s.Hint))
+	}
 	testkit.ExecOn(t, other, `commit`)
 	r.awaitReady()
 	o.awaitConfirmed()

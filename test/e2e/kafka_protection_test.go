@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -142,9 +143,10 @@ func TestCheckpointLocked(t *testing.T) {
 	lock, err := testkit.Connect(t, o.dsn).Begin(t.Context())
 	must.OK(t, err)
 	_, err = lock.Exec(t.Context(), `lock table walpost.checkpoint in share mode`)
+	holder := fmt.Sprint("walpost.checkpoint is locked by PID ", lock.Conn().PgConn().PID())
 	must.OK(t, err)
 	o.insertMany("late", 1, 100, 7)
-	off := func(s admin.Status) bool { return strings.Contains(value(s.Protection.Checkpoint), "a lock") }
+	off := func(s admin.Status) bool { return strings.Contains(value(s.Protection.Checkpoint), holder) }
 	r.awaitPublished(200)
 	r.await("what is off", off)
 	r.kill()

@@ -371,6 +371,9 @@ func TestSynchronizedStandbyAway(t *testing.T) {
 		}
 		startAgain(t, standby)
 		r.awaitPublished(20)
+		if s, _ := r.status(); value(s.Reason) == "standby_missing" {
+			t.Error("events flow, and the relay says that it waits")
+		}
 		r.awaitReady()
 		r.stop()
 		o.noRepeats("order", 20)

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -54,4 +56,37 @@ func TestRecoverDuringALongTransaction(t *testing.T) {
 			r.stop()
 		}
 	})
+}
+
+// TestRecoverWaitsToMakeTheSlot: PostgreSQL makes no slot while a transaction is open. recover says which one that is. So
+// does a relay that starts meanwhile, which finds the slot in use.
+func TestRecoverWaitsToMakeTheSlot(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	other := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
+	end := fmt.Sprintf("select pg_terminate_backend(%d)", other.PgConn().PID())
+	said := make(chan string, 1)
+	go func() {
+		_, stderr, code := o.run("recover")
+		said <- fmt.Sprintf("exit %d\n%s", code, stderr)
+	}()
+	testkit.Await(t, "a slot that is being made", func() bool {
+		return query[bool](o, `select exists (select from pg_replication_slots where slot_name = $1)`, o.slot)
+	})
+	r := o.start()
+	r.await("the transaction in the hint", func(s admin.Status) bool {
+		return strings.Contains(value(s.Detail), "is being made") && strings.Contains(value(s.Hint), end)
+	})
+	testkit.ExecOn(t, other, `commit`)
+	if text := <-said; !strings.HasPrefix(text, "exit 0") || !strings.Contains(text, end) {
+		t.Errorf("recover: %s", text)
+	}
+	r.awaitReady()
+	o.awaitConfirmed()
+	r.stop()
+	o.noRepeats("order", 20)
 }
