@@ -97,6 +97,14 @@ type Work struct {
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
 func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
+	// The check finds nothing for another role, and takes the server some 50 ms all the same.
+	var isPowerful bool
+	if err := conn.QueryRow(ctx, `select exists (select where true`+powerful+`)`).Scan(&isPowerful); err != nil {
+		return Describe(err)
+	}
+	if !isPowerful {
+		return nil
+	}
 	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
