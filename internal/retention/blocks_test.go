@@ -16,8 +16,8 @@ func TestBlocks13(t *testing.T) {
 	t.Parallel()
 	p := &place{t: t, conn: testkit.Connect(t, testkit.Postgres(t, 13).NewDB(t))}
 	p.exec("create table heap as select n from generate_series(1, 100000) n")
-	piece := checkedStep.blocks
-	for _, from := range []int64{0, piece, 3 * piece} { // the last one ends behind the table
+	const piece = idleBlocks
+	for _, from := range []int{0, piece, 3 * piece} { // the last one ends behind the table
 		bounds := []any{1, fmt.Sprintf("(%d,0)", from), fmt.Sprintf("(%d,0)", from+piece)}
 		count := func(where string) (n int) {
 			must.OK(t, p.conn.QueryRow(t.Context(), "select count(*) from heap t where $1::int > 0 and "+where, bounds...).Scan(&n))

@@ -25,10 +25,12 @@ var (
 	smallStep = step{blocks: 16, rows: 1000}
 	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
 	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
-	checkedStep = step{blocks: 128, rows: 5000}
+	checkedStep = step{blocks: idleBlocks, rows: 5000}
 )
 
 const (
+	// idleBlocks are looked at after a transaction that has deleted nothing. Most of a large table is too young.
+	idleBlocks = 128
 	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
 	lockTimeout = 200 * time.Millisecond
 	waitStep    = 100 * time.Millisecond
@@ -415,14 +417,14 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 	if dropped, err := w.drop(ctx); dropped || err != nil || w.stopped() {
 		return err
 	}
-	for block := int64(0); block < l.Blocks; {
+	for block, blocks := int64(0), w.step.blocks; block < l.Blocks; {
 		if !w.Plan {
 			if reads, err := w.read(ctx, w.result, w.gaps); err != nil || reads {
 				return err
 			}
 		}
-		began := w.now()
-		more, err := w.piece(ctx, block)
+		began, before := w.now(), w.result.Deleted.Rows
+		more, err := w.piece(ctx, block, blocks)
 		if pg.IsLocked(err) { // another session has a lock: the next sweep comes here again
 			w.result.Locked++
 			more, err = false, nil
@@ -431,10 +433,13 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 			return err
 		}
 		if !more {
-			block += w.step.blocks
+			block += blocks
 			if w.Show != nil {
 				w.Show(w.result.Table, min(block, l.Blocks), l.Blocks)
 			}
+		}
+		if blocks = w.step.blocks; w.Plan || w.result.Deleted.Rows == before {
+			blocks = idleBlocks
 		}
 		// The application comes first.
 		if !w.Plan {
@@ -480,7 +485,7 @@ const (
 )
 
 // piece deletes rows of some blocks. more says that there are others.
-func (w *walk) piece(ctx context.Context, block int64) (more bool, err error) {
+func (w *walk) piece(ctx context.Context, block, blocks int64) (more bool, err error) {
 	t := &w.table
 	within := inBlocks
 	if strings.HasPrefix(w.Conn.PgConn().ParameterStatus("server_version"), "13") {
@@ -500,7 +505,7 @@ select '' as fate, id, 1::bigint, written, written, unpublished from gone union 
 	counts := make(map[string]Count)
 	w.ledger.begin()
 	do := func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+w.step.blocks))
+		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+blocks))
 		if err != nil {
 			return err
 		}

@@ -200,7 +200,13 @@ func (w *wiring) cleanup(ctx context.Context) {
 // ownSession is for what sets and locks things for longer than a transaction. A pooler refuses it: else the
 // application's sessions would have these settings and locks.
 func (w *wiring) ownSession(ctx context.Context) (*pgx.Conn, error) {
-	return pg.Connect(ctx, pg.Direct(w.hosts.Writable()), w.name)
+	cfg := pg.Direct(w.hosts.Writable()).Copy()
+	if cfg.StatementCacheCapacity > 0 {
+		// A cleanup repeats a few statements, and to plan them takes longer than to run them. A statement that
+		// no longer fits its table fails once; then the connection is closed.
+		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
+	}
+	return pg.Connect(ctx, cfg, w.name)
 }
 
 // makePartitions needs nothing of what a cleanup needs.
