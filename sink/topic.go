@@ -353,13 +353,15 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	for i := range leaders {
 		leaders[i] = -1
 	}
-	ways, synced := make(map[int32]string), make([]replicas, len(partitions)) // ways to a leader
+	ways, synced := make(map[int32]string), make(map[int32]replicas) // ways to a leader
 	for i := range partitions {
 		p := &partitions[i]
 		if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(leaders) {
 			return true // a list with holes: the cluster has not settled yet
 		}
-		synced[p.PartitionIndex] = replicasOf(p)
+		if len(p.IsrNodes) < len(p.ReplicaNodes) {
+			synced[p.PartitionIndex] = replicasOf(p)
+		}
 		code := kafka.Error(p.ErrorCode)
 		if (code == 0 || code == kafka.ReplicaNotAvailable) && hasBroker(brokers, p.LeaderID) {
 			leaders[p.PartitionIndex] = p.LeaderID
@@ -408,7 +410,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 				l.state = idle // what it waits for has happened
 			}
 		}
-		l.toLeader, l.replicas = ways[l.partition], synced[i]
+		l.toLeader, l.replicas = ways[l.partition], synced[l.partition]
 		k.offer(l)
 	}
 	return incomplete
