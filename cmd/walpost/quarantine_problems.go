@@ -139,7 +139,7 @@ func mend(r checkpoint.QuarantineReason) string {
 	case "not_mappable":
 		hint := `correct the configuration and restart` + then
 		if r.Topic == "" {
-			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"`
+			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"; later events of their aggregates do not wait for them`
 		}
 		return hint + `; "walpost quarantine discard" gives events up`
 	}

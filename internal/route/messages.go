@@ -61,6 +61,6 @@ func (m *Messages) Place(c *decoder.Change) (topic string, key []byte, ok bool) 
 		return "", nil, false
 	}
 	m.envelope.Aggregate(c, &m.event)
-	topic, err := m.router.topic(&m.event)
-	return topic, m.event.AggregateID, err == nil && len(m.event.AggregateID) > 0
+	topic, _ = m.router.topic(&m.event)
+	return topic, m.event.AggregateID, topic != "" && len(m.event.AggregateID) > 0
 }

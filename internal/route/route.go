@@ -90,6 +90,7 @@ func (r *Router) Route(ev *event.Event, rec *sink.Record) error {
 	return nil
 }
 
+// topic also gives a name that is only not allowed, with the error: once it is, later events have to wait for this one.
 func (r *Router) topic(ev *event.Event) (string, error) {
 	r.name = r.name[:0]
 	for i := range r.parts {
@@ -119,7 +120,7 @@ func (r *Router) topic(ev *event.Event) (string, error) {
 	if !r.allow.Has(name) {
 		bad := r.allow.Reject(name)
 		bad.Table, bad.EventID = ev.Table, string(ev.ID)
-		return "", bad
+		return name, bad
 	}
 	if len(r.topics) >= maxTopics {
 		clear(r.topics)

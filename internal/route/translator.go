@@ -202,6 +202,6 @@ func (p *rowPlan) Columns() Columns {
 func (p *rowPlan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
 	ev := &p.rows.event
 	p.plan.Aggregate(c, ev)
-	topic, err := p.rows.router.topic(ev)
-	return topic, ev.AggregateID, err == nil && len(ev.AggregateID) > 0
+	topic, _ = p.rows.router.topic(ev)
+	return topic, ev.AggregateID, topic != "" && len(ev.AggregateID) > 0
 }

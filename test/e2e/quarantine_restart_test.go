@@ -214,3 +214,24 @@ func TestQuarantineReleaseLostByAFailover(t *testing.T) {
 		t.Errorf("%d gaps were noted, and the slot is the one of before", n)
 	}
 }
+
+// TestTopicAllowedLater: events wait in quarantine because topics.allow lacks their topic. When it is allowed, newer
+// events of their aggregates wait for them.
+func TestTopicAllowedLater(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.createTopic("invoice")
+	r := o.start("--topics-allow", o.createTopic("order"))
+	o.insertMany("order", 1, 1, 1)
+	o.insertMany("invoice", 1, 4, 2)
+	testkit.Await(t, "four events in quarantine", func() bool { return o.quarantined("refused")+o.quarantined("behind") == 4 })
+	o.awaitConfirmed()
+	r.stop()
+	r = o.start()
+	o.insertMany("invoice", 5, 4, 2)
+	o.awaitConfirmed()
+	o.retryAll()
+	o.awaitCount("invoice", 8)
+	r.stop()
+	o.inOrder("invoice", 8)
+}
