@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -43,6 +44,9 @@ type SnapshotOptions struct {
 	// Check looks whether a snapshot is still wanted, now that no other instance
 	// can begin or end one; nil: it is.
 	Check func(context.Context, *pgx.Conn) error
+	// GaveWay is called, by another goroutine, when the snapshot has ended for the sake of the session with that PID: see
+	// giveway.go. Its methods fail then, as when the server has ended the connection. Nil: it never gives way.
+	GaveWay func(pid string)
 }
 
 // Snapshot is what the database holds at one position of the WAL: the rows of
@@ -57,6 +61,8 @@ type SnapshotOptions struct {
 type Snapshot struct {
 	opt       SnapshotOptions
 	repl      *pgconn.PgConn // owns the temporary slot
+	replMu    sync.Mutex     // held while repl is used, once the snapshot is open
+	endWatch  func()         // ends watchWriters; nil: it does not run
 	conn      *pgx.Conn      // in a transaction with the snapshot
 	temporary string
 	history   History
@@ -85,6 +91,9 @@ func OpenSnapshot(ctx context.Context, opt SnapshotOptions) (*Snapshot, error) {
 	if err := s.open(ctx); err != nil {
 		s.Close(ctx)
 		return nil, err
+	}
+	if opt.GaveWay != nil {
+		s.watchWriters(ctx)
 	}
 	return s, nil
 }
@@ -321,6 +330,8 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	if s.opt.Existing {
 		return nil
 	}
+	s.replMu.Lock()
+	defer s.replMu.Unlock()
 	doing := "create slot " + quote(s.opt.Slot)
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
@@ -346,6 +357,9 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 
 // Close ends the transaction and drops the temporary slot.
 func (s *Snapshot) Close(ctx context.Context) {
+	if s.endWatch != nil {
+		s.endWatch()
+	}
 	if s.conn != nil {
 		_ = s.conn.Close(ctx)
 	}

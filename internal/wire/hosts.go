@@ -155,6 +155,10 @@ func (w *wiring) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*s
 	if primary := w.hosts.Writable(); primary != w.hosts.Config() {
 		opt.Primary = primary
 	}
+	opt.GaveWay = func(pid string) {
+		w.opt.Log.Warn("the relay has stopped reading the tables: a migration waited for its lock, and the application's inserts waited behind that",
+			zap.String("migration_pid", pid), zap.String("hint", "nothing: the relay reads them again, and does not repeat what Kafka has"))
+	}
 	return slot.OpenSnapshot(ctx, opt)
 }
 

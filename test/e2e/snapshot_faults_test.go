@@ -326,3 +326,35 @@ func TestSnapshotChanges(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 30_000)
 }
+
+// TestSnapshotGivesWay: the relay reads the table for a gap, and Kafka takes nothing. A migration waits for the relay's lock, and
+// an insert waits behind it. The relay lets both go on, and fills the gap later.
+func TestSnapshotGivesWay(t *testing.T) {
+	t.Parallel()
+	const rows = 60_000 // more than the relay keeps in memory
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.dropSlot()
+	o.insertMany("late", 1, rows, 97)
+	o.must("init")
+	r := o.start("--quarantine=false")
+	r.awaitReason("topic_missing")
+	migrated := make(chan error, 1)
+	migration := testkit.Connect(t, o.dsn)
+	go func() {
+		_, err := migration.Exec(t.Context(), "alter table "+o.table+" add column note text")
+		migrated <- err
+	}()
+	testkit.Await(t, "a migration that waits", func() bool {
+		return query[bool](o, `select exists (select from pg_locks where pid = $1 and not granted)`, migration.PgConn().PID())
+	})
+	o.insertMany("late", rows+1, 1, 97)
+	must.OK(t, <-migrated)
+	r.awaitSaid("has stopped reading the tables")
+	o.createTopic("late")
+	o.awaitCount("late", rows+1)
+	r.awaitReady()
+	o.awaitConfirmed()
+	r.stop()
+	o.inOrder("late", rows+1)
+}
