@@ -62,7 +62,7 @@ var codes = map[int16]verdict{
 	33:  {class: Permanent, reason: "UNSUPPORTED_SASL_MECHANISM", hint: "set kafka.sasl.mechanism to one that the broker enables"},
 	34:  {class: Permanent, reason: "ILLEGAL_SASL_STATE", hint: "this listener does not use SASL: use the SASL listener's port, or remove kafka.sasl"},
 	35:  {class: Permanent, reason: "UNSUPPORTED_VERSION", hint: "where the brokers are Kafka 2.8 or later, raise their inter.broker.protocol.version to 2.8 or later, and restart them; else upgrade them"},
-	36:  {class: Permanent, reason: "TOPIC_ALREADY_EXISTS", hint: "start the brokers that are away: Kafka deletes the topic, and cannot end that without them; then walpost makes it"},
+	36:  {class: Permanent, reason: "TOPIC_ALREADY_EXISTS", hint: "nothing if it passes, as on a slow broker. If it lasts, start the brokers that are away: Kafka deletes the topic, and cannot end that without them; then walpost makes it"},
 	37:  {class: Permanent, reason: "INVALID_PARTITIONS", hint: "correct topics.partitions"},
 	38:  {class: Permanent, reason: "INVALID_REPLICATION_FACTOR", hint: "correct topics.replication_factor: it may not exceed the number of brokers"},
 	39:  {class: Permanent, reason: "INVALID_REPLICA_ASSIGNMENT", hint: "correct topics.replication_factor and topics.partitions, or create the topic by hand"},

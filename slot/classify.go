@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -159,7 +160,7 @@ func heldBy(info *Info) *Error {
 			Kind: ErrInUse, SQLState: "55006", Text: "nothing is published yet: slot " + quote(info.Name) + " is being made" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it makes a slot; the relay goes on when they have ended",
 		}
-		if p := info.RestartPinner; p != nil {
+		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
 			e.HintText += ". The oldest is " + p.name() + "; to end it: " + p.End()
 		}
 		return e

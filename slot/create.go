@@ -132,6 +132,10 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 	if _, err := conn.Exec(ctx, setTimeoutsSQL, strconv.FormatInt(opt.Wait.Milliseconds(), 10)); err != nil {
 		return 0, describe("create slot "+quote(opt.Name), err)
 	}
+	// Else the server goes on making the slot after a command was interrupted. Some systems do not have this setting.
+	if conn.PgConn().TxStatus() == 'I' {
+		_, _ = conn.Exec(ctx, "set client_connection_check_interval = '1s'")
+	}
 	var lsn string
 	stop := NameOpenTransaction(ctx, conn)
 	err = conn.QueryRow(ctx, CreateSQL(opt.Name, opt.Failover && !opt.Standby, version)).Scan(&lsn)
@@ -160,22 +164,27 @@ func NameOpenTransaction(ctx context.Context, conn *pgx.Conn) (stop func()) {
 			return nil
 		}
 		defer func() { _ = aside.Close(context.WithoutCancel(ctx)) }()
-		e := &pg.Error{Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error(), HintText: "walpost goes on when it has ended"}
-		var hidden bool
-		if oldest, _ := oldestTransaction(ctx, aside, 0); oldest != nil {
-			e.Text += ": " + oldest.name()
-			e.HintText += "; to end it: " + oldest.End()
-		} else if aside.QueryRow(ctx, anyOpenSQL).Scan(&hidden) == nil && hidden {
-			e.HintText += "; an administrator sees it in pg_stat_activity, with a backend_xid"
-		} else {
+		oldest := waitedFor(ctx, aside)
+		if oldest == nil {
 			return nil
 		}
-		return e
+		return &pg.Error{
+			Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error() + ": " + oldest.name(),
+			HintText: "walpost goes on when it has ended; to end it: " + oldest.End(),
+		}
 	})
 }
 
-// anyOpenSQL also counts transactions of other roles, whose age this role may not see.
-const anyOpenSQL = `select exists (select from pg_stat_activity where backend_xid is not null)`
+// waitedFor is the transaction that explains a wait of some seconds; nil: none is known.
+func waitedFor(ctx context.Context, conn *pgx.Conn) *Pinner {
+	oldest, _ := oldestTransaction(ctx, conn, 0)
+	if oldest == nil || oldest.Age < time.Second {
+		if unaged, _ := oldestUnaged(ctx, conn); unaged != nil {
+			return unaged
+		}
+	}
+	return oldest
+}
 
 // Creating is Create, to be called later.
 func Creating(ctx context.Context, conn *pgx.Conn, opt CreateOptions) func() (pglogrepl.LSN, error) {
@@ -218,7 +227,7 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if opt.Standby {
 			e.HintText = "on the primary: select pg_log_standby_snapshot(); and run it again; with the primary among the hosts of --dsn, that is done for you"
 		}
-		if oldest, err := oldestTransaction(ctx, conn, 0); err == nil && oldest != nil {
+		if oldest := waitedFor(ctx, conn); oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
 			e.HintText = oldest.hint()
 		}
@@ -234,6 +243,9 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 }
 
 func (p *Pinner) describe() string {
+	if p.Age == 0 { // see Info.Unaged
+		return p.name()
+	}
 	return fmt.Sprintf("%s, %s old", p.name(), p.Age.Round(time.Second))
 }
 

@@ -53,13 +53,16 @@ type Info struct {
 	PrimaryLSN pglogrepl.LSN
 	Standstill *Standstill // nil: the standby moves, or has all
 
-	ServerTime     time.Time
-	ServerVersion  int // server_version_num
-	InRecovery     bool
-	SystemID       string
-	RestartPinner  *Pinner // the oldest transaction that holds RestartLSN back
-	OtherSlotsMax  *int64  // retained bytes of the largest other slot
-	OtherSlot      string  // name of the other slot with the most retained bytes
+	ServerTime    time.Time
+	ServerVersion int // server_version_num
+	InRecovery    bool
+	SystemID      string
+	RestartPinner *Pinner // the oldest transaction that holds RestartLSN back
+	// Unaged is the oldest transaction of another role, where this role may not see how old it is. It may have just begun. It is
+	// looked for only without a RestartPinner.
+	Unaged         *Pinner
+	OtherSlotsMax  *int64 // retained bytes of the largest other slot
+	OtherSlot      string // name of the other slot with the most retained bytes
 	ArchiverFailed *bool
 	// UnarchivedBytes are after the file that could not be archived; nil: archiving works, or
 	// nothing tells.

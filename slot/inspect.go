@@ -108,7 +108,10 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	if err := conn.QueryRow(ctx, systemIDSQL).Scan(&info.SystemID); err != nil && pg.SQLState(err) != "42501" {
 		return nil, describe("read the system identifier", err)
 	}
-	if info.RestartPinner, err = oldestTransaction(ctx, conn, pinnerAge); err != nil {
+	if info.RestartPinner, err = oldestTransaction(ctx, conn, pinnerAge); err == nil && info.RestartPinner == nil {
+		info.Unaged, err = oldestUnaged(ctx, conn)
+	}
+	if err != nil {
 		return nil, describe("look at open transactions", err)
 	}
 	return info, nil
@@ -168,6 +171,21 @@ func oldestTransaction(ctx context.Context, conn *pgx.Conn, least time.Duration)
 	p.Age = time.Duration(seconds * float64(time.Second))
 	if p.Age < least {
 		return nil, nil
+	}
+	return &p, nil
+}
+
+// unagedSQL: without pg_read_all_stats a role sees the transaction ids of other roles, and not their times.
+const unagedSQL = `select pid, coalesce(application_name, ''), coalesce(datname, '') from pg_stat_activity
+ where backend_xid is not null and xact_start is null order by age(backend_xid) desc limit 1`
+
+// oldestUnaged is nil when there is no such transaction.
+func oldestUnaged(ctx context.Context, conn *pgx.Conn) (*Pinner, error) {
+	var p Pinner
+	if err := conn.QueryRow(ctx, unagedSQL).Scan(&p.PID, &p.Application, &p.Database); errors.Is(err, pgx.ErrNoRows) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
 	return &p, nil
 }

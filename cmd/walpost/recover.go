@@ -194,6 +194,9 @@ type recovering struct {
 	rows    int64         // to look at; 0: not known
 	older   *slot.Pinner  // the transaction that the relay waits for
 	relayed time.Time     // when a relay was last seen at work
+
+	unaged      int32 // the PID of slot.Info.Unaged at the last look; 0: there was none
+	unagedSince time.Time
 }
 
 func (r *recovering) look(ctx context.Context) (err error) {
@@ -205,6 +208,9 @@ func (r *recovering) look(ctx context.Context) (err error) {
 		r.slotErr = slot.WithoutTable(err)
 	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
+	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == "42501" {
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `grant this role the rights in schema walpost that "walpost init --print" shows, and run it again; a restore may have left them out`}
+	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
 	}
@@ -473,6 +479,12 @@ func olderText(p *slot.Pinner) string {
 	return "the relay publishes what is missing when an older transaction has ended: " + pinner(p) + "; new events are published meanwhile, after a minute at most, and so before the missing ones; to end it: " + p.End()
 }
 
+// unagedText takes its place where the role does not see how old the transactions of other roles are.
+func unagedText(p *slot.Pinner) string {
+	return fmt.Sprintf("The relay reads the table only when older transactions have ended. The oldest is that of PID %d; pg_read_all_stats would show its age. "+
+		"If it stays the same one, let it end, or end it: %s", p.PID, p.End())
+}
+
 // split tells the gaps that are to be filled now from those that an operator has not seen in the plan. One that
 // was noted since is filled, too, if the plan has all its rows. What the relay fills by itself is waited for.
 func (r *recovering) split(open []checkpoint.Gap) (gaps, others []checkpoint.Gap) {
@@ -540,6 +552,13 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 			r.older = p // said once, and not again with each second
 		}
 		return olderText(r.older), false, nil
+	}
+	if p := info.Unaged; p == nil || p.PID != r.unaged {
+		if r.unaged, r.unagedSince = 0, time.Now(); p != nil {
+			r.unaged = p.PID
+		}
+	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
+		return "nothing is published from the table yet. " + unagedText(p), false, nil
 	}
 	if r.app.running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil

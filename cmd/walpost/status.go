@@ -332,6 +332,8 @@ func (s *statusView) problems() problems {
 		p := gapProblem(g)
 		if g.Requested && g.Read == 0 && s.info.Active && s.info.RestartPinner != nil {
 			p.hint = olderText(s.info.RestartPinner)
+		} else if g.Requested && g.Read == 0 && s.info.Active && s.info.Unaged != nil {
+			p.hint += ". " + unagedText(s.info.Unaged)
 		}
 		if s.elsewhere != nil {
 			p.hint = `first stop the relay that publishes to another Kafka cluster: "walpost recover" would make it publish these events there`

@@ -1,6 +1,7 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -132,7 +133,7 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 			hint = "a role has set the sequence to its end. Set it back as the owner of the schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
 		}
 	case lockNotAvailable:
-		hint = pe.Hint
+		hint = cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'")
 	case "57P03":
 		hint = "wait until the server has started, or until it accepts connections again"
 	case "57P01", "57P02":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -16,21 +17,22 @@ const lockNotAvailable = "55P03"
 // IsLocked says that err is about a table that another session has locked.
 func IsLocked(err error) bool { return SQLState(err) == lockNotAvailable }
 
-// lockedSQL finds the sessions that keep all others from reading a table, and those that have held a table of walpost,
-// or rows of it, for more than a second. A role without the right
-// to see it gets no query, and no age. Of the query it takes the first words: the others may be a secret, or
-// data of the application.
+// lockedSQL finds the sessions that keep all others from reading a table, because they have a lock on it or on an index,
+// or wait for one. It also finds those that have held a table of walpost, or rows of it, for more than a second.
+// A role without the right to see it gets no query, and no age. Of the query it takes the first words: the others may be a
+// secret, or data of the application.
 const lockedSQL = `
 select l.relation::regclass::text, coalesce(l.pid, 0)::text, coalesce(a.usename::text, ''), coalesce(a.application_name, ''),
        coalesce(extract(epoch from now() - a.xact_start)::bigint::text, ''),
        lower(coalesce(substring(a.query from '^\s*([[:alpha:]]{1,20}(?:\s+[[:alpha:]]{1,20})?)'), ''))
   from (select relation, pid, bool_or(mode = 'AccessExclusiveLock') as alone from pg_locks
-         where granted and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock') and relation >= 16384
+         where (granted or mode = 'AccessExclusiveLock') and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock')
            and database = (select oid from pg_database where datname = current_database()) group by 1, 2) l
   join pg_class c on c.oid = l.relation left join pg_stat_activity a on a.pid = l.pid
- where c.relkind in ('r', 'p') and (l.alone or c.relnamespace = to_regnamespace('walpost') and a.wait_event_type is distinct from 'Lock'
-       and coalesce(a.xact_start < now() - interval '1 second', true))
- order by a.xact_start limit 3`
+ where c.relkind in ('r', 'p', 'i', 'I') and c.relpersistence <> 't'
+   and (l.alone or c.relkind = 'r' and c.relnamespace = to_regnamespace('walpost')
+                   and a.wait_event_type is distinct from 'Lock' and coalesce(a.xact_start < now() - interval '1 second', true))
+ order by c.relkind in ('i', 'I'), a.xact_start limit 3`
 
 // locks is a tracer that has the server's error say who has locked what. By then the statement
 // does not wait any more, so pg_blocking_pids would be empty. It also watches commits that take long: see OnWait.
@@ -81,5 +83,5 @@ func locked(ctx context.Context, cfg *pgconn.Config) (who, hint string) {
 		}
 		list, ends = append(list, text), append(ends, "select pg_terminate_backend("+pid+")")
 	}
-	return strings.Join(list, "; "), "wait until that transaction has ended, or end it: " + strings.Join(ends, "; ")
+	return strings.Join(list, "; "), "wait until that transaction has ended, or end it: " + strings.Join(slices.Compact(ends), "; ")
 }

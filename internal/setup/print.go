@@ -137,6 +137,8 @@ func SQL(opt Options) (string, error) {
 			line("--   grant select on " + pg.QuoteQualified(t.Schema, t.Name) + " to walpost_relay;")
 			if sequence := t.Name + "_seq_seq"; opt.CreateTables && len(sequence) < 64 { // else the server has made another name
 				line("--   grant select on sequence " + pg.QuoteQualified(t.Schema, sequence) + " to walpost_relay;")
+			} else {
+				line("-- If a sequence numbers the rows of " + pg.QuoteQualified(t.Schema, t.Name) + ", grant select on that sequence, too.")
 			}
 		}
 	}

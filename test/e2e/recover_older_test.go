@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -89,4 +90,29 @@ func TestRecoverWaitsToMakeTheSlot(t *testing.T) {
 	o.awaitConfirmed()
 	r.stop()
 	o.noRepeats("order", 20)
+}
+
+// TestTransactionOfAnotherRole: a role without pg_read_all_stats does not see how old the transaction is that its gap waits for.
+// It is named all the same.
+func TestTransactionOfAnotherRole(t *testing.T) {
+	t.Parallel()
+	o := afterTen(t, kafkaMajor)
+	o.insertMany("order", 11, 5, 3)
+	o.exec(`select pg_replication_slot_advance($1, pg_current_wal_lsn())`, o.slot)
+	least := o.limited("grant select on " + o.table)
+	o.exec(strings.Join(checkpoint.Grants(query[string](least, "select session_user")), "; "))
+	other := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
+	r := least.start()
+	r.awaitReason("gap")
+	end := fmt.Sprintf("select pg_terminate_backend(%d)", other.PgConn().PID())
+	testkit.Await(t, "recover and status to name it", func() bool {
+		_, recovering, _ := least.run("recover", "--wait", "8s")
+		_, status, _ := least.run("status")
+		return strings.Contains(recovering, end) && strings.Contains(status, end)
+	})
+	testkit.ExecOn(t, other, `commit`)
+	o.awaitCount("order", 15)
+	r.awaitReady()
+	r.stop()
 }
