@@ -41,7 +41,7 @@ type verdict struct {
 var codes = map[int16]verdict{
 	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
 	3:   {class: Passing, reason: TopicMissing, unknown: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
-	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs"},
+	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs. " + WithoutLeader},
 	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", unknown: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
 	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", unknown: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
 	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, hint: "start the broker, or wait until another one leads the partition"},
@@ -163,7 +163,7 @@ func classify(err error) verdict {
 		return verdict{class: Passing, reason: "connection_refused", refresh: true, hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
-			hint: "if this lasts, look whether the broker hangs, or the network drops its packets; if it has never answered, " + wrongListener}
+			hint: "if this lasts, " + silentBroker + "; if it has never answered, " + wrongListener}
 	default:
 		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, hint: "if this lasts, " + wrongListener + connectionLimit}
 	}
@@ -174,6 +174,12 @@ func undialed(reason string) bool { return reason == "dns" || reason == "connect
 
 // closedNowAndThen comes before the hint for a connection that a broker has closed, while the cluster answers.
 const closedNowAndThen = "nothing if it passes: a broker closes a connection that is idle, or whose login has expired (connections.max.reauth.ms), and walpost makes a new one. If it lasts: "
+
+const silentBroker = "look whether the broker hangs, or the network drops its packets"
+
+// WithoutLeader ends a hint for a partition without a leader, where its brokers are not known. toLeader names them.
+const WithoutLeader = "kafka-topics.sh --describe --unavailable-partitions names the brokers of a partition without a leader. Only if their data is gone for good, " +
+	"start an empty broker with the same id, and let it lead (kafka-leader-election.sh --election-type unclean)"
 
 const connectionLimit = "; or the broker allows no more connections: raise its max.connections or max.connections.per.ip"
 

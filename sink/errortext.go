@@ -72,7 +72,11 @@ func errorText(err error) string {
 func (k *Kafka) withAddresses(v verdict) verdict {
 	away := ": start the one that is away"
 	switch v.reason {
-	case "connection_refused", "dns", "connection":
+	case "connection_refused", "dns":
+	case "connection":
+		if strings.Contains(v.hint, silentBroker) {
+			away = ": " + silentBroker + "; or start the one that is away"
+		}
 	case foreignCluster.reason:
 		away = ", and another cluster answers there: make them lead to this one again"
 	default:

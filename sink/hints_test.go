@@ -117,3 +117,13 @@ func TestExpiredLogin(t *testing.T) {
 		t.Errorf("hint %q", hint)
 	}
 }
+
+// TestSilentBroker: the cluster answers, and one broker takes connections and says nothing. It need not be away.
+func TestSilentBroker(t *testing.T) {
+	t.Parallel()
+	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
+	k.brokerAddrs = []string{"kafka:9092"}
+	if hint := k.withAddresses(classify(os.ErrDeadlineExceeded)).hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
+		t.Errorf("hint %q", hint)
+	}
+}

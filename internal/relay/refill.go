@@ -390,7 +390,7 @@ func (r *Relay) notRefilled(ctx context.Context, gaps []checkpoint.Gap, err erro
 
 // notCompared is for partitions that do not tell what they have: all their events would be published again.
 func (r *Relay) notCompared(ctx context.Context, gaps []checkpoint.Gap, silent *sink.UnreadError) error {
-	return r.notRefilled(ctx, gaps, &slot.Error{Text: silent.Error(), HintText: `then "walpost recover"`})
+	return r.notRefilled(ctx, gaps, &slot.Error{Text: silent.Error(), HintText: `then "walpost recover". ` + sink.WithoutLeader})
 }
 
 // tellProgress notes every second how many rows were looked at, for the operator who waits.
