@@ -187,6 +187,9 @@ func describeNetwork(err error) (what, hint string) {
 		return fmt.Sprintf("looking up host %q: %s", dns.Name, dns.Err), "check the host in --dsn and the name server"
 	}
 	switch {
+	case (errors.Is(err, pgconn.ErrStandbyConnection) || errors.Is(err, pgconn.ErrReadOnlyConnection)) && (isNetwork(err) || isTimeout(err)): // of several hosts
+		return "no primary answers, and a standby does",
+			"after a failover this passes when a standby is promoted. If none is going to be, start the primary; never start it beside a promoted standby"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused", "start the server, or check host and port in --dsn and listen_addresses of the server"
 	case errors.Is(err, syscall.ENOENT):
