@@ -30,6 +30,16 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 			closeConn()
 		}
 	}()
+	info, err := inspect(ctx, conn, cfg)
+	if err != nil {
+		return nil, setupExit(err)
+	}
+	if info.Database != "" && info.Database != conn.Config().Database { // a relay of that slot is the original's
+		return nil, &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("slot %q belongs to database %q, and all databases of a server share the names of slots", name, info.Database),
+			HintText: "leave that database's relay running; run this again with --slot and another name, and give the copy's relay the same",
+		}
+	}
 	var users []slot.User
 	for range 50 { // the server notices after a moment that a relay has gone
 		if users, err = slot.Users(ctx, conn, name); err != nil {

@@ -94,7 +94,7 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		if len(numbers) == 0 {
 			return "", r.nothingSelected(ctx)
 		}
-		outcome := fmt.Sprintf(`%d events are not published: %s; the relay goes on with what was held behind them, unless "walpost status" says that it holds`, len(numbers), r.flags.reason)
+		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.reason)
 		if r.flags.offline {
 			_, _, err = r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}

@@ -306,3 +306,16 @@ func TestRestartWhileARelayWaits(t *testing.T) {
 	waiting.stop()
 	production.stop()
 }
+
+// TestCopyInTheSameServer: the slot with that name is production's. Nobody is told to stop its relay.
+func TestCopyInTheSameServer(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	production := o.publishTen()
+	staging := *o
+	staging.dsn = testkit.Postgres(t, kafkaMajor).NewDB(t)
+	if _, stderr, code := staging.run("init", "--copy", "--create-table"); code != 4 || !strings.Contains(stderr, "leave that database's relay running") {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+	production.stop()
+}
