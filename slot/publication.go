@@ -372,12 +372,7 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 		in = pt.Version != ""
 	}
 	if !in {
-		return nil, &Error{
-			Kind: ErrPublication,
-			Text: fmt.Sprintf("table %s is not in publication %q", t, p.Name),
-			HintText: "alter publication " + pg.QuoteIdent(p.Name) + " add table " + t.quoted() +
-				"; rows written meanwhile are shown as a gap",
-		}
+		return nil, notPublished(ctx, conn, p.Name, def)
 	}
 	same, err := pt.lookAltered(ctx, conn)
 	if err != nil {
