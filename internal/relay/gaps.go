@@ -235,10 +235,16 @@ func (r *recovery) noteSlotLost(ctx context.Context, cause error) {
 	if err != nil || !c.Known() {
 		return // nothing tells that it was there, or nothing can be written
 	}
+	detail := cause.Error()
+	if !r.opt.Polls && uint64(c.LSN) < r.saved.Load() { // the next relay cannot tell that
+		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
+		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
+			zap.String("hint", `after "walpost recover", "walpost verify" shows them as unknown`))
+	}
 	r.gaps.slotBegan(0) // where it ends is known when there is a slot again
 	r.gaps.note(checkpoint.Gap{
 		// Not from our own mark: the server may have been restored.
-		From: max(c.LSN, c.Began), Reason: reason, Detail: cause.Error(), PublishedBefore: c.PublishedBefore,
+		From: max(c.LSN, c.Began), Reason: reason, Detail: detail, PublishedBefore: c.PublishedBefore,
 	})
 	if err := r.gaps.update(ctx); err != nil {
 		r.log.Warn("the gap could not be noted in the database", zap.Error(err))

@@ -316,6 +316,8 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case recovering && doubtsTopic(worst(s.Sink.Holds, now)):
 		s.tell("recovering", "Kafka does not know a topic or partition that was written before: it was deleted, or a broker has just started",
 			"nothing: after some seconds walpost goes on without it, and the log names it")
+	case recovering && t.locked != nil: // this session is likely to wait for the same lock
+		s.tell("table_locked", t.locked.Error(), hint(t.locked))
 	case recovering:
 		s.tell("recovering", "reading what the last instance delivered", "nothing; the log tells when it is done")
 	case !s.blocked && (!t.initial && s.LastServerMessage.IsZero() && now.Sub(s.Since) > silence ||

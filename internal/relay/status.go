@@ -31,6 +31,8 @@ type status struct {
 
 	openTransaction error // what a snapshot of the tables waits for; see whileNaming
 
+	locked error // the lock of another session that has ended the last session; nil: none has
+
 	failed *failure // of the last session; nil: it ended in another way
 
 	poison    *Poison
@@ -89,6 +91,9 @@ func (s *status) set(now time.Time, state State, reason string, err error) {
 func (s *status) ended(streamed bool, f failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.locked = nil; pg.IsLocked(f.err) {
+		s.locked = f.err
+	}
 	if s.failed = nil; streamed && (f.reason == unsendableRow || f.reason == postgresRefuses) {
 		s.failed = &f
 	}
