@@ -89,8 +89,9 @@ func TestFenceLostWhileRunning(t *testing.T) {
 // refuses it from then on. That does not mean that another relay has taken over, if the checkpoint is still ours.
 func TestCutOffInTheFence(t *testing.T) {
 	t.Parallel()
-	for _, ours := range []bool{true, false} {
-		t.Run(fmt.Sprintf("ours=%t", ours), func(t *testing.T) {
+	for _, test := range []struct{ ours, rows bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
+		ours := test.ours
+		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 			c.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) { // once
@@ -101,6 +102,7 @@ func TestCutOffInTheFence(t *testing.T) {
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			err := r.Recover(r.ctx, Recovery{
 				TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0},
+				Rows: test.rows, Holds: func() bool { return !test.rows }, // the tables are read without a stream
 				Register: func(context.Context, map[Partition]int64) error {
 					if ours {
 						return nil

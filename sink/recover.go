@@ -265,8 +265,9 @@ func (f *fence) take(ctx context.Context, offsets map[Partition]int64) (producer
 }
 
 // stillClaimed says whether the caller can still make something durable, which no relay can that has a successor.
+// One that reads the tables has no stream, so Holds says nothing of it.
 func (r *Recovery) stillClaimed(ctx context.Context) bool {
-	return r.Register != nil && (r.Holds == nil || r.Holds()) && r.Register(ctx, nil) == nil
+	return r.Register != nil && (r.Rows || r.Holds == nil || r.Holds()) && r.Register(ctx, nil) == nil
 }
 
 func (f *fence) takeOnce(ctx context.Context, offsets map[Partition]int64) (producer, error) {
