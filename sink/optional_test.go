@@ -312,3 +312,24 @@ func TestRenewedEpoch(t *testing.T) {
 	}
 	r.check(t, "t")
 }
+
+// TestNoRenewalDuringTheFence: a relay takes its id again, as before it fills a gap. A renewal with its older epoch would break
+// that fence off, and the relay would end as if it had a successor.
+func TestNoRenewalDuringTheFence(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	r := owner(t, c)
+	var asked atomic.Int32
+	c.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		asked.Add(1)
+		return nil, nil, false
+	})
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", RegisterProducers: func(ctx context.Context, _ []Producer) error {
+		_, err := r.renew(ctx)
+		return err
+	}}))
+	if asked.Load() > 0 {
+		t.Error("the relay has asked in the name of its older epoch")
+	}
+}

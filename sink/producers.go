@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -279,6 +280,13 @@ func (k *Kafka) use(session producer) {
 // error is no harm: the next call comes soon, and may repeat itself. It reports
 // whether the id had expired all the same, or had no epoch left.
 func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
+	select {
+	case k.fencing <- struct{}{}:
+	default:
+		return false, nil // Recover takes the id, and a request with our older epoch would break its fence off
+	}
+	letRecover := sync.OnceFunc(func() { <-k.fencing })
+	defer letRecover()
 	k.mu.Lock()
 	own, id := k.owned, k.transactional
 	k.mu.Unlock()
@@ -315,6 +323,7 @@ func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
 	// From now on a successor shuts out this one only.
 	k.log.Info("the cluster gave another producer id", zap.String("transactional_id", id),
 		zap.Int64("before", own.id), zap.Int64("producer_id", next.id))
+	letRecover() // adopt may wait long for the checkpoint
 	return true, k.adopt(ctx, next)
 }
 
