@@ -224,9 +224,12 @@ func (t *topic) takes() bool {
 }
 
 // flows says whether a partition has taken records, and nothing speaks against more. The mutex is held.
-func (k *Kafka) flows() bool {
+func (k *Kafka) flows() bool { return k.anyLane((*lane).flows) }
+
+// anyLane looks at the partitions of the topics that are not held. The mutex is held.
+func (k *Kafka) anyLane(is func(*lane) bool) bool {
 	for _, t := range k.topics {
-		if t.hold == nil && slices.ContainsFunc(t.lanes, (*lane).flows) {
+		if t.hold == nil && slices.ContainsFunc(t.lanes, is) {
 			return true
 		}
 	}
@@ -248,12 +251,7 @@ func (k *Kafka) anotherIsBetter(l *lane) bool {
 	if Answered(l.hold.Reason) {
 		better = func(other *lane) bool { return len(l.replicas.behind) > 0 && !other.replicas.alone }
 	}
-	for _, t := range k.topics {
-		if t.hold == nil && slices.ContainsFunc(t.lanes, func(other *lane) bool { return other.flows() && better(other) }) {
-			return true
-		}
-	}
-	return false
+	return k.anyLane(func(other *lane) bool { return other.flows() && better(other) })
 }
 
 // lasts says whether a partition takes nothing for longer than an election, or the death of a
