@@ -578,7 +578,7 @@ func TestTopicBeingDeleted(t *testing.T) {
 	r.send(t, "other", ByKey, "k")
 	r.until(t, "the other topic", func() bool { return r.ackedTotal() == 1 })
 	r.send(t, "t", ByKey, "k")
-	if h := r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(hintOf(h), "start the brokers that are away") {
+	if h := r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.HasPrefix(hintOf(h), "nothing if it passes, as on a slow broker. If it lasts, start the brokers that are away") {
 		t.Errorf("hint %q", hintOf(h))
 	}
 	r.until(t, "the record set aside", func() bool { return len(q.values()) == 1 })

@@ -48,6 +48,7 @@ func TestGapWaitsForATransaction(t *testing.T) {
 	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
 	o.insertMany("order", 21, 10, 3)
 	r := o.start()
+	r.awaitSaid("events wait for a transaction to end")
 	if s := r.awaitReason("open_transaction"); !strings.Contains(value(s.Hint), "pg_terminate_backend(") {
 		t.Errorf("hint %q", value(s.Hint))
 	}

@@ -146,7 +146,10 @@ func TestCheckpointLocked(t *testing.T) {
 	holder := fmt.Sprint("walpost.checkpoint is locked by PID ", lock.Conn().PgConn().PID())
 	must.OK(t, err)
 	o.insertMany("late", 1, 100, 7)
-	off := func(s admin.Status) bool { return strings.Contains(value(s.Protection.Checkpoint), holder) }
+	off := func(s admin.Status) bool {
+		why := value(s.Protection.Checkpoint)
+		return strings.Contains(why, "a lock") && strings.Contains(why, holder)
+	}
 	r.awaitPublished(200)
 	r.await("what is off", off)
 	r.kill()
