@@ -29,9 +29,6 @@ func usableHint(err error, role string) string {
 		if strings.Contains(err.Error(), "row-level security") {
 			return "alter table " + strings.Join(Tables, " disable row level security; alter table ") + " disable row level security"
 		}
-		if strings.Contains(err.Error(), "schema walpost") {
-			return grants[0]
-		}
 		return strings.Join(grants, "; ")
 	case "25006":
 		return "name the primary in postgres.dsn as well: a standby cannot be written"
@@ -66,17 +63,34 @@ func (s *Store) Usable(ctx context.Context) error {
 	})
 }
 
-// hiddenSQL needs no right on the table. Where the server has counted no row, as after a crash, the
+// Hidden is what a role knows of walpost's tables that may not read them. It is of all slots of the database.
+type Hidden struct {
+	Quarantine bool // events may be in quarantine
+	History    bool // a relay has published, or a gap was noted
+}
+
+// hiddenSQL needs no right on the tables. Where the server has counted no row, as after a crash, the
 // size tells whether there was one.
 const hiddenSQL = `
-select exists (select from pg_class c join pg_namespace n on n.oid = c.relnamespace
-  where nspname = 'walpost' and relname = 'quarantine'
-    and case when pg_stat_get_tuples_inserted(c.oid) > 0 then pg_stat_get_live_tuples(c.oid) > 0 else pg_relation_size(c.oid) > 0 end)`
+select count(*) filter (where relname = 'quarantine') > 0, count(*) filter (where relname <> 'quarantine') > 0
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace
+ where nspname = 'walpost' and relname in ('quarantine', 'checkpoint_offset', 'gap')
+   and case when pg_stat_get_tuples_inserted(c.oid) > 0 then pg_stat_get_live_tuples(c.oid) > 0 else pg_relation_size(c.oid) > 0 end`
 
-// Hidden says whether events may be in quarantine, for a role that may not read it.
-func (s *Store) Hidden(ctx context.Context) (hidden bool, err error) {
-	err = s.do(ctx, "look whether events may be in quarantine", func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, hiddenSQL).Scan(&hidden)
-	})
-	return hidden, err
+// ReadHidden looks which of walpost's tables have rows.
+func ReadHidden(ctx context.Context, conn *pgx.Conn) (h Hidden, err error) {
+	err = conn.QueryRow(ctx, hiddenSQL).Scan(&h.Quarantine, &h.History)
+	return h, err
 }
+
+// Hidden is ReadHidden.
+func (s *Store) Hidden(ctx context.Context) (h Hidden, err error) {
+	err = s.do(ctx, "look which of walpost's tables have rows", func(conn *pgx.Conn) error {
+		h, err = ReadHidden(ctx, conn)
+		return err
+	})
+	return h, err
+}
+
+// UnreadText is for a role that may not read tables which have History.
+const UnreadText = "it is not known whether events are missing in Kafka: this role may not read what earlier relays have noted in walpost's tables, as after a restore without grants"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -258,7 +259,7 @@ func olderProblem(than, hint string) *problem {
 }
 
 // openGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
-// may be some. A role without any right to the tables has chosen to do without them.
+// may be some. A role without any right to the tables has chosen to do without them, unless a relay has used them.
 func openGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoint.Gap, denied, err error) {
 	gaps, err = checkpoint.OpenGaps(ctx, conn, name)
 	if err == nil {
@@ -267,14 +268,25 @@ func openGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	if !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, nil, pg.Describe(err)
 	}
-	var others bool // without the right to the schema, this fails
-	if pg.SQLState(err) != "42501" || conn.QueryRow(ctx, "select has_table_privilege('walpost.checkpoint', 'select')").Scan(&others) != nil || !others {
+	if pg.SQLState(err) != "42501" {
 		return nil, nil, nil
 	}
-	return nil, &problem{
-		text: "it is not known whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables",
-		hint: "grant select on all tables in schema walpost to " + pg.QuoteIdent(conn.Config().User),
-	}, nil
+	role := pg.QuoteIdent(conn.Config().User)
+	grant := "grant select on all tables in schema walpost to " + role
+	var others bool // without the right to the schema, this fails
+	if conn.QueryRow(ctx, "select has_table_privilege('walpost.checkpoint', 'select')").Scan(&others) == nil && others {
+		return nil, &problem{text: "it is not known whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables", hint: grant}, nil
+	}
+	switch hidden, err := checkpoint.ReadHidden(ctx, conn); {
+	case err != nil:
+		return nil, nil, pg.Describe(err)
+	case hidden.History:
+		return nil, &problem{
+			text: checkpoint.UnreadText,
+			hint: "for a relay's role: " + strings.Join(checkpoint.Grants(role), "; ") + ". For a role that only looks: grant usage on schema walpost to " + role + "; " + grant,
+		}, nil
+	}
+	return nil, nil, nil
 }
 
 // problems are printed one after the other.

@@ -202,7 +202,7 @@ func (l *liveStatus) problems() problems {
 	} else if l.Reason != nil && l.State != string(relay.WaitingForSlot) { // a standby does what it is there for
 		what := "the relay does not publish: "
 		switch {
-		case *l.Reason == sink.Moved, *l.Reason == "two_primaries" && l.streaming:
+		case *l.Reason == sink.Moved, *l.Reason == relay.CheckpointDenied, *l.Reason == "two_primaries" && l.streaming:
 			what = ""
 		case strings.HasPrefix(text(l.Detail), "topic "):
 			what = "events wait: "

@@ -23,6 +23,7 @@ import (
 var followedBy = map[string]string{
 	"another_program":       "TestAnotherProgramHasTheSlot",
 	"another_server":        "TestTwoServersBehindOneName",
+	"checkpoint_denied":     "TestI9CheckpointDenied",
 	"copy":                  "TestOriginalIsTold",
 	"foreign_history":       "TestAnotherClusterIsAskedAbout",
 	"gap":                   "TestI9SlotGoneIsAGap",
@@ -110,7 +111,7 @@ func reasonsInCode(t *testing.T) map[string]bool {
 	t.Helper()
 	constants := map[string]string{
 		"onlyPrinted": onlyPrinted, "anotherProgram": anotherProgram, "standbyMissing": standbyMissing, "sink.Moved": sink.Moved, "sink.Unavailable": sink.Unavailable,
-		"unsendableRow": unsendableRow, "postgresRefuses": postgresRefuses,
+		"unsendableRow": unsendableRow, "postgresRefuses": postgresRefuses, "CheckpointDenied": CheckpointDenied,
 	}
 	reasons := make(map[string]bool)
 	for _, place := range []struct{ files, before string }{

@@ -30,6 +30,8 @@ const (
 	anotherProgram = "another_program"
 	// standbyMissing is the reason when the server waits for a standby.
 	standbyMissing = "standby_missing"
+	// CheckpointDenied is the reason when events flow, and the relay cannot see whether there is a gap.
+	CheckpointDenied = "checkpoint_denied"
 	// stuck is how long a passing fault of Kafka may last, with events pending,
 	// before it is shown as the reason for standing still.
 	stuck = 5 * time.Second
@@ -62,7 +64,7 @@ func (r *Relay) Snapshot() Snapshot {
 	}
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = r.recovery.cleanupWaits(&sinkStatus)
-	s.undated = r.backlog.undated()
+	s.undated, s.unread = r.backlog.undated(), r.recovery.unread()
 	s.Publication = r.publication.mark()
 	if r.opt.Cleanup != nil {
 		s.CleanupErr = r.opt.Cleanup()
@@ -337,6 +339,8 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case len(s.Gaps) > 0:
 		// Events flow, and some that were committed before may not have: I9.
 		s.tell("gap", s.Gaps[0].String(), s.Gaps[0].Hint())
+	case s.unread != nil:
+		s.tell(CheckpointDenied, s.unread.Error(), hint(s.unread))
 	case s.Slot != nil && s.Slot.SyncStandby && s.SlotStreaming:
 		s.tell("synchronous_standby", slot.SyncStandbyText, slot.SyncStandbyHint)
 	default:

@@ -348,7 +348,7 @@ func (r *recovery) claim(ctx context.Context, h slot.History, cluster string, be
 	}
 	c, err := r.opt.Store.Claim(call, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, r.opt.Instance)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		if err := r.beginWithout(ctx, err); err != nil {
+		if err := r.beginWithout(ctx, before, err); err != nil {
 			return nil, err
 		}
 		r.withoutCheckpoint.Store(true)
@@ -360,6 +360,7 @@ func (r *recovery) claim(ctx context.Context, h slot.History, cluster string, be
 	if err == nil {
 		r.onlyClaim.Store(c == nil || c.Epoch == epochOf(before)+1)
 		r.claimed.Store(true)
+		r.historyHidden.Store(false)
 	}
 	return c, err
 }

@@ -39,7 +39,7 @@ type Store interface {
 	CompareTo(context.Context, pglogrepl.LSN) error
 	NoteAdvanced(context.Context, *checkpoint.Gap) error
 	Usable(context.Context) error
-	Hidden(context.Context) (bool, error)
+	Hidden(context.Context) (checkpoint.Hidden, error)
 	WrittenUpTo(context.Context) (pglogrepl.LSN, error)
 	StandbysNeed(context.Context) (pglogrepl.LSN, error)
 	WaitedInVain(ctx context.Context, what []string) error
@@ -130,6 +130,7 @@ type recovery struct {
 	epoch             int64       // number of this process's claim of the checkpoint
 	onlyClaim         atomic.Bool // no other instance has claimed it between the start of the session and our claim
 	withoutCheckpoint atomic.Bool // the session has begun without the checkpoint
+	historyHidden     atomic.Bool // earlier relays have left a checkpoint, and this role may not read it
 	hasPublished      bool        // a relay has published from this slot
 
 	// lookFrom are offsets from which to look for published events. They are older than those of
@@ -187,7 +188,7 @@ func (r *recovery) load(ctx context.Context) (*checkpoint.Checkpoint, error) {
 	c, err := r.opt.Store.Load(call)
 	r.hasPublished = r.hasPublished || c != nil && c.LSN > 0
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil, r.beginWithout(call, err)
+		return nil, r.beginWithout(call, nil, err)
 	}
 	if err != nil && r.recovered.Load() {
 		// This process knows enough to go on.
@@ -205,16 +206,18 @@ func (r *recovery) nothingInFlight() bool {
 }
 
 // beginWithout begins without the checkpoint. It refuses when events may wait in quarantine that this
-// role may not read: later events of their aggregates would be published before them.
-func (r *recovery) beginWithout(ctx context.Context, why error) error {
-	if !r.recovered.Load() && r.opt.Quarantine.Store != nil {
+// role may not read: later events of their aggregates would be published before them. read is what it could read of the
+// checkpoint; nil: nothing.
+func (r *recovery) beginWithout(ctx context.Context, read *checkpoint.Checkpoint, why error) error {
+	if !r.recovered.Load() {
 		hidden, err := r.opt.Store.Hidden(ctx)
 		if err != nil {
 			return err
 		}
-		if hidden {
+		if hidden.Quarantine && r.opt.Quarantine.Store != nil {
 			return &hiddenError{why}
 		}
+		r.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == "42501")
 	}
 	r.disable(why)
 	return nil
@@ -228,6 +231,16 @@ func (e *hiddenError) Error() string {
 }
 
 func (e *hiddenError) Unwrap() error { return e.error }
+
+// unread is the error of a relay that cannot tell whether the slot is that of its predecessors, and sees no gap; else nil (I9).
+func (r *recovery) unread() error {
+	if !r.historyHidden.Load() {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return &pg.Error{Text: checkpoint.UnreadText, HintText: r.offHint}
+}
 
 func (r *recovery) disable(err error) {
 	r.mu.Lock()

@@ -152,9 +152,9 @@ func (l *left) Usable(context.Context) error {
 	return l.claim
 }
 
-func (l *left) WrittenUpTo(context.Context) (pglogrepl.LSN, error)  { return 0, nil }
-func (l *left) Hidden(context.Context) (bool, error)                { return false, nil }
-func (l *left) StandbysNeed(context.Context) (pglogrepl.LSN, error) { return 0, nil }
+func (l *left) WrittenUpTo(context.Context) (pglogrepl.LSN, error)    { return 0, nil }
+func (l *left) Hidden(context.Context) (h checkpoint.Hidden, _ error) { return h, nil }
+func (l *left) StandbysNeed(context.Context) (pglogrepl.LSN, error)   { return 0, nil }
 
 func (l *left) NoteKafkaOnly(_ context.Context, list []checkpoint.KafkaOnly) error {
 	l.mu.Lock()

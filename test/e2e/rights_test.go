@@ -8,6 +8,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -248,6 +249,35 @@ func TestI10CheckpointRightComesBack(t *testing.T) {
 			t.Errorf("%d records of %d events", n, 41-first)
 		}
 	}
+}
+
+// TestI9CheckpointDenied: the slot was made anew, and the relay's role has lost its rights, as in a restore without grants.
+// Events flow. Nothing is green until the relay can see the gap, and has filled it.
+func TestI9CheckpointDenied(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.insertMany("order", 11, 5, 3)
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.must("init")
+	limited := o.limited(`grant select on ` + o.table)
+	if _, stderr, code := limited.run("status"); code != 3 || !strings.Contains(stderr, checkpoint.UnreadText) {
+		t.Errorf("status without a relay: exit %d\n%s", code, stderr)
+	}
+	r := limited.start()
+	o.insertMany("order", 16, 5, 3)
+	r.awaitPublished(5)
+	s := r.awaitReason("checkpoint_denied")
+	if _, stderr, code := limited.run("status", "--admin-listen", r.Admin()); code != 3 || strings.Count(stderr, checkpoint.UnreadText) != 1 {
+		t.Errorf("status: exit %d\n%s", code, stderr)
+	}
+	o.exec(value(s.Hint))
+	r.awaitReady()
+	if ids := o.missing("order"); len(ids) > 0 {
+		t.Errorf("ready, and %d events are missing", len(ids))
+	}
+	limited.must("status", "--admin-listen", r.Admin())
+	r.stop()
 }
 
 // TestI9StatusMayNotReadTheGaps: status does not say that all is well where its role sees no gap because it may not.

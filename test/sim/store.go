@@ -190,7 +190,7 @@ func (s *store) Unpublished(context.Context, pglogrepl.LSN) ([]checkpoint.Gap, e
 func (s *store) Forgotten(context.Context, []checkpoint.Gap) ([]checkpoint.Gap, error) {
 	return nil, nil
 }
-func (s *store) Hidden(context.Context) (bool, error)                                  { return false, nil }
+func (s *store) Hidden(context.Context) (h checkpoint.Hidden, _ error)                 { return h, nil }
 func (s *store) Deleted(context.Context, []uint32) (d checkpoint.Deletions, err error) { return d, nil }
 func (s *store) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
 	return nil, nil
