@@ -239,7 +239,7 @@ func (r *recovery) noteSlotLost(ctx context.Context, cause error) {
 	if !r.opt.Polls && uint64(c.LSN) < r.saved.Load() { // the next relay cannot tell that
 		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
 		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
-			zap.String("hint", `after "walpost recover", "walpost verify" shows them as unknown`))
+			zap.String("hint", `after "walpost recover", "walpost kafka-only" names them; "walpost verify" shows them as unknown`))
 	}
 	r.gaps.slotBegan(0) // where it ends is known when there is a slot again
 	r.gaps.note(checkpoint.Gap{

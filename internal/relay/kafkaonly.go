@@ -72,10 +72,14 @@ func (r *recovery) prepareComparison(plan *sink.Recovery, h slot.History, walEnd
 	if to == 0 && (r.wentBack || c.Timeline != 0 && c.Timeline != h.Timeline) {
 		to = walEnd
 	}
+	// The checkpoint is written a second after an event. One that is much older was restored with its database.
+	// A base backup has no slot. So where the slot was missing, a few seconds are sign enough.
+	older := clockDifference
+	if slices.ContainsFunc(r.gaps.all(), func(g checkpoint.Gap) bool { return g.Reason == checkpoint.SlotMissing }) {
+		older = 2 * checkpointInterval
+	}
 	plan.Compare = func(ctx context.Context, newest time.Time) bool {
-		// The checkpoint is written a second after an event. One that is much older was
-		// restored with its database.
-		if to == 0 && r.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > clockDifference {
+		if to == 0 && r.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > older {
 			to = walEnd
 		}
 		if to == 0 {

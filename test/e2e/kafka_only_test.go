@@ -163,6 +163,26 @@ func TestKafkaOnly(t *testing.T) {
 	}
 }
 
+// TestKafkaOnlyAfterAYoungBackup: a base backup of some seconds ago is restored, on the same timeline. It has no slot.
+func TestKafkaOnlyAfterAYoungBackup(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{})
+	r := o.publishTen()
+	backup, err := primary.Snapshot(t.Context())
+	must.OK(t, err)
+	o.exec(`select pg_sleep(3)`)
+	o.insertMany("order", 11, 3, 3)
+	r.awaitPublished(13)
+	r.stop()
+	must.OK(t, primary.Restore(t.Context(), backup, pgserver.Restoration{}))
+	o.reconnect()
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.must("init")
+	r = o.start()
+	o.wantKafkaOnly(r, 11, 12, 13)
+	r.stop()
+}
+
 // TestKafkaOnlyIDsFromASequence: the new primary's sequence gives new events the ids of lost
 // ones. Those are named all the same, and what ends it is said.
 func TestKafkaOnlyIDsFromASequence(t *testing.T) {
