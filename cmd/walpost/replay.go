@@ -66,8 +66,8 @@ Where cleanup has deleted rows of the selected time, replay publishes the rest, 
 and exits with 3. Without --from, the selected time begins with the first event.
 
 The run stops at Ctrl-C, and when Kafka refuses a record. Its name is printed first;
-with --resume it goes on. After a crash it repeats what it published in the last
-second. The role needs SELECT on the outbox tables.
+with --resume it goes on, at the rate that it began with unless --rate is given. After a
+crash it repeats what it published in the last second. The role needs SELECT on the outbox tables.
 
 Times are 2026-12-02, 2026-12-02T14:00, with seconds or a zone as well, in UTC where
 they have none; or how long ago: 90m, 36h.`,
@@ -98,7 +98,7 @@ they have none; or how long ago: 90m, 36h.`,
 
 // selection is what the flags ask for.
 func (f *replayFlags) selection(now time.Time) (*replay.Selection, error) {
-	s := &replay.Selection{TimeColumn: f.timeColumn, Topics: f.topics, Events: f.events, ToTopic: f.toTopic, WithoutQuarantined: f.withoutQuarantined}
+	s := &replay.Selection{TimeColumn: f.timeColumn, Topics: f.topics, Events: f.events, ToTopic: f.toTopic, WithoutQuarantined: f.withoutQuarantined, Rate: &f.rate}
 	for _, t := range []struct {
 		name, text string
 		into       *time.Time
@@ -267,6 +267,9 @@ func (r *replaying) resumed(ctx context.Context) (err error) {
 	r.sel = &replay.Selection{}
 	if err := json.Unmarshal(r.before.Selection, r.sel); err != nil {
 		return err
+	}
+	if r.sel.Rate != nil && !r.cmd.Flags().Changed("rate") {
+		r.flags.rate = *r.sel.Rate
 	}
 	if r.sel.Ordered != r.cfg.Postgres.SnapshotOrder {
 		return cli.UsageError(fmt.Sprintf("run %s has read the rows in another order than postgres.snapshot_order says now", r.before.Run),

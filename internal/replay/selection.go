@@ -31,6 +31,8 @@ type Selection struct {
 	AskedBefore string `json:"asked_before,omitempty"`
 	// WithoutQuarantined leaves aggregates out that have events in quarantine.
 	WithoutQuarantined bool `json:"without_quarantined,omitempty"`
+	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
+	Rate *float64 `json:"rate,omitempty"`
 }
 
 // Aggregate names one, or all of a type.

@@ -263,7 +263,10 @@ func TestReplayResumes(t *testing.T) {
 					t.Errorf("exit %d:\n%s", code, p.logText())
 				}
 				run = runName.FindStringSubmatch(p.logText())[1]
-				args = append([]string{"replay", "--resume", run, "--rate", "500"}, o.flags()...)
+				if !strings.Contains(p.logText(), "500 in a second") {
+					t.Errorf("another rate:\n%s", p.logText())
+				}
+				args = append([]string{"replay", "--resume", run}, o.flags()...)
 				last = len(o.read("again"))
 			}
 			if _, stderr, code := o.run("replay", "--resume", run, "--rate", "0"); code != 0 {
