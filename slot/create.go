@@ -277,3 +277,23 @@ func (p *Pinner) End() string {
 	return "ask the application's transaction manager: if it has committed the other parts, commit prepared " + name + ", else rollback prepared " + name +
 		", in database " + pg.QuoteIfNeeded(p.Database)
 }
+
+// LogRunning makes a primary log which transactions are running, again and again, until done is closed. A standby makes no slot and
+// no snapshot before, and a quiet primary seldom does it by itself. Where the role may not, it says so after pg.LongWait.
+func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
+	for began := time.Now(); ; {
+		_, err := primary.Exec(ctx, "select pg_log_standby_snapshot()")
+		if pg.SQLState(err) == "42501" && time.Since(began) > pg.LongWait {
+			pg.TellWait(ctx, &pg.Error{
+				Text: "the standby makes a slot or a snapshot only when the primary has logged its running transactions, and this role may not make it do that",
+				HintText: "it goes on by itself, mostly within 30 seconds. To end the wait, on the primary: grant execute on function pg_log_standby_snapshot() to " +
+					pg.QuoteIdent(primary.Config().User),
+			})
+		}
+		select {
+		case <-done:
+			return
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -47,7 +48,7 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 			asked = time.Now()
 			pg.TellWait(ctx, slot.Lagging(ctx, standby))
 		}
-		if !there && !pause(ctx) {
+		if !there && retry.Wait(ctx, 50*time.Millisecond) != nil {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -56,24 +57,8 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 		defer close(done)
 		lsn, err = create()
 	}()
-	for {
-		// A role that may not call it has to wait for the primary's next checkpoint.
-		_, _ = primary.Exec(ctx, "select pg_log_standby_snapshot()")
-		select {
-		case <-done:
-			return lsn, err
-		case <-time.After(500 * time.Millisecond):
-		}
-	}
-}
-
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(50 * time.Millisecond):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	slot.LogRunning(ctx, primary, done)
+	return lsn, err
 }
 
 // readOnly is the refusal of a standby to make anything but a slot.

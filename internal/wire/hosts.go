@@ -162,9 +162,7 @@ func (w *wiring) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*s
 	return slot.OpenSnapshot(ctx, opt)
 }
 
-// tellRunning makes the primary say which transactions are running, again and again, until the
-// function that it returns is called. A standby makes no slot before, and a quiet primary does not say
-// it by itself. Who may not make it waits for the primary's next checkpoint.
+// tellRunning runs slot.LogRunning where a standby decodes, until the function that it returns is called.
 func (w *wiring) tellRunning(ctx context.Context) (stop func()) {
 	if w.hosts.Writable() == w.hosts.Config() {
 		return func() {}
@@ -176,16 +174,7 @@ func (w *wiring) tellRunning(ctx context.Context) (stop func()) {
 			return
 		}
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-		tick := time.NewTicker(500 * time.Millisecond)
-		defer tick.Stop()
-		for err == nil {
-			_, err = conn.Exec(ctx, "select pg_log_standby_snapshot()")
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return
-			}
-		}
+		slot.LogRunning(ctx, conn, ctx.Done())
 	}()
 	return stop
 }

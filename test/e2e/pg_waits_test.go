@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -123,5 +124,22 @@ func TestSlotOnAPausedStandby(t *testing.T) {
 	command.awaitSaid("pg_wal_replay_resume()")
 	_, err = its.Exec(t.Context(), `select pg_wal_replay_resume()`)
 	must.OK(t, err)
+	command.awaitSaid("is made anew")
+}
+
+// TestSlotOnAStandbyOfAQuietPrimary: the role may not make the primary log its running transactions. The command names the grant.
+func TestSlotOnAStandbyOfAQuietPrimary(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
+	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.exec(`create role plain login replication; grant select on ` + o.table + ` to plain; ` + strings.Join(checkpoint.Grants("plain"), "; "))
+	o.exec(`alter system set bgwriter_delay = '10s'`) // else it logs them by itself
+	o.exec(`select pg_reload_conf()`)
+	there := o.asRole("plain").viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "standby")
+	command := o.startArgs(io.Discard, append([]string{"recover"}, there.flags()...)...)
+	const grant = `grant execute on function pg_log_standby_snapshot() to "plain"`
+	command.awaitSaid(grant)
+	o.exec(grant)
 	command.awaitSaid("is made anew")
 }
