@@ -32,6 +32,7 @@ type quarantineFlags struct {
 	payload     string
 	showPayload bool
 	offline     bool
+	overwrite   bool
 }
 
 func newQuarantineCommand(a *app) *cobra.Command {
@@ -84,7 +85,8 @@ with the time at which it was discarded.`
 	some(discard)
 	acts(discard)
 	discard.Long = `discard gives an event up. It stays in walpost.quarantine, with the reason, and
-"walpost quarantine retry ID" takes it back: behind newer events of its aggregate.`
+"walpost quarantine retry ID" takes it back: behind newer events of its aggregate.
+Only a row that was too large (row_too_large) cannot be taken back.`
 	discard.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
 	replace := sub("replace [ID...]", "Publish events with another topic, key or payload",
 		"  walpost quarantine replace 17 --payload event.json --reason \"cut the attachment\"\n  walpost quarantine replace --without-topic --to-topic orders --reason \"the type had a blank\"",
@@ -95,6 +97,7 @@ with the time at which it was discarded.`
 	replace.Flags().StringVar(&f.key, "key", "", "the key of one event, which then gives the partition, too")
 	replace.Flags().StringVar(&f.payload, "payload", "", "file with the payload of one event")
 	replace.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
+	replace.Flags().BoolVar(&f.overwrite, "overwrite", false, "move events to a compacted topic, where an old event becomes the last of its key")
 	replace.Long = `replace publishes events that are refused in another form. What is not replaced stays, also
 the headers. Of a row that made no event, the rest is made of the row, as the configuration
 says. Where that fails and you give topic, key and payload, the event has no other header than its id.

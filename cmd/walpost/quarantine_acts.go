@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/sink"
 )
 
 // chosen plans what becomes of the selected events, and refuses to act on everything by
@@ -56,7 +57,7 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		return err
 	}
 	if late > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before", plural(int(late), "event"), checkpoint.LateHeader))
+		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), checkpoint.LateHeader))
 	}
 	return r.act(op, func(ctx context.Context) (string, error) {
 		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
@@ -82,6 +83,16 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	op, err := r.chosen(ctx, "never publish")
 	if err != nil {
 		return err
+	}
+	if large := r.sel; large.Reason == "" || large.Reason == sink.RowTooLarge {
+		large.Reason = sink.RowTooLarge
+		n, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, large)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", plural(int(n), "row")))
+		}
 	}
 	op.givesUp = true
 	return r.act(op, func(ctx context.Context) (string, error) {
@@ -145,7 +156,7 @@ func (r *quarantineRun) nothingSelected(ctx context.Context) error {
 	case n > 0:
 		return beingTried("", n)
 	}
-	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself`}
+	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this

@@ -29,6 +29,7 @@ type replacing struct {
 	// For the plan:
 	bare  bool // an event is made of the flags alone
 	moved bool // an event leaves its topic or its key
+	joins bool // an event comes to a topic whose events have not waited for it
 }
 
 func (r *quarantineRun) replace(ctx context.Context) error {
@@ -46,7 +47,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 	if op.plan, err = f.plan(ctx); err != nil {
 		return err
 	}
-	if err := f.refuseMissingTopic(ctx); err != nil {
+	if err := f.refuseTopic(ctx); err != nil {
 		return err
 	}
 	op.givesUp = true // what they were
@@ -96,11 +97,12 @@ func (f *replacing) read() (err error) {
 	return nil
 }
 
-// refuseMissingTopic finds a misspelt --to-topic. The events behind a replaced one would be published at once, and
-// a second replace could not put it before them again. Where Kafka does not answer, replace goes on.
-func (f *replacing) refuseMissingTopic(ctx context.Context) error {
+// refuseTopic finds a misspelt --to-topic. The events behind a replaced one would be published at once, and
+// a second replace could not put it before them again. It also guards a compacted topic, as replay does. Where Kafka does not answer,
+// replace goes on.
+func (f *replacing) refuseTopic(ctx context.Context) error {
 	r := f.run
-	if f.topic == nil || r.cfg.Topics.Create || len(r.cfg.Kafka.Brokers) == 0 {
+	if f.topic == nil || len(r.cfg.Kafka.Brokers) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -114,8 +116,14 @@ func (f *replacing) refuseMissingTopic(ctx context.Context) error {
 		r.app.warn("Kafka does not tell whether topic "+*f.topic+" exists: "+err.Error(), "")
 		return nil
 	}
-	if t := topics[*f.topic]; !t.Exists && !t.Hidden {
+	switch t := topics[*f.topic]; {
+	case !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
 		return cli.UsageError("--to-topic: topic "+*f.topic+" does not exist", "correct the name, or create the topic first")
+	case t.Compacted && !t.Empty && f.joins && !r.flags.overwrite:
+		return &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", *f.topic),
+			HintText: `add --overwrite if none is there, or if that is meant; else give the event up with "walpost quarantine discard"`,
+		}
 	}
 	return nil
 }
@@ -151,6 +159,9 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	}
 	if f.moved {
 		steps = append(steps, "publish the events that wait only behind these, in the old topic and under the old key: they do not wait for the new form")
+	}
+	if f.joins || f.moved {
+		steps = append(steps, "publish the new form behind what its topic has: newer events of the same key may be there already")
 	}
 	if len(unfit) > 0 {
 		steps = append(steps, fmt.Sprintf("leave %d events as they are, which still make none: %s", len(unfit), oneLine(unfit[0].Error())))
@@ -222,6 +233,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 		one.Value = f.payload
 	}
 	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
+	f.joins = f.joins || one.Topic != q.Topic
 	return one, nil
 }
 

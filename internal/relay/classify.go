@@ -31,6 +31,9 @@ const (
 	postgresRefuses = "postgres_refuses"
 )
 
+// ErrMisnamed is an error of Options.Open.
+var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them. Kafka has refused their topics")
+
 type kind struct {
 	action action
 	state  State
@@ -99,6 +102,8 @@ func classify(err error) kind {
 		return kind{hold, Holding, "protocol", false}
 	case errors.As(err, &notEmpty):
 		return kind{hold, Holding, "quarantine", false}
+	case errors.Is(err, ErrMisnamed):
+		return kind{reconnect, Holding, "quarantine", false}
 	case errors.As(err, &decodeErr):
 		return kind{hold, Holding, "decode", false}
 	case isPassing(err):

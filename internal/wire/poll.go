@@ -40,6 +40,10 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 			w.failed(at, err)
 			return nil, err
 		}
+		if err := w.noteTopic(ctx); err != nil {
+			s.Abort()
+			return nil, err
+		}
 		if expected != nil {
 			if err := expected.Changed(s.Published()); err != nil { // rows may wait in the table of the last session
 				watcher.Changed(slot.PublicationChange{Err: err, After: s.History().LSN, Now: s.Published()})
@@ -51,7 +55,6 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		w.store.Stay(s.History().Server)
 		monitor.Follow(s)
 		w.streams(at, s)
-		w.noteTopic(ctx)
 		w.decideOlderPolled(ctx, s.First())
 		return s, nil
 	}

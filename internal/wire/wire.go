@@ -342,8 +342,11 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 		w.failed(at, err)
 		return nil, err // not a typed nil in the interface
 	}
+	if err := w.noteTopic(ctx); err != nil {
+		s.Abort()
+		return nil, err
+	}
 	w.streams(at, s)
-	w.noteTopic(ctx)
 	return s, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -145,4 +146,35 @@ func TestReplaceSaysWhatIsOdd(t *testing.T) {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 	r.stop()
+}
+
+// TestI2TemplateTakenBack: a template with a mistake has sent events into quarantine, and is taken back. Later events of their
+// aggregates wait until the operator has moved them. A compacted topic needs --overwrite for that.
+func TestI2TemplateTakenBack(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"slot", "poll"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			o := outboxOf(t, source)
+			o.publishTen().stop()
+			alterTopic(t, o.brokers, o.topic("order"), "cleanup.policy", "compact")
+			r := o.start("--topic", o.topic("typo"), "--quarantine-topic-missing-after", "1s")
+			o.insertMany("order", 11, 5, 3)
+			o.awaitQuarantined("topic", 5)
+			r.stop()
+			o.insertMany("order", 16, 5, 3)
+			r = o.start()
+			command := regexp.MustCompile(`"walpost (quarantine replace [^"]+)"`).FindStringSubmatch(value(r.awaitReason("quarantine").Hint))
+			if command == nil {
+				t.Fatalf("no command is named:\n%s", r.logText())
+			}
+			move := strings.Fields(strings.Replace(command[1], "TOPIC", o.topic("order"), 1))
+			o.says(4, "--overwrite", move...)
+			o.says(0, "newer events of the same key may be there", append(move, "--overwrite")...)
+			o.awaitCount("order", 20)
+			r.awaitReady()
+			r.stop()
+			o.inOrder("order", 20)
+		})
+	}
 }
