@@ -24,6 +24,9 @@ func newDrainCommand(a *app) *cobra.Command {
 slot has confirmed that. It prints the position in the WAL and exits with 0. Use it
 before an upgrade, a move to another server, or "walpost slot drop".
 
+Events in quarantine stay there: drain says how many, and exits with 0 all the same.
+It exits with 3 while a gap is open.
+
 Where a relay runs, that one does it, and goes on afterwards. Else drain takes the
 slot, relays as "walpost run" does, with the same options, and leaves the slot at the
 end of the WAL.`,
@@ -124,9 +127,12 @@ func (r *slotRun) holding(ctx context.Context) problems {
 
 // published says so, if it is true of all events.
 func (r *slotRun) published(ctx context.Context, end string) (string, error) {
-	gaps, err := checkpoint.OpenGaps(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return "", setupExit(pg.Describe(err))
+	gaps, denied, err := openGaps(ctx, r.checkpointConn, r.info.Name)
+	if err != nil {
+		return "", setupExit(err)
+	}
+	if denied != nil {
+		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: cli.Hint(denied)}
 	}
 	if r.cfg.Messages() {
 		checkpoint.OfMessages(gaps)

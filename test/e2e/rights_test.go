@@ -271,6 +271,7 @@ func TestI9CheckpointDenied(t *testing.T) {
 	if _, stderr, code := limited.run("status", "--admin-listen", r.Admin()); code != 3 || strings.Count(stderr, checkpoint.UnreadText) != 1 {
 		t.Errorf("status: exit %d\n%s", code, stderr)
 	}
+	limited.says(3, checkpoint.UnreadText, "drain")
 	o.exec(value(s.Hint))
 	r.awaitReady()
 	if ids := o.missing("order"); len(ids) > 0 {
