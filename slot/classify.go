@@ -50,8 +50,12 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
 	case unreadable(pe):
 		e := pg.Describe(err)
-		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: stop walpost, ` +
-			`"walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
+		const anew = `stop walpost, "walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
+		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: ` + anew
+		if pe.Code == "XX000" && s.history.Timeline > 1 { // before 16, PostgreSQL does not invalidate such a slot
+			e.HintText = `if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
+				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`
+		}
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == "55000":
 		// One code and one routine (CreateDecodingContext) for all that can be wrong

@@ -561,6 +561,7 @@ func (r *recovery) restartSession(why error) {
 func (r *recovery) reconnected(h slot.History, gap *checkpoint.Gap) {
 	if gap != nil {
 		r.gaps.note(*gap)
+		r.gaps.requestRefillAt(time.Time{}) // the last request was for other gaps
 	}
 	before := r.status.history()
 	if r.opt.Store == nil || r.sink == nil || before.SystemID == "" || before.Timeline == h.Timeline {

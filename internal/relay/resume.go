@@ -316,6 +316,11 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	if r.answer, err = b.decideStart(found); err != nil {
 		return 0, false, err
 	}
+	if r.answer.gap == nil && !r.relay.opt.Messages { // logical messages are in the WAL of each level
+		if r.answer.gap, err = b.leftOverGap(found, r.answer.from); err != nil {
+			return 0, false, err
+		}
+	}
 	if !r.relay.skipGap(&r.answer) && r.answer.from > found.Slot {
 		r.relay.log.Info("the slot is older than what is known, as after a crash of the server",
 			zap.Stringer("slot_lsn", found.Slot), zap.Stringer("begins_at", r.answer.from))
@@ -373,8 +378,9 @@ func (r *Relay) forgetPositions(cause error) {
 	r.log.Warn("beginning again at the slot's own position: the database may lack events that are in Kafka", zap.Error(cause),
 		zap.Stringer("published_up_to", r.tracker.Mark()), zap.Time("newest_event", r.status.newestEvent()))
 	r.refills.taken.Store(0)
-	r.skipTo = 0           // it is a position of the WAL of before
-	r.publication.set(nil) // it was restored, too
+	r.gaps.requestRefillAt(time.Time{}) // the last request was for the gaps of the database before
+	r.skipTo = 0                        // it is a position of the WAL of before
+	r.publication.set(nil)              // it was restored, too
 	r.initialFound = true
 	r.resetPositions()
 	e, _ := errors.AsType[*startOverError](cause)

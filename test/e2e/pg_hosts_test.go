@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -206,4 +207,72 @@ func TestOldPrimaryInUse(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 10)
+}
+
+// TestI9SlotLeftOver: a switchover to a standby with wal_level = replica, and back. The first server still has its slot, and PostgreSQL 15
+// sends nothing of the time in between. The events come from the table, before newer ones.
+func TestI9SlotLeftOver(t *testing.T) {
+	t.Parallel()
+	for _, running := range []bool{false, true} {
+		t.Run(fmt.Sprintf("relay runs: %v", running), func(t *testing.T) {
+			t.Parallel()
+			o, first := privateOutbox(t, pgserver.Options{Major: 15})
+			second := standbyOf(t, first, pgserver.StandbyOptions{Settings: map[string]string{"wal_level": "replica"}})
+			r := o.publishTen()
+			if !running {
+				r.stop()
+			}
+			must.OK(t, first.Stop(t.Context(), pgserver.Fast))
+			must.OK(t, second.Promote(t.Context()))
+			o.at(second).insertMany("order", 11, 10, 3)
+			must.OK(t, first.Follow(t.Context(), second))
+			must.OK(t, second.Stop(t.Context(), pgserver.Fast))
+			must.OK(t, first.Promote(t.Context()))
+			o.reconnect()
+			o.insertMany("order", 21, 10, 3)
+			if !running {
+				r = o.start()
+			}
+			o.awaitCount("order", 30)
+			// The sequence has skipped numbers in both promotions. The server tells only of the last one.
+			o.says(3, "or the sequence has skipped them", "recover")
+			o.must("recover", "--give-up", "no row was deleted")
+			r.awaitReady()
+			o.awaitConfirmed()
+			r.stop()
+			o.start().awaitReady()
+			o.inOrder("order", 30)
+			if n := query[int](o, `select count(*) from walpost.gap`); n != 1 {
+				t.Errorf("%d gaps were noted", n)
+			}
+		})
+	}
+}
+
+// TestI2SecondRestoreSoon: the relay has filled a gap a moment ago, and the database is restored with another one. That one
+// is filled before the stream, too.
+func TestI2SecondRestoreSoon(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.insertMany("order", 11, 5, 3)
+	backup, err := primary.Snapshot(t.Context())
+	must.OK(t, err)
+	o.must("init")
+	via, line := o.viaProxy()
+	r := via.start()
+	r.awaitPublished(5)
+	r.awaitReady()
+	line.Refuse()
+	must.OK(t, primary.Restore(t.Context(), backup, pgserver.Restoration{}))
+	o.reconnect()
+	o.insertMany("order", 16, 5, 3)
+	o.must("init")
+	o.insertMany("order", 21, 5, 3)
+	must.OK(t, line.Accept())
+	o.awaitCount("order", 25)
+	r.awaitReady()
+	r.stop()
+	o.inOrder("order", 25)
 }

@@ -108,6 +108,20 @@ func (s *Server) feed(ctx context.Context, standby *Server, slot string, o Stand
 	return s.await(ctx, `select count(*) = 1 from pg_stat_replication where sync_state = 'sync'`)
 }
 
+// Follow starts a stopped server as a standby of another one, as after a switchover. It keeps its slots.
+func (s *Server) Follow(ctx context.Context, primary *Server) error {
+	if err := s.signalFile("standby.signal"); err != nil {
+		return err
+	}
+	if err := s.StartAgain(ctx); err != nil {
+		return err
+	}
+	if err := s.configure(map[string]string{"primary_conninfo": primary.SocketDSN("postgres")}); err != nil {
+		return err
+	}
+	return primary.await(ctx, `select count(*) = 1 from pg_stat_replication where state = 'streaming'`)
+}
+
 // Asynchronous ends the waiting of commits for a synchronous standby, and of
 // logical slots for one with synchronised slots.
 func (s *Server) Asynchronous() error {
