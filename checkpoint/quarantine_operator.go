@@ -41,7 +41,7 @@ type QuarantineReason struct {
 	Oldest time.Time // in quarantine
 	First  time.Time // the oldest time of a record
 	// What the topic would have to take:
-	Largest   int64 // bytes of an event
+	Largest   int64 // bytes of an event that is refused itself
 	Partition int32
 	Future    bool   // by its age, an event is too new for the broker, and not too old: see TooNew
 	Detail    string // of one of them; if there is, of one that was not tried
@@ -60,7 +60,7 @@ const summarySQL = `
 with listed as materialized (select reason as listed_reason, topic as listed_topic from walpost.quarantine where slot = $1 and state in ('refused', 'topic') and reason <> ''
                  group by 1, 2 order by count(*) desc, min(id) limit $2)
 select state = 'behind' or reason = '', coalesce(listed_reason, ''), coalesce(listed_topic, ''), count(*), min(noted_at),
-       coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
+       coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
        coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(length(value)), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')

@@ -89,7 +89,7 @@ func TestOldLoginIsNoOutage(t *testing.T) {
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.metadata = time.Hour // a slow machine makes no outage
-	must.OK(t, r.start(t).Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour}}))
+	must.OK(t, r.start(t).Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour})}))
 	r.send(t, "missing", ByKey, "a")
 	since := func(closed int32) time.Time {
 		toClose.Store(closed)

@@ -68,7 +68,7 @@ func withQuarantine(t *testing.T, c *kfake.Cluster, q *kept, after time.Duration
 	for _, p := range written {
 		offsets[p] = 0
 	}
-	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: offsets, Quarantine: Quarantine{Keep: q.keep, TopicAfter: after}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: offsets, Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: after})}))
 	return r
 }
 
@@ -221,7 +221,7 @@ func TestNewPartitionIsSetAside(t *testing.T) {
 			var q kept
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			err := r.Recover(r.ctx, Recovery{
-				Quarantine: Quarantine{Keep: q.keep, TopicAfter: 50 * time.Millisecond},
+				Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: 50 * time.Millisecond}),
 				Register: func(_ context.Context, offsets map[Partition]int64) error {
 					if _, ok := offsets[Partition{"t", 1}]; ok {
 						registered.Store(true)
@@ -276,7 +276,7 @@ func TestWhatFillsTheMemoryGoesAtOnce(t *testing.T) {
 				r.timing.election = time.Hour // longer than the test
 			}
 			r.start(t)
-			must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour}}))
+			must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour})}))
 			r.send(t, "t", 1, "a")
 			r.until(t, "a hold", func() bool { return r.Status().HoldCount == 1 })
 			r.send(t, "t", 0, "x")

@@ -19,7 +19,7 @@ import (
 func behindKey(t *testing.T, c *kfake.Cluster, q *kept) *rig {
 	t.Helper()
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}})}))
 	r.ReplayOver(1)
 	return r
 }
@@ -34,7 +34,7 @@ func TestI2HeldByTheHashOfAKey(t *testing.T) {
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	held := Group{Topic: "t", Key: sum[:]}
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{held}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{held}})}))
 	r.ReplayOver(1)
 	r.send(t, "t", ByKey, long)
 	r.send(t, "t", ByKey, "other")
@@ -66,7 +66,7 @@ func TestI2DeliveredBehindAMissingEvent(t *testing.T) {
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{
-		Offsets: map[Partition]int64{{Topic: "t"}: 0}, Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}},
+		Offsets: map[Partition]int64{{Topic: "t"}: 0}, Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}}),
 	}))
 	r.SendBehind(func(rec *Record) bool { return number(t, *rec) > 1 })
 	for range 4 {
@@ -158,7 +158,7 @@ func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", All: true}}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", All: true}}})}))
 	r.ReplayOver(1)
 	r.send(t, "t", ByKey, "a")
 	r.send(t, "waits", ByKey, "a")
@@ -186,7 +186,7 @@ func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) {
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	whole := Group{Topic: "t", All: true}
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{whole}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{whole}})}))
 	r.ReplayOver(1)
 	r.HoldBack(whole)
 	r.send(t, "t", ByKey, "a")
@@ -210,7 +210,7 @@ func TestTopicBackWithoutAPartition(t *testing.T) {
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	whole := Group{Topic: "t", All: true}
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{whole}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: time.Hour, Groups: []Group{whole}})}))
 	r.ReplayOver(1)
 	for i := range int32(6) {
 		r.send(t, "t", i%2, "key "+string('0'+i%2))
@@ -266,7 +266,7 @@ func TestReleaseEnds(t *testing.T) {
 			c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: refusal, Count: -1})
 			var q kept
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-			must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: aMoment, InARow: 1}}))
+			must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: aMoment, InARow: 1})}))
 			r.until(t, "the topic", func() bool { return r.TopicUsable("t") })
 			must.OK(t, r.Release([]*Record{{Topic: "t", Partition: ByKey, Key: []byte("a"), Value: []byte("0"), Tag: Tag{Tx: 1}}}))
 			r.until(t, "the event back in quarantine", func() bool { return slices.Equal(q.values(), []string{"0 refused"}) })
@@ -312,7 +312,7 @@ func TestGather(t *testing.T) {
 	keep := func(context.Context, []Quarantined) error { calls.Add(1); return nil }
 	held := Group{Topic: "t", Key: []byte("a")}
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.LimitBytes = true, 64<<10 }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: keep, TopicAfter: time.Hour, Gather: time.Hour, Groups: []Group{held}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: keep, TopicAfter: time.Hour, Gather: time.Hour, Groups: []Group{held}})}))
 	r.ReplayOver(1)
 	all := func() bool { return r.ackedTotal() == r.sent }
 	r.send(t, "t", 0, "b") // the partitions are known then
@@ -341,7 +341,7 @@ func TestOthersPassAHugeRecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	never := func(ctx context.Context, _ []Quarantined) error { <-ctx.Done(); return ctx.Err() }
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.LimitBytes = true, 1<<20 }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: never, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: never, TopicAfter: time.Hour, Groups: []Group{{Topic: "t", Key: []byte("a")}}})}))
 	r.ReplayOver(1)
 	r.send(t, "t", 0, "b")
 	r.drained(t)
@@ -361,4 +361,9 @@ func TestHugeRecordForNoTopic(t *testing.T) {
 	r.drained(t)
 	must.OK(t, r.Submit(r.ctx, &Record{Topic: "none", Partition: ByKey, Key: []byte("a"), Value: make([]byte, 2<<20)}))
 	r.until(t, "the record in quarantine", func() bool { return len(q.records()) == 1 })
+}
+
+// given is a Recovery.Quarantine that has nothing to read.
+func given(q Quarantine) func() (Quarantine, error) {
+	return func() (Quarantine, error) { return q, nil }
 }

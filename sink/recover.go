@@ -49,8 +49,9 @@ type Recovery struct {
 	// Holds says whether the caller still has what makes it the only relay. Without that
 	// a transactional id that was not to be had is not asked for again. Nil: always.
 	Holds func() bool
-	// Quarantine takes what would hold a partition or a topic for good.
-	Quarantine Quarantine
+	// Quarantine gives what takes the records that would hold a partition or a topic for good. It is called when the
+	// tails are read, so the caller can read a large one meanwhile. Its error ends Recover. Nil: there is none.
+	Quarantine func() (Quarantine, error)
 	// Rows says that the tables are read, and not the stream: what is in quarantine comes, too.
 	Rows bool
 	// InVain says what the last relay has waited for in vain.
@@ -87,7 +88,7 @@ const transactionTimeout = 60 * time.Second
 //
 // With Options.AwaitRecovery it must be called before the first Submit, while Run
 // is running; and again, with nothing in flight, after another relay may have
-// written. It waits for Kafka as long as it takes; its error is ctx's, or fatal. What
+// written. It waits for Kafka as long as it takes; its error is ctx's, that of r.Quarantine, or fatal. What
 // only protects against repeats is given up after a while, see Protection.
 func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	defer k.disconnect()
@@ -121,6 +122,13 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	patience.next(false)
 	if err := tail.read(ctx, led); err != nil {
 		return err
+	}
+	var quarantine Quarantine
+	if r.Quarantine != nil {
+		if quarantine, err = r.Quarantine(); err != nil {
+			return err
+		}
+		r.Quarantine = nil // r is kept, and this may refer to much memory
 	}
 	events := tail.there.total
 	compare := r.Compare != nil && !tail.newest.IsZero() && r.Compare(ctx, tail.newest)
@@ -161,7 +169,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		k.withoutFence = &r
 	}
 	k.replayed, k.ackedLanes = 0, make(map[*lane]struct{})
-	k.quarantine.begin(r.Quarantine)
+	k.quarantine.begin(quarantine)
 	k.releasing = ""
 	k.wakeSenders()
 	for _, t := range k.topics {

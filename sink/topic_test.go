@@ -550,7 +550,7 @@ func TestLaterRecordsKeepTheRefusal(t *testing.T) {
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Topic: "t", Err: kerr.InvalidTopicException, Count: -1})
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.Topics.Create = true, true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: aMoment}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: aMoment})}))
 	r.send(t, "other", ByKey, "k")
 	r.drained(t)
 	for i := range 2 {
@@ -574,7 +574,7 @@ func TestTopicBeingDeleted(t *testing.T) {
 	)
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.Topics.Create = true, true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: Quarantine{Keep: q.keep, TopicAfter: aMoment}}))
+	must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: aMoment})}))
 	r.send(t, "other", ByKey, "k")
 	r.until(t, "the other topic", func() bool { return r.ackedTotal() == 1 })
 	r.send(t, "t", ByKey, "k")

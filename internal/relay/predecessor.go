@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -171,12 +172,21 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	for p := range plan.Offsets {
 		r.noteTopic(p.Topic)
 	}
-	aside, err := r.quarantine.prepare(ctx, h.LSN, walEnd, &plan)
-	if err != nil {
-		return err
+	// The quarantine is read while the sink waits for Kafka. So a full one makes a start hardly longer.
+	var forSink sink.Quarantine
+	prepared := sync.OnceValues(func() (*checkpoint.InQuarantine, error) { return r.quarantine.prepare(ctx, h.LSN, walEnd, &forSink) })
+	go func() { _, _ = prepared() }()
+	plan.Quarantine = func() (sink.Quarantine, error) {
+		_, err := prepared()
+		return forSink, err
 	}
-	if err := r.sink.Recover(ctx, plan); err != nil {
-		return r.sinkError(ctx, err)
+	failed := r.sink.Recover(ctx, plan)
+	aside, err := prepared()
+	switch {
+	case err != nil && !sink.IsFenced(failed):
+		return err
+	case failed != nil:
+		return r.sinkError(ctx, failed)
 	}
 	r.kafkaLost(ctx, h.LSN)
 	r.quarantine.lacksOlder.Store(!rows && aside != nil && len(aside.Open) > 0 && (r.wentBack || r.compare.wanted()))

@@ -112,6 +112,7 @@ type quarantine struct {
 	handled    map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
 	rows       map[[16]byte]int64               // rows that an operator has decided on; the pump's
 	discarded  map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
+	counted    bool                             // prepare has read the summary; the pump's
 	replayed   atomic.Bool                      // nothing comes any more that is older than what is in quarantine
 	replayedTo atomic.Uint64                    // where the WAL ended when the session began; set with replayed
 	lacksOlder atomic.Bool                      // after a restore; see awaitsOlder
@@ -155,8 +156,8 @@ type quarantine struct {
 // gatherTime is how long the slot's position may wait because of events that go into quarantine one by one.
 const gatherTime = 200 * time.Millisecond
 
-// prepare reads what is in quarantine before anything is read from the stream.
-func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, plan *sink.Recovery) (*checkpoint.InQuarantine, error) {
+// prepare reads what is in quarantine before anything is read from the stream. It fills in what the sink needs of it.
+func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
 	q.handled, q.rows, q.discarded = nil, nil, nil
 	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
@@ -190,13 +191,15 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, pl
 	q.mu.Lock()
 	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
 	q.mu.Unlock()
-	plan.Quarantine = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
+	*forSink = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
 	if !q.opt.Polls { // polling reads on only when all that it has read is settled
-		plan.Quarantine.Gather = gatherTime
+		forSink.Gather = gatherTime
 	}
 	for _, g := range in.Groups {
-		plan.Quarantine.Groups = append(plan.Quarantine.Groups, sink.Group(g))
+		forSink.Groups = append(forSink.Groups, sink.Group(g))
 	}
+	_, err = q.count(ctx)
+	q.counted = err == nil // else begin tries again
 	return in, nil
 }
 
@@ -315,10 +318,10 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 		open[o.Digest] = o.ID
 	}
 	q.mu.Lock()
-	q.readAt, q.thereAtStart = time.Time{}, open
+	q.thereAtStart = open
 	q.mu.Unlock()
-	if err == nil { // before anything is kept
-		if err := q.look(ctx, false); err != nil {
+	if changed := len(found)+len(unread)+len(there)+len(not) > 0; err == nil && (changed || !q.counted) { // before anything is kept
+		if _, err := q.count(ctx); err != nil {
 			q.log.Debug("quarantine not read", zap.Error(err))
 		}
 	}

@@ -53,7 +53,7 @@ func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 	q := b.relay.quarantine
 	q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
 	for session := range 2 {
-		in, err := q.prepare(t.Context(), 0, 0, &sink.Recovery{})
+		in, err := q.prepare(t.Context(), 0, 0, &sink.Quarantine{})
 		must.OK(t, err)
 		if s := q.snapshot(); session > 0 && (s == nil || s.Events != 10) {
 			t.Errorf("while session %d begins: %+v", session, s)

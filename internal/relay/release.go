@@ -169,30 +169,48 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 func (q *quarantine) look(ctx context.Context, broken bool) error {
 	began := q.now()
 	q.mu.Lock()
-	kept, messages, empty := q.events, q.unasked, q.summary.Events+q.events == 0
+	empty := q.summary.Events+q.events == 0
 	wanted := broken || began.Sub(q.readAt) >= emptyInterval || !empty && !began.Before(q.nextRead)
 	q.mu.Unlock()
 	if !wanted {
 		return nil
 	}
-	var summary *checkpoint.QuarantineSummary
-	if err := q.within(ctx, func(ctx context.Context) (err error) {
-		if summary, err = q.opt.Quarantine.Store.Quarantine(ctx); err == nil && (broken || summary.Behind > 0) {
-			err = q.opt.Quarantine.Store.Orphans(ctx)
-		}
-		return err
-	}); err != nil {
-		return err
+	behind, err := q.count(ctx)
+	if err == nil && (broken || behind > 0) {
+		err = q.within(ctx, q.opt.Quarantine.Store.Orphans)
+		q.mu.Lock()
+		q.nextRead = q.now().Add(readAgainIn(q.now().Sub(began)))
+		q.mu.Unlock()
 	}
+	return err
+}
+
+func readAgainIn(took time.Duration) time.Duration { return max(quarantineInterval, 20*took) }
+
+// count reads the summary, and changes nothing in the quarantine. It gives how many events are held behind others.
+func (q *quarantine) count(ctx context.Context) (behind int64, err error) {
+	began := q.now()
 	q.mu.Lock()
+	kept, messages := q.events, q.unasked
+	q.mu.Unlock()
+	var summary *checkpoint.QuarantineSummary
+	err = q.within(ctx, func(ctx context.Context) (err error) {
+		summary, err = q.opt.Quarantine.Store.Quarantine(ctx)
+		return err
+	})
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil {
+		q.readAt = time.Time{} // the next look tries again
+		return 0, err
+	}
 	q.summary, q.readAt = *summary, q.now()
-	q.nextRead = q.readAt.Add(max(quarantineInterval, 20*q.readAt.Sub(began)))
+	q.nextRead = q.readAt.Add(readAgainIn(q.readAt.Sub(began)))
 	q.events -= kept
 	q.bytes = 0
 	q.unasked.events -= messages.events
 	q.unasked.bytes -= messages.bytes
-	q.mu.Unlock()
-	return nil
+	return summary.Behind, nil
 }
 
 // topicPause is how long a topic is left alone that has taken nothing once more, though the cluster
