@@ -52,15 +52,36 @@ func away(list []found, slot string) error {
 	if len(silent) == 0 || holder(list) != nil {
 		return nil
 	}
-	names := make([]string, len(silent))
-	for i, f := range silent {
-		names[i] = f.target.address
+	return &Error{
+		Err:      ErrSlotAway,
+		Text:     fmt.Sprintf("no server that answers has slot %q: it may be on %s, which does not answer", slot, addressesOf(silent)),
+		HintText: "start that server; if it does not come back, take it out of --dsn",
+	}
+}
+
+// toPrimary leads from a standby that is gone to the primary.
+const toPrimary = `to read from the primary instead, take target_session_attrs out of --dsn; where the slot was on a standby, "walpost recover" makes it anew`
+
+// onlyPrimaryLeft is for a list without a usable server. It says that a primary answers, which the DSN does not ask for, and that others do not answer.
+func onlyPrimaryLeft(list []found) error {
+	primaries := pick(list, func(f *found) bool { return f.server != nil && !f.server.InRecovery && notChosen(f.err) })
+	silent := pick(list, func(f *found) bool { return f.server == nil && SQLState(f.err) == "" })
+	if len(primaries) == 0 || len(silent) == 0 {
+		return nil
 	}
 	return &Error{
 		Err:      ErrSlotAway,
-		Text:     fmt.Sprintf("no server that answers has slot %q: it may be on %s, which does not answer", slot, strings.Join(names, ", ")),
-		HintText: "start that server; if it does not come back, take it out of --dsn",
+		Text:     fmt.Sprintf("no answer from %s, and the primary at %s is not what target_session_attrs asks for", addressesOf(silent), addressesOf(primaries)),
+		HintText: "start the server that does not answer; " + toPrimary,
 	}
+}
+
+func addressesOf(list []*found) string {
+	names := make([]string, len(list))
+	for i, f := range list {
+		names[i] = f.target.address
+	}
+	return strings.Join(names, ", ")
 }
 
 // choose picks the server to use: the newest primary, or a standby where only standbys are

@@ -197,7 +197,7 @@ func describeNetwork(err error) (what, hint string) {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "no route to the host", "check host in --dsn, routes and firewalls"
 	case notChosen(err):
-		return "no server in the list is what target_session_attrs asks for", "name the primary, or all hosts of the cluster, in --dsn"
+		return "no server in the list is what target_session_attrs asks for", "name the primary, or all hosts of the cluster, in --dsn. If it asks for a standby, and none is left: " + toPrimary
 	case errors.Is(err, context.Canceled):
 		return "cancelled", ""
 	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):

@@ -23,11 +23,21 @@ func newestPrimary(list []found, known Server) (best *found) {
 
 // lookAtPrimaries is Newer for a session on a standby. That stays there: only it has the slot. Another primary is written
 // to when the one of before is none any more. Where the standby does not follow the newest one, Elsewhere says so.
-func (h *Hosts) lookAtPrimaries(ctx context.Context, current *session, ours *Server, known Server) {
+// Its error says that the standby was promoted: only a session on a primary looks for commits on the old one.
+func (h *Hosts) lookAtPrimaries(ctx context.Context, current *session, ours *Server, known Server) error {
 	all := survey(ctx, targets(ctx, h.dsn), h.application, "", func(*Server) bool { return false })
+	if promoted := pick(all, func(f *found) bool { return f.server != nil && !f.server.InRecovery && f.server.same(ours) }); len(promoted) > 0 {
+		timeline := promoted[0].server.Timeline
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if known.SystemID != "" && timeline > h.known.Timeline {
+			h.follows, h.known.Timeline = timeline, timeline
+		}
+		return &Error{Err: ErrNewerPrimary, Text: fmt.Sprintf("the standby at %s was promoted (timeline %d): the stream goes on there", ours.Address, timeline)}
+	}
 	newest := newestPrimary(all, known)
 	if newest == nil {
-		return
+		return nil
 	}
 	var elsewhere error
 	var follows int32
@@ -40,21 +50,22 @@ func (h *Hosts) lookAtPrimaries(ctx context.Context, current *session, ours *Ser
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if known.SystemID != "" && follows > h.known.Timeline {
-		current.follows, h.known.Timeline = follows, follows
+		h.follows, h.known.Timeline = follows, follows
 	}
 	if current.primary != nil && !slices.ContainsFunc(all, func(f found) bool {
 		return f.server != nil && !f.server.InRecovery && current.writes != nil && f.server.same(current.writes)
 	}) {
 		current.primary, current.writes = Primary(newest.target.config), newest.server
 	}
+	return nil
 }
 
-// Follows is the timeline of the standby that is streamed from, if it has followed a new primary since the
-// stream began; else zero. It is as old as the last Newer.
+// Follows is the timeline of the standby that is streamed from, if it has followed a new primary or was promoted since the
+// stream began; else zero. It is as old as the last Newer, and stays until the next stream begins.
 func (h *Hosts) Follows() int32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.current.follows
+	return h.follows
 }
 
 // timelineOf asks the server of a session. A standby tells its timeline only to a replication connection; zero: it does

@@ -30,6 +30,7 @@ type Hosts struct {
 	mu           sync.Mutex
 	current      *session
 	known        Server // the newest timeline that was streamed from
+	follows      int32  // see Follows
 	oldPrimaries oldPrimaries
 }
 
@@ -42,7 +43,6 @@ type session struct {
 	// server is named. Guarded by Hosts.mu.
 	primary *pgx.ConnConfig
 	writes  *Server // the server that primary leads to; nil: not known. Guarded by Hosts.mu
-	follows int32   // the timeline of a standby, if it is newer than when the stream began. Guarded by Hosts.mu
 	over    bool    // the next Locate begins another; guarded by Hosts.mu
 
 	mu     sync.Mutex
@@ -118,7 +118,7 @@ func Primary(cfg *pgx.ConnConfig) *pgx.ConnConfig {
 func (h *Hosts) Streamed(systemID string, timeline int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.current.over = true
+	h.current.over, h.follows = true, 0
 	h.current.identified(systemID)
 	if h.known.SystemID != systemID || h.known.Timeline < timeline {
 		h.known = Server{SystemID: systemID, Timeline: timeline}
@@ -183,7 +183,9 @@ func (h *Hosts) newest(ctx context.Context, list []target, known Server) (*found
 	switch {
 	case err != nil:
 	case best == nil:
-		err = unreachable(all, h.dsn)
+		if err = onlyPrimaryLeft(all); err == nil {
+			err = unreachable(all, h.dsn)
+		}
 	case h.slot != "" && h.dsn.ValidateConnect != nil && best.server.InRecovery:
 		err = away(all, h.slot)
 	}
@@ -203,8 +205,7 @@ func (h *Hosts) Newer(ctx context.Context) error {
 		return nil
 	}
 	if ours.InRecovery {
-		h.lookAtPrimaries(ctx, current, ours, known)
-		return nil
+		return h.lookAtPrimaries(ctx, current, ours, known)
 	}
 	all, err := h.compare(ctx, ours, known)
 	if err != nil {

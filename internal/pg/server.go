@@ -139,7 +139,7 @@ func twoWritten(ours, old *Server) error {
 		Err: ErrTwoPrimaries,
 		Text: fmt.Sprintf("%s (timeline %d) is a primary too, and transactions are committed there: walpost streams from %s (timeline %d), and publishes none of them",
 			old.Address, old.Timeline, ours.Address, ours.Timeline),
-		HintText: "stop " + old.Address + ", and save the rows that only it has before you rewind it; if that is the one in use, as when a standby was promoted for a test, stop " + ours.Address + " and restart walpost: it goes on there where it was",
+		HintText: "stop " + old.Address + ", and save the rows that only it has before you rewind it; if that is the one in use, as when a standby was promoted for a test, stop " + ours.Address + " and restart walpost: it goes on there where it was, or says what to do if the slot is not there",
 	}
 }
 

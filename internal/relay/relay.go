@@ -424,6 +424,7 @@ func (r *Relay) undelivered() error {
 // drains. It returns nil only after a clean drain, or when only older rows were to be published.
 func (r *Relay) session(intake, delivery context.Context) error {
 	r.streamed = false
+	r.recovery.follow()
 	if r.opt.Locate != nil {
 		if err := r.opt.Locate(intake); err != nil {
 			return err

@@ -26,9 +26,7 @@ func (r *recovery) save(ctx context.Context) error {
 	if r.pendingClaim != nil || r.ending {
 		return nil // the sink keeps its progress until it can be written
 	}
-	if follows := r.opt.Follows; follows != nil && r.status.follow(follows()) {
-		r.otherTimeline = true
-	}
+	r.followLocked()
 	mark := r.tracker.Mark()
 	grown := r.sink.Progress(uint64(mark))
 	if !r.mayWrite || !r.changed(mark, grown) {
@@ -40,6 +38,21 @@ func (r *recovery) save(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// follow notes that the standby of the last session has come to a newer timeline, while the relay read its slot.
+func (r *recovery) follow() {
+	if r.opt.Follows != nil && r.opt.Follows() > 0 {
+		r.writeLock.Lock()
+		defer r.writeLock.Unlock()
+		r.followLocked()
+	}
+}
+
+func (r *recovery) followLocked() {
+	if follows := r.opt.Follows; follows != nil && r.status.follow(follows()) {
+		r.otherTimeline = true
+	}
 }
 
 // changed says whether the stored checkpoint lacks something that the next relay needs. The caller
