@@ -68,16 +68,17 @@ func LastTopic(ctx context.Context, conn *pgx.Conn, slot string) (string, error)
 	return topic[0], nil
 }
 
-// misnamedSQL finds the missing topics of the last template, where that has taken the place of another one. Events that an operator
-// has moved are where they belong.
+// misnamedSQL finds the missing topics of the last template, where that has taken the place of another one. Where that one is back, it also finds
+// topics that topics.allow lacks. Events that an operator has moved are where they belong.
 const misnamedSQL = `
 select distinct q.topic from walpost.checkpoint c join walpost.quarantine q using (slot)
  where slot = $1 and c.topic[1] <> $2::text and q.noted_at >= c.topic[3]::timestamptz
-   and q.state = 'topic' and q.reason in ('UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED') and q.resolved_by is null
+   and q.resolved_by is null and (q.state = 'topic' and q.reason in ('UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED')
+        or q.state = 'refused' and q.reason = 'not_mappable' and q.topic <> '' and c.topic[2] = $2)
  order by 1 limit $3`
 
 // Misnamed is for a relay with another template than the last one. It gives the topics in quarantine that a mistake in the
-// last template may have named: that template was new, and Kafka has refused these topics since.
+// last template may have named: that template was new, and these topics were refused since.
 func (s *Store) Misnamed(ctx context.Context, template string) (topics []string, err error) {
 	err = s.do(ctx, "look for events of the last topic template", func(conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, misnamedSQL, s.slot, template, ListedTopics)

@@ -136,10 +136,13 @@ func looksCutOff(payload []byte) bool {
 
 // plan says what becomes of the events. Where none of them can be published so, it says why.
 func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
-	topics := map[string]int{}
+	topics, types := map[string]int{}, map[string]bool{}
 	n, unfit, err := f.each(ctx, func(list []checkpoint.Replacement) error {
 		for i := range list {
 			topics[list[i].Topic]++
+			if len(types) < mostTypes {
+				types[aggregateType(&list[i].Quarantined)] = true
+			}
 		}
 		return nil
 	})
@@ -153,6 +156,9 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		steps = append(steps, fmt.Sprintf("publish %d events in their new form to topic %s, with the header walpost-replaced", topics[name], name))
+	}
+	if f.joins && len(types) > 1 {
+		steps = append(steps, fmt.Sprintf("publish events of several aggregate types there, such as %q: --aggregate-type selects one", slices.Sorted(maps.Keys(types))))
 	}
 	if f.bare {
 		steps = append(steps, "publish it with no other header than its id, so without its type, version and tenant: its row or message makes no event")
@@ -169,6 +175,19 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	return steps, nil
 }
 
+// mostTypes are named in a plan.
+const mostTypes = 5
+
+// aggregateType is empty where the event has no such header.
+func aggregateType(q *checkpoint.Quarantined) string {
+	for _, h := range q.Headers {
+		if h.Name == "aggregate_type" {
+			return string(h.Value)
+		}
+	}
+	return ""
+}
+
 // each gives the new forms of the selected events, some at a time. unfit says why others have
 // none.
 func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement) error) (n int, unfit []error, err error) {
@@ -183,6 +202,7 @@ func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement
 		for i := range found {
 			sel.After = found[i].ID
 			switch one, err := f.form(ctx, &found[i]); {
+			case err == nil && f.run.flags.ofType != "" && aggregateType(&one.Quarantined) != f.run.flags.ofType:
 			case err == nil:
 				list, size = append(list, one), size+len(one.Value)
 			case errors.Is(err, errNoTranslation):

@@ -332,6 +332,9 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 		} else {
 			op.plan = append(append(op.plan, "give up "+given), deletesGivenUp(r.cfg)...)
 			op.givesUp = !first
+			if gaps, _, _ := openGaps(r.cmd.Context(), r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
+				op.plan = append(op.plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
+			}
 		}
 		if !first {
 			r.skipped.Reason, r.skipped.Detail = reason, detail+" past "+given

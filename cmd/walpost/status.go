@@ -355,7 +355,11 @@ func (s *statusView) problems() problems {
 	if s.older {
 		list = append(list, olderProblem("slot", checkpoint.OlderHint))
 	}
-	list = append(list, quarantineProblems(s.quarantine)...)
+	if s.live != nil && strings.HasPrefix(text(s.live.Detail), relay.ErrMisnamed.Error()) {
+		list = s.live.addTo(list) // no other hint for these events helps
+	} else {
+		list = append(list, quarantineProblems(s.quarantine)...)
+	}
 	for _, e := range s.stranded {
 		list = append(list, e)
 	}

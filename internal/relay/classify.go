@@ -32,7 +32,7 @@ const (
 )
 
 // ErrMisnamed is an error of Options.Open.
-var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them. Kafka has refused their topics")
+var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them. Their topics")
 
 type kind struct {
 	action action

@@ -178,3 +178,30 @@ func TestI2TemplateTakenBack(t *testing.T) {
 		})
 	}
 }
+
+// TestI2TemplateTakenBackNotAllowed: the wrong template has made one topic for two types, and topics.allow lacks it.
+func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	r := o.start("--topic", o.topic("typo")+".<table>", "--topics-allow", o.topic("order"))
+	o.insertMany("order", 11, 3, 3)
+	o.insertMany("user", 1, 3, 3)
+	o.awaitConfirmed()
+	r.stop()
+	o.insertMany("order", 14, 3, 3)
+	r = o.start()
+	r.awaitReason("quarantine")
+	if said := o.says(3, "--aggregate-type", "status", "--admin-listen", r.Admin()); strings.Contains(said, "quarantine retry") {
+		t.Errorf("status names what does not help:\n%s", said)
+	}
+	replace := []string{"quarantine", "replace", "--in-topic", query[string](o, `select min(topic) from walpost.quarantine`), "--reason", "taken back", "--to-topic"}
+	o.says(0, `several aggregate types there, such as ["order" "user"]`, append(replace, o.topic("order"), "--plan")...)
+	o.says(1, "not tried again", append(replace, o.topic("order"), "--aggregate-type", "order", "--wait", "0s")...)
+	o.must(append(replace, o.createTopic("user"), "--wait", "2m")...)
+	o.awaitCount("order", 16)
+	o.awaitCount("user", 3)
+	r.stop()
+	o.inOrder("order", 16)
+	o.inOrder("user", 3)
+}
