@@ -117,9 +117,19 @@ func (k *Kafka) watchEnds(ctx context.Context) error {
 				}
 			}
 			k.mu.Unlock()
-			k.lookWritten(ctx, k.compare(ctx, had))
+			k.lookWritten(ctx, k.compare(ctx, withFirst(had)))
 		}
 	}
+}
+
+// withFirst adds the first partition of each topic. It tells a topic that was made again with fewer partitions from a deleted one.
+func withFirst(had map[Partition]int64) map[Partition]int64 {
+	all := maps.Clone(had)
+	for p := range had {
+		first := Partition{p.Topic, 0}
+		all[first] = had[first]
+	}
+	return all
 }
 
 // endsAtOnce bounds the partitions of one look.
@@ -184,17 +194,21 @@ func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) m
 }
 
 // Lacks looks once whether the partitions still reach up to their offsets, and gives one that does not; nil: all do. It is
-// for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. What does not exist is left out,
+// for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. A topic that does not exist is left out,
 // and so is what we have no right to.
 func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
-	ends, err := k.listOffsets(ctx, slices.Collect(maps.Keys(had)), latest)
+	ends, err := k.listOffsets(ctx, slices.Collect(maps.Keys(withFirst(had))), latest)
 	if err != nil {
 		return nil, err
 	}
 	var short *Partition
 	for p, end := range ends {
+		_, asked := had[p]
 		switch {
+		case !asked:
 		case end.err == nil && end.at < had[p]:
+			short = &p
+		case had[p] > 0 && errors.Is(end.err, kafka.UnknownTopicOrPartition) && ends[Partition{p.Topic, 0}].err == nil:
 			short = &p
 		case end.err != nil && !errors.Is(end.err, kafka.UnknownTopicOrPartition) && !IsDenied(end.err):
 			return nil, k.unseen(ctx, p, end.err)

@@ -339,3 +339,25 @@ func TestMadeAnewWithFewerPartitions(t *testing.T) {
 		t.Error("a record was sent to the partition before a successor can know of it")
 	}
 }
+
+// TestLostWithItsPartition: a quiet topic is made anew under the sink, without the only partition that had records.
+func TestLostWithItsPartition(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+	predecessor(t, c, 8)
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
+	r.timing.ends = 10 * time.Millisecond
+	r.start(t)
+	away := Partition{"t", 1}
+	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{away: 4}}))
+	must.OK(t, c.DeleteTopic("t"))
+	must.OK(t, c.CreateTopic("t", 1, nil))
+	if short, err := r.Lacks(r.ctx, map[Partition]int64{away: 4}); err != nil || short == nil || *short != away {
+		t.Fatalf("a command finds %v, %v", short, err)
+	}
+	var lost map[Partition]int64
+	r.until(t, "the loss", func() bool { lost = r.Lost(r.ctx); return len(lost) > 0 })
+	if want := (map[Partition]int64{away: gone}); !maps.Equal(lost, want) {
+		t.Errorf("lost %v, want %v", lost, want)
+	}
+}

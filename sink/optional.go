@@ -101,7 +101,8 @@ func (e *noFenceError) Error() string {
 		return errorText(e.err) + "; grant WRITE on the TransactionalId " + e.id + " to it"
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas; " +
-			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left"
+			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left. " +
+			"If all have their replicas, the log of the brokers names a topic that refuses the marker, as with max.message.bytes=0: mend it, and restart the broker that logs this"
 	case !answered && classify(e.err).reason != "connection": // a broker also closes the connection on a request that it does not know
 		return errorText(e.err) + "; " + classify(e.err).hint
 	}
