@@ -133,6 +133,7 @@ func (k *Kafka) describe(ctx context.Context, group string) ([]describegroups.Re
 // gets nil when the relay is a member, and else the reason why it is none.
 func (k *Kafka) StayInGroup(ctx context.Context, group, name string, serves func(context.Context) bool, tell func(error)) {
 	defer k.disconnect()
+	var refused error // Kafka's answer to the last attempt
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		began, was := time.Now(), false
 		m := &member{k: k, group: group, name: name, patience: memberTimeout}
@@ -145,6 +146,13 @@ func (k *Kafka) StayInGroup(ctx context.Context, group, name string, serves func
 		}
 		if was && time.Since(began) > memberHeartbeat {
 			attempt = 1 // brokers end connections that are idle, or whose login is old
+		}
+		if _, answered := errors.AsType[kafka.Error](err); answered {
+			refused = err
+		} else if refused != nil && !was && closedByBroker(err) { // it was idle during the pause
+			err, refused = refused, nil
+		} else {
+			refused = nil
 		}
 		if attempt > quietFailures {
 			tell(err)
