@@ -297,6 +297,7 @@ type Store struct {
 	application string
 	polls       bool // see FollowCursor
 	held        atomic.Pointer[held]
+	ofStandby   atomic.Bool // see ReadsStandby
 
 	mu        sync.Mutex
 	conn      *pgx.Conn
@@ -485,6 +486,9 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 			return err
 		}
 		if err := s.stays(ctx, conn); err != nil {
+			return err
+		}
+		if err := s.hasWAL(ctx, conn, c.LSN); err != nil {
 			return err
 		}
 		var mine int

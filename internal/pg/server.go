@@ -22,6 +22,8 @@ var (
 	ErrNewerPrimary = errors.New("newer primary")
 	// ErrStandby is a standby where the DSN asks for none.
 	ErrStandby = errors.New("a standby")
+	// ErrDiverged says that the standby with the slot has WAL that the primary lacks.
+	ErrDiverged = errors.New("the standby cannot follow")
 	// ErrSlotAway says that the standby with the slot may be one that does not answer.
 	ErrSlotAway = errors.New("slot away")
 )
@@ -29,7 +31,8 @@ var (
 // IsOfHosts says whether err is one of these.
 func IsOfHosts(err error) bool {
 	return errors.Is(err, ErrStalePrimary) || errors.Is(err, ErrTwoPrimaries) ||
-		errors.Is(err, ErrAnotherServer) || errors.Is(err, ErrNewerPrimary) || errors.Is(err, ErrStandby) || errors.Is(err, ErrSlotAway)
+		errors.Is(err, ErrAnotherServer) || errors.Is(err, ErrNewerPrimary) || errors.Is(err, ErrStandby) || errors.Is(err, ErrSlotAway) ||
+		errors.Is(err, ErrDiverged)
 }
 
 // Server is what answered at an address.

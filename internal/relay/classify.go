@@ -72,6 +72,8 @@ func classify(err error) kind {
 		return kind{reconnect, Holding, "another_server", false}
 	case errors.Is(err, pg.ErrNewerPrimary):
 		return kind{reconnect, Holding, "newer_primary", false}
+	case errors.Is(err, pg.ErrDiverged):
+		return kind{reconnect, Holding, "standby_behind", false}
 	case errors.Is(err, slot.ErrOnlyPrinted):
 		return kind{waitForSlot, WaitingForSlot, onlyPrinted, false}
 	case errors.Is(err, slot.ErrStranger):

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -22,10 +23,16 @@ func (w *wiring) locate(ctx context.Context) error {
 	if two := errors.Is(err, pg.ErrTwoPrimaries); !w.undecided.Swap(two) && two {
 		w.lookNow()
 	}
+	if err == nil {
+		if err = w.diverged(ctx); err != nil {
+			w.hosts.Ended(w.hosts.Config())
+		}
+	}
 	if err != nil {
 		w.foundStale(err)
 		return err
 	}
+	w.store.ReadsStandby(w.hosts.Writable() != w.hosts.Config())
 	if now := w.hosts.Config(); now != before {
 		w.store.Move(w.hosts.Writable())
 		if w.slotMonitor != nil {
@@ -33,6 +40,31 @@ func (w *wiring) locate(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// divergedTimeout bounds the look at both servers.
+const divergedTimeout = 5 * time.Second
+
+// diverged says that the session's standby has WAL that the primary lacks. Its positions mean nothing there, so the relay neither reads
+// it nor writes the checkpoint. Where a server does not answer, nothing is known.
+func (w *wiring) diverged(ctx context.Context) error {
+	standby, primary := w.hosts.Config(), w.hosts.Writable()
+	if primary == standby {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, divergedTimeout)
+	defer cancel()
+	from, is, err := slot.Diverged(ctx, primary, standby, w.name)
+	if err != nil || !is || from == 0 { // without a common timeline, the primary may be an old one
+		return nil
+	}
+	return &pg.Error{
+		Err: pg.ErrDiverged,
+		Text: fmt.Sprintf("the standby at %s, which has the slot, has WAL behind %s that the primary lacks: the primary was restored, or promoted without it. Its events do not arrive",
+			w.hosts.Here().Address, from),
+		HintText: `if this does not pass, make the standby anew from the primary, with primary_conninfo leading there; then "walpost recover" publishes what is missing. ` +
+			"If another server was only promoted for a test, stop that one",
+	}
 }
 
 // failed ends a session that did not come to stream. One that waits for a slot that
@@ -101,7 +133,12 @@ func (w *wiring) watch(ctx context.Context) {
 		if two, ok := errors.AsType[*pg.Error](w.commitsElsewhere()); ok && !known {
 			w.opt.Log.Error("events of another primary are not published", zap.Error(two), zap.String("hint", two.HintText))
 		}
-		w.lookAtPrimary(ctx)
+		if err == nil {
+			err = w.diverged(ctx)
+		}
+		if !errors.Is(err, pg.ErrDiverged) {
+			w.lookAtPrimary(ctx)
+		}
 		if err == nil || ctx.Err() != nil || at != w.hosts.Config() {
 			continue
 		}

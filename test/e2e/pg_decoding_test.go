@@ -70,3 +70,66 @@ func TestDecodingStandbyGoneForGood(t *testing.T) {
 	o.must("recover", "--offline")
 	o.noRepeats("order", 20)
 }
+
+// TestI9PrimaryBehindItsDecodingStandby: the primary lacks what the standby has sent. The relay is restarted, as an operator would. It takes
+// nothing of the new primary for published. When the standby is made anew, these events come, and those that only Kafka has are named.
+func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
+	t.Parallel()
+	for _, by := range []string{"restored disk", "failover"} {
+		t.Run(by, func(t *testing.T) {
+			t.Parallel()
+			o, there, primary, standby := onStandby(t, 17)
+			next := primary
+			if by == "failover" {
+				next = standbyOf(t, primary, pgserver.StandbyOptions{})
+				there = there.viaHosts(primary.Addr(), standby.Addr(), next.Addr())
+			}
+			there.must("init", "--create-table")
+			r := there.start("--poll-interval", "1s")
+			o.insertMany("order", 1, 10, 3)
+			r.awaitPublished(10)
+			o.exec(`select pg_sleep(2)`) // the checkpoint has them
+			var disk *pgserver.Snapshot
+			var err error
+			if by == "failover" {
+				err = next.Detach(t.Context())
+			} else {
+				disk, err = primary.Snapshot(t.Context())
+			}
+			must.OK(t, err)
+			o.exec(`create table noise as select generate_series(1, 200000)`)
+			o.exec(`select pg_sleep(3)`)
+			o.insertMany("order", 101, 5, 3)
+			r.awaitPublished(15)
+			if by == "failover" {
+				must.OK(t, primary.Kill9(t.Context()))
+				must.OK(t, next.Promote(t.Context()))
+			} else {
+				must.OK(t, primary.Restore(t.Context(), disk, pgserver.Restoration{}))
+			}
+			now := o.at(next)
+			for n := range 2 {
+				now.insertMany("order", 11+5*n, 5, 3)
+				if s := r.awaitReason("standby_behind"); !strings.Contains(value(s.Detail), "that the primary lacks") {
+					t.Errorf("detail %q", value(s.Detail))
+				}
+				r.stop()
+				r = there.start("--poll-interval", "1s")
+			}
+			r.awaitReason("standby_behind")
+			r.stop()
+			must.OK(t, standby.Stop(t.Context(), pgserver.Fast))
+			there = now.viaHosts(next.Addr(), standbyOf(t, next, pgserver.StandbyOptions{}).Addr()).withParam("target_session_attrs", "standby")
+			there.recoverAlone()
+			r = there.start()
+			r.awaitSaid("compared with Kafka")
+			if ids := now.missing("order"); len(ids) > 0 {
+				t.Errorf("%d events are missing", len(ids))
+			}
+			if ids := now.kafkaOnly(); len(ids) != 5 {
+				t.Errorf("%d events are named as in Kafka only", len(ids))
+			}
+			r.stop()
+		})
+	}
+}
