@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // ReadsStandby says whether the relay's positions are those of a standby, and not of the server that the Store writes to.
@@ -21,5 +23,5 @@ func (s *Store) hasWAL(ctx context.Context, conn *pgx.Conn, mark pglogrepl.LSN) 
 	if err := conn.QueryRow(ctx, "select pg_current_wal_insert_lsn()::text").Scan(&end); err != nil || mark <= end {
 		return err
 	}
-	return fmt.Errorf("the standby has sent WAL up to %s, and the primary's ends at %s", mark, end)
+	return &pg.Error{Text: fmt.Sprintf("the standby has sent WAL up to %s, and the primary's ends at %s", mark, end)}
 }
