@@ -28,11 +28,7 @@ func (h *Hosts) lookAtPrimaries(ctx context.Context, current *session, ours *Ser
 	all := survey(ctx, targets(ctx, h.dsn), h.application, "", func(*Server) bool { return false })
 	if promoted := pick(all, func(f *found) bool { return f.server != nil && !f.server.InRecovery && f.server.same(ours) }); len(promoted) > 0 {
 		timeline := promoted[0].server.Timeline
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if known.SystemID != "" && timeline > h.known.Timeline {
-			h.follows, h.known.Timeline = timeline, timeline
-		}
+		h.follow(known, timeline)
 		return &Error{Err: ErrNewerPrimary, Text: fmt.Sprintf("the standby at %s was promoted (timeline %d): the stream goes on there", ours.Address, timeline)}
 	}
 	newest := newestPrimary(all, known)
@@ -47,17 +43,24 @@ func (h *Hosts) lookAtPrimaries(ctx context.Context, current *session, ours *Ser
 		}
 	}
 	h.oldPrimaries.say(elsewhere)
+	h.follow(known, follows)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if known.SystemID != "" && follows > h.known.Timeline {
-		h.follows, h.known.Timeline = follows, follows
-	}
 	if current.primary != nil && !slices.ContainsFunc(all, func(f found) bool {
 		return f.server != nil && !f.server.InRecovery && current.writes != nil && f.server.same(current.writes)
 	}) {
 		current.primary, current.writes = Primary(newest.target.config), newest.server
 	}
 	return nil
+}
+
+// follow notes the timeline of the standby for Follows, if this process has streamed from an older one.
+func (h *Hosts) follow(known Server, timeline int32) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if known.SystemID != "" && timeline > h.known.Timeline {
+		h.follows, h.known.Timeline = timeline, timeline
+	}
 }
 
 // Follows is the timeline of the standby that is streamed from, if it has followed a new primary or was promoted since the

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
@@ -88,7 +89,10 @@ func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
 			r := there.start("--poll-interval", "1s")
 			o.insertMany("order", 1, 10, 3)
 			r.awaitPublished(10)
-			o.exec(`select pg_sleep(2)`) // the checkpoint has them
+			its := o.at(next)
+			testkit.Await(t, "the events in the checkpoint that stays", func() bool {
+				return query[bool](its, `select coalesce(sum(log_offset), 0) >= 10 from walpost.checkpoint_offset`)
+			})
 			var disk *pgserver.Snapshot
 			var err error
 			if by == "failover" {
@@ -98,7 +102,7 @@ func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
 			}
 			must.OK(t, err)
 			o.exec(`create table noise as select generate_series(1, 200000)`)
-			o.exec(`select pg_sleep(3)`)
+			o.exec(`select pg_sleep(3)`) // the next events are some seconds newer than that checkpoint
 			o.insertMany("order", 101, 5, 3)
 			r.awaitPublished(15)
 			if by == "failover" {
