@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/segmentio/kafka-go"
+	"go.uber.org/zap"
 )
 
 // A start doubts for long that a topic is deleted, see doubt. The next start gives that topic only the time of one that
@@ -50,6 +51,19 @@ func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) 
 		}
 	}
 	return unknown
+}
+
+// noteDeleted notes what a look of the running sink has found: topics that are deleted, and the ends of others. The mutex is held.
+func (k *Kafka) noteDeleted(topics []string, ends map[Partition]bounds) {
+	for p := range ends {
+		k.notDeleted(p.Topic)
+	}
+	for _, name := range topics {
+		if i, was := slices.BinarySearch(k.deleted, name); !was {
+			k.log.Log(k.limitedLevel("deleted", zap.WarnLevel), "a topic that had records is deleted", zap.String("topic", name))
+			k.deleted = slices.Insert(slices.Clone(k.deleted), i, name)
+		}
+	}
 }
 
 // notDeleted notes that a topic is there: it may get records, which the next start has to wait for. The mutex is held.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sort"
 	"strings"
@@ -486,6 +487,9 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 	}
 	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
 		v.hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
+	}
+	if hold == &k.sessionHold && v.reason == NoLeader {
+		v.hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect, v.hint)
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.

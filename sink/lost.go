@@ -155,6 +155,7 @@ func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partit
 	if err != nil {
 		return nil
 	}
+	k.noteDeleted(t.deleted(), ends)
 	for p, at := range t.lacking(had, ends) {
 		switch {
 		case k.registered[p] != had[p]: // a new record has told

@@ -103,10 +103,12 @@ func (e *noFenceError) Error() string {
 		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas; " +
 			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left. " +
 			"If all have their replicas, the log of the brokers names a topic that refuses the marker, as with max.message.bytes=0: mend it, and restart the broker that logs this"
+	case errors.Is(e.err, kafka.UnknownTopicOrPartition):
+		return "a topic that was written before is deleted, or not known to all brokers yet; nothing has to be done for the fence: walpost asks for it again"
 	case !answered && classify(e.err).reason != "connection": // a broker also closes the connection on a request that it does not know
 		return errorText(e.err) + "; " + classify(e.err).hint
 	}
-	return errorText(e.err) + "; the cluster has to support transactions"
+	return errorText(e.err) + "; walpost asks again. If it lasts, look at the log of the brokers: they have to support transactions"
 }
 
 // Unwrap gives the cause.

@@ -45,7 +45,8 @@ Kafka cluster answers, which lacks what was published before, or Kafka has lost 
 It makes the slot, if there is none or it is lost. Then the relay reads the rows
 that were written since the gap began, and publishes those that Kafka lacks, before
 it streams on: at once where one is running, else when it starts. recover waits for
-that, and can be stopped and run again at any time.
+that, and can be stopped and run again at any time. It exits with 3 if events have
+gone into quarantine meanwhile, as for a topic that is missing.
 
 The relay begins without recover where the outbox tables are below 1 GiB, and no
 operator can have meant to leave these events out.
@@ -195,6 +196,8 @@ type recovering struct {
 	older   *slot.Pinner  // the transaction that the relay waits for
 	relayed time.Time     // when a relay was last seen at work
 
+	quarantined int64 // events, before the gaps are filled
+
 	unaged      int32 // the PID of slot.Info.Unaged at the last look; 0: there was none
 	unagedSince time.Time
 }
@@ -326,6 +329,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 }
 
 func (r *recovering) do(ctx context.Context, _ string) (string, error) {
+	r.quarantined = r.inQuarantine(ctx)
 	if r.slotErr != nil {
 		if err := r.makeSlot(ctx); err != nil {
 			return "", setupExit(err)
@@ -525,7 +529,8 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if len(others) > 0 {
 			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, gapProblem(others[0])), HintText: others[0].Hint()}
 		}
-		return how + r.inQuarantine(ctx), true, nil
+		said, err := r.closed(ctx, how)
+		return said, err == nil, err
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
 		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
@@ -577,11 +582,25 @@ func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
 	return time.Since(r.relayed) < betweenSessions || fetchLive(ctx, r.cfg.Admin.Listen, info) != nil
 }
 
-// inQuarantine is what the outcome says of events that wait there; empty: none do. A gap is closed also when Kafka has refused its events.
-func (r *recovering) inQuarantine(ctx context.Context) string {
+// inQuarantine counts the events that wait there; 0 also where that is not known.
+func (r *recovering) inQuarantine(ctx context.Context) int64 {
 	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
-	if err != nil || q.Events == 0 {
-		return ""
+	if err != nil {
+		return 0
 	}
-	return fmt.Sprintf(`; but Kafka lacks %s in quarantine, which may be of the gap: "walpost status" names the command that mends each reason`, plural(int(q.Events), "event"))
+	return q.Events
+}
+
+// closed is the outcome when the gaps are closed. That is so also when Kafka has refused their events: it is a finding if the quarantine has grown.
+func (r *recovering) closed(ctx context.Context, how string) (string, error) {
+	const hint = `"walpost status" names the command that mends each reason`
+	events := r.inQuarantine(ctx)
+	if events == 0 {
+		return how, nil
+	}
+	how += fmt.Sprintf("; but Kafka lacks %s in quarantine, which may be of the gap", plural(int(events), "event"))
+	if events > r.quarantined {
+		return "", &cli.Exit{Code: cli.Findings, Err: errors.New(how), HintText: hint}
+	}
+	return how + ": " + hint, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
@@ -125,6 +126,7 @@ type statusView struct {
 	locked         *slot.Error                   // a stranger keeps the relay from reading the table
 	quarantine     *checkpoint.QuarantineSummary // nil: there is none
 	stranded       []*slot.Error                 // events in quarantine of slots that are gone
+	deletedTopics  []string                      // they had records
 	maintenance    *checkpoint.Maintenance       // nil: none is announced
 	kafkaOnly      checkpoint.KafkaOnlySummary
 	reused         error // a sequence gives the ids of lost events once more
@@ -227,6 +229,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if s.topics, err = checkpoint.LastTopicChange(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
+	if s.deletedTopics, err = checkpoint.ReadDeletedTopics(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, pg.Describe(err)
+	}
 	if s.older, err = checkpoint.Undecided(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
@@ -256,6 +261,18 @@ func gapProblem(g checkpoint.Gap) *problem {
 // events that the last relay had not published.
 func olderProblem(than, hint string) *problem {
 	return &problem{text: "the outbox has rows that are older than the " + than + ": they may be missing in Kafka, and nobody has decided whether to publish them", hint: hint}
+}
+
+// deletedProblems tell of topics that had records. There is no gap for them before they exist again: nothing could fill it.
+func deletedProblems(topics []string) (list problems) {
+	const shown = 5
+	for _, topic := range topics[:min(len(topics), shown)] {
+		list = append(list, &problem{text: "topic " + topic + " had records and is deleted: Kafka lacks its events", hint: retention.DeletedTopicHint(topic, "")})
+	}
+	if more := len(topics) - shown; more > 0 {
+		list = append(list, &problem{text: "the same holds for " + plural(more, "more topic"), hint: "missing_topics in the relay's /status.json names all"})
+	}
+	return list
 }
 
 // openGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
@@ -355,7 +372,7 @@ func (s *statusView) problems() problems {
 	if s.older {
 		list = append(list, olderProblem("slot", checkpoint.OlderHint))
 	}
-	if s.live != nil && strings.HasPrefix(text(s.live.Detail), relay.ErrMisnamed.Error()) {
+	if s.live != nil && text(s.live.Reason) == relay.Misnamed {
 		list = s.live.addTo(list) // no other hint for these events helps
 	} else {
 		list = append(list, quarantineProblems(s.quarantine)...)
@@ -363,6 +380,7 @@ func (s *statusView) problems() problems {
 	for _, e := range s.stranded {
 		list = append(list, e)
 	}
+	list = append(list, deletedProblems(s.deletedTopics)...)
 	if s.kafkaOnly.Events > 0 {
 		list = append(list, &problem{text: s.kafkaOnly.String(), hint: checkpoint.KafkaOnlyHint})
 	}

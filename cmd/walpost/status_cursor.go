@@ -72,22 +72,23 @@ const longWait = 5 * time.Minute
 
 // cursorView is what status shows of a relay that polls.
 type cursorView struct {
-	cfg         *config.Config
-	at          time.Time          // by PostgreSQL's clock
-	cursor      *checkpoint.Cursor // nil: there is none
-	owner       checkpoint.Worker  // has the lease; only one with shares tells more than its id
-	unfit       error              // why there is no cursor, or why no relay can poll with it; then it is not known what waits
-	waiting     int
-	since       time.Time // the oldest of them
-	quarantine  *checkpoint.QuarantineSummary
-	gaps        []checkpoint.Gap
-	gapsDenied  error // see openGaps; nil: they are known
-	older       bool  // rows from before the cursor wait for the operator's decision
-	kafkaOnly   checkpoint.KafkaOnlySummary
-	stranded    []*slot.Error           // see setup.Stranded
-	maintenance *checkpoint.Maintenance // nil: none is announced
-	live        *liveStatus
-	unreachable error // PostgreSQL did not answer: this is what the instance knows
+	cfg           *config.Config
+	at            time.Time          // by PostgreSQL's clock
+	cursor        *checkpoint.Cursor // nil: there is none
+	owner         checkpoint.Worker  // has the lease; only one with shares tells more than its id
+	unfit         error              // why there is no cursor, or why no relay can poll with it; then it is not known what waits
+	waiting       int
+	since         time.Time // the oldest of them
+	quarantine    *checkpoint.QuarantineSummary
+	gaps          []checkpoint.Gap
+	gapsDenied    error // see openGaps; nil: they are known
+	older         bool  // rows from before the cursor wait for the operator's decision
+	kafkaOnly     checkpoint.KafkaOnlySummary
+	deletedTopics []string                // they had records
+	stranded      []*slot.Error           // see setup.Stranded
+	maintenance   *checkpoint.Maintenance // nil: none is announced
+	live          *liveStatus
+	unreachable   error // PostgreSQL did not answer: this is what the instance knows
 }
 
 // cursorReport is its JSON. Fields are added and never renamed; null is what is not known.
@@ -158,6 +159,9 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 			return setupExit(err)
 		}
 		ofSource(cfg, v.gaps)
+		if v.deletedTopics, err = checkpoint.ReadDeletedTopics(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+			return setupExit(pg.Describe(err))
+		}
 		if v.older, err = checkpoint.Undecided(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return setupExit(pg.Describe(err))
 		}
@@ -222,6 +226,7 @@ func (v *cursorView) problems() (list problems) {
 	for _, e := range v.stranded {
 		list = append(list, e)
 	}
+	list = append(list, deletedProblems(v.deletedTopics)...)
 	if v.kafkaOnly.Events > 0 {
 		list = append(list, &problem{text: v.kafkaOnly.String() + "; or their rows are in a table that was the outbox before a swap", hint: checkpoint.KafkaOnlyHint})
 	}

@@ -31,8 +31,10 @@ const (
 	postgresRefuses = "postgres_refuses"
 )
 
-// ErrMisnamed is an error of Options.Open.
-var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them. Their topics")
+// ErrMisnamed is an error of Options.Open, and Misnamed the reason that the relay gives for it.
+var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them")
+
+const Misnamed = "template_taken_back"
 
 type kind struct {
 	action action
@@ -105,7 +107,7 @@ func classify(err error) kind {
 	case errors.As(err, &notEmpty):
 		return kind{hold, Holding, "quarantine", false}
 	case errors.Is(err, ErrMisnamed):
-		return kind{reconnect, Holding, "quarantine", false}
+		return kind{reconnect, Holding, Misnamed, false}
 	case errors.As(err, &decodeErr):
 		return kind{hold, Holding, "decode", false}
 	case isPassing(err):

@@ -59,6 +59,7 @@ var followedBy = map[string]string{
 	"table":                 "TestI9UnloggedPartition",
 	"table_locked":          "TestTableLocked",
 	"taken_over":            "TestZombie",
+	"template_taken_back":   "TestI2TemplateTakenBack",
 	"topic_missing":         "TestTopicMissing",
 	"two_primaries":         "TestTwoPrimaries",
 	"unsendable_row":        "test/hostile/TestPassingAnUnprintableRow",
@@ -111,7 +112,7 @@ func reasonsInCode(t *testing.T) map[string]bool {
 	t.Helper()
 	constants := map[string]string{
 		"onlyPrinted": onlyPrinted, "anotherProgram": anotherProgram, "standbyMissing": standbyMissing, "sink.Moved": sink.Moved, "sink.Unavailable": sink.Unavailable,
-		"unsendableRow": unsendableRow, "postgresRefuses": postgresRefuses, "CheckpointDenied": CheckpointDenied,
+		"unsendableRow": unsendableRow, "postgresRefuses": postgresRefuses, "CheckpointDenied": CheckpointDenied, "Misnamed": Misnamed,
 	}
 	reasons := make(map[string]bool)
 	for _, place := range []struct{ files, before string }{

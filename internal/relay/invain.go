@@ -3,9 +3,10 @@ package relay
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // What a start waits for, and can do without. Where it was not there, it will not be there
@@ -14,18 +15,7 @@ const (
 	noCoordinator = "transaction coordinator"
 	noGroup       = "group coordinator"
 	noLeader      = "leader"
-	noTopic       = "topic " // and its name
 )
-
-// deletedTopics are the topics among what was waited for in vain.
-func deletedTopics(inVain []string) (topics []string) {
-	for _, what := range inVain {
-		if name, is := strings.CutPrefix(what, noTopic); is {
-			topics = append(topics, name)
-		}
-	}
-	return topics
-}
 
 // noteInVain is called now and then while the relay streams.
 func (r *recovery) noteInVain(ctx context.Context) {
@@ -45,7 +35,7 @@ func (r *recovery) noteInVain(ctx context.Context) {
 		}
 	}
 	for _, name := range status.Deleted {
-		what = append(what, noTopic+name)
+		what = append(what, checkpoint.MissingTopic+name)
 	}
 	r.mu.Lock()
 	same := slices.Equal(what, r.inVain)

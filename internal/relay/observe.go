@@ -296,7 +296,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		case hold != nil && (waited || s.Sink.LastContact.IsZero() || stands(hold, now, recovering)):
 			s.State, s.Since = Holding, hold.Since
 			s.explain(hold.Err)
-			if s.Reason = holdReason(hold); hold.Class == sink.Passing && hold.Topic != "" && (!waited || sink.Answered(hold.Reason)) {
+			if s.Reason = holdReason(hold); ofOnePartition(hold, waited) {
 				s.Reason = sink.Unavailable
 			}
 		case s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge:
@@ -352,6 +352,14 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 
 func (s *Snapshot) tell(reason, detail, hint string) {
 	s.Reason, s.Detail, s.Hint = reason, detail, hint
+}
+
+// ofOnePartition says whether a hold is that of a partition, while the cluster answers. waited says that Kafka has acknowledged nothing for a while.
+func ofOnePartition(h *sink.Hold, waited bool) bool {
+	if h.Topic == "" {
+		return h.Reason == sink.NoLeader // a start waits for it
+	}
+	return h.Class == sink.Passing && (!waited || sink.Answered(h.Reason))
 }
 
 // doubtsTopic says whether a start waits to see if a topic is really deleted.

@@ -74,7 +74,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		r.inVain = c.InVain
 		r.mu.Unlock()
 		plan.InVain.Coordinator, plan.InVain.Leader = slices.Contains(c.InVain, noCoordinator), slices.Contains(c.InVain, noLeader)
-		plan.InVain.Topics = deletedTopics(c.InVain)
+		plan.InVain.Topics = c.MissingTopics()
 	}
 	moved := r.noteKafkaMoved(c, cluster, h.LSN)
 	var producers []checkpoint.Producer

@@ -32,6 +32,8 @@ select slot, topic, waits from (
    where reason = '` + topicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
      and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, unnest(c.tables) t where substr(t, strpos(t, ' ') + 1) = $2))
   union
+  select slot, topic, true from (` + checkpoint.DeletedTopicsSQL + `) d where slot = $1
+  union
   select $1, unnest($3::text[]), true) m
  where exists (select from walpost.checkpoint_offset o where o.slot = m.slot and o.topic = m.topic and o.log_offset > 0)
  order by waits desc, slot, topic limit 1`
@@ -58,9 +60,14 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 		return true, nil
 	}
 	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
-	r.HintText = fmt.Sprintf(`create the topic again; when "walpost status%s" shows the gap, "walpost recover%[1]s" publishes its events from the table; `+
-		`if no gap shows, restart the relay. If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, of, shell.Quote(topic))
+	r.HintText = DeletedTopicHint(topic, of)
 	return true, nil
+}
+
+// DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.
+func DeletedTopicHint(topic, flags string) string {
+	return fmt.Sprintf(`create the topic again; within a minute "walpost status%s" shows a gap, and "walpost recover%[1]s" publishes its events from the table. `+
+		`If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, flags, shell.Quote(topic))
 }
 
 // hadRecordsSQL counts the partitions of a topic that a relay has found missing. The offsets of another topic keep
@@ -68,7 +75,8 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 const hadRecordsSQL = `
 select count(*) from walpost.checkpoint_offset o
  where slot = $1 and topic = $2
-   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + topicMissing + `'))`
+   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + topicMissing + `')
+        or (slot, topic) in (` + checkpoint.DeletedTopicsSQL + `))`
 
 // HadRecords says whether a topic is missing, and the checkpoint of a slot still says that it had records.
 func HadRecords(ctx context.Context, conn *pgx.Conn, slot, topic string, live Live) (bool, error) {

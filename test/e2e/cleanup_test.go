@@ -214,6 +214,33 @@ func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
 	r.stop()
 }
 
+// TestI9QuietTopicDeleted: two topics are deleted, and get no event. status names them, also where it cannot ask the relay. Each way of its hint ends the finding.
+func TestI9QuietTopicDeleted(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	for _, name := range []string{"order", "cart"} {
+		o.createTopic(name)
+		o.insertMany(name, 1, 10, 3)
+	}
+	r := o.start()
+	o.awaitConfirmed()
+	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
+	testkit.DeleteTopic(t, o.brokers, o.topic("cart"))
+	testkit.Await(t, "status names both topics", func() bool {
+		_, stderr, code := o.run("status")
+		return code == 3 && strings.Count(stderr, "had records and is deleted") == 2
+	})
+	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
+	o.createTopic("order")
+	o.wantGap(r, "kafka_lost")
+	o.must("recover", "--wait", "1m")
+	if records := o.read("order"); len(records) != 10 {
+		t.Errorf("%d records, want 10", len(records))
+	}
+	o.must("status")
+	r.stop()
+}
+
 // TestI9CleanupWhileTheRelayRecovers: a topic is made again while no relay runs. From the start of the next one until it has noted
 // the gap, neither its own cleanup nor the command deletes a row.
 func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {

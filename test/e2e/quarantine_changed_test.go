@@ -164,7 +164,7 @@ func TestI2TemplateTakenBack(t *testing.T) {
 			r.stop()
 			o.insertMany("order", 16, 5, 3)
 			r = o.start()
-			command := regexp.MustCompile(`"walpost (quarantine replace [^"]+)"`).FindStringSubmatch(value(r.awaitReason("quarantine").Hint))
+			command := regexp.MustCompile(`"walpost (quarantine replace [^"]+)"`).FindStringSubmatch(value(r.awaitReason("template_taken_back").Hint))
 			if command == nil {
 				t.Fatalf("no command is named:\n%s", r.logText())
 			}
@@ -191,7 +191,7 @@ func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
 	r.stop()
 	o.insertMany("order", 14, 3, 3)
 	r = o.start()
-	r.awaitReason("quarantine")
+	r.awaitReason("template_taken_back")
 	if said := o.says(3, "--aggregate-type", "status", "--admin-listen", r.Admin()); strings.Contains(said, "quarantine retry") {
 		t.Errorf("status names what does not help:\n%s", said)
 	}
