@@ -29,6 +29,9 @@ const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
 // NoLeader is the Reason of a hold whose partition no broker leads, while the cluster answers.
 const NoLeader = "LEADER_NOT_AVAILABLE"
 
+// NoEnd is the Reason of a hold whose partition does not tell where it ends, or ends too early.
+const NoEnd = "OFFSET_NOT_AVAILABLE"
+
 // CannotBeMade stands before the refusal of Kafka in the detail of a missing topic that the sink has tried to make.
 const CannotBeMade = "cannot be made:"
 
@@ -249,7 +252,11 @@ func (k *Kafka) atFault(l *lane) bool {
 func (k *Kafka) anotherIsBetter(l *lane) bool {
 	better := func(other *lane) bool { return other.leader != l.leader }
 	if Answered(l.hold.Reason) {
-		better = func(other *lane) bool { return len(l.replicas.behind) > 0 && !other.replicas.alone }
+		// With all its replicas in sync, the topic has fewer than its min.insync.replicas.
+		ofTopic := l.hold.Reason == verdictOf(kafka.NotEnoughReplicas).reason
+		better = func(other *lane) bool {
+			return (len(l.replicas.behind) > 0 || ofTopic && other.topic != l.topic) && !other.replicas.alone
+		}
 	}
 	return k.anyLane(func(other *lane) bool { return other.flows() && better(other) })
 }

@@ -90,7 +90,7 @@ var codes = map[int16]verdict{
 	75:  {class: Passing, reason: "UNKNOWN_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
 	76:  {class: Permanent, reason: "UNSUPPORTED_COMPRESSION_TYPE", hint: "set kafka.compression to one that the topic accepts"},
 	77:  {class: Passing, reason: "STALE_BROKER_EPOCH", refresh: true, hint: "nothing: a broker is starting"},
-	78:  {class: Passing, reason: "OFFSET_NOT_AVAILABLE", hint: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
+	78:  {class: Passing, reason: NoEnd, hint: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
 	80:  {class: Passing, reason: "PREFERRED_LEADER_NOT_AVAILABLE", refresh: true, hint: "start the broker that leads the partition"},
 	83:  {class: Passing, reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", refresh: true, hint: "start the brokers that have the partition"},
 	87:  {class: Poison, reason: "INVALID_RECORD", hint: "a compacted topic refuses records without a key: give each event an aggregate id"},

@@ -488,6 +488,9 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
 		v.hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
 	}
+	if errors.Is(err, errEndsEarly) {
+		v.hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
+	}
 	if hold == &k.sessionHold && v.reason == NoLeader {
 		v.hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect, v.hint)
 	}

@@ -170,6 +170,27 @@ func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partit
 	return ends
 }
 
+// behindMarkers gives the offsets that the partitions have to reach now. The fence has written a marker to each. Where a partition
+// has lost exactly one record, the marker has taken its place, and the partition ends at its offset as if nothing had happened.
+func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, ends map[Partition]bounds) map[Partition]int64 {
+	ctx, cancel := context.WithTimeout(ctx, unknownDoubted)
+	defer cancel()
+	offsets = maps.Clone(offsets)
+	for p, end := range ends {
+		if !t.fenced.known || end.Last != offsets[p] || end.Last == end.First {
+			continue
+		}
+		at := &ledPartition{Partition: p, leader: end.leader, most: 1}
+		_, _ = t.k.fetch(ctx, at, end.Last-1, func(w writer, _ *Scanned) error { // what cannot be read is not known to be lost
+			if w.offset == end.Last-1 && w.marker != noMarker && w.ID == t.fenced.id && w.Epoch >= t.fenced.epoch {
+				offsets[p]++
+			}
+			return nil
+		})
+	}
+	return offsets
+}
+
 // lacking are the partitions that end below their offsets, and where they begin. Those that are gone
 // count, too, where their topic has lost anything: some of them may have had nothing.
 func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) map[Partition]int64 {

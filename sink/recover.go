@@ -118,6 +118,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if err != nil {
 		return err
 	}
+	tail.fenced = f.first
 	tail.own[session.id] = true // with the same transactional id it is our predecessors', too
 	patience.next(false)
 	if err := tail.read(ctx, led); err != nil {
@@ -225,8 +226,9 @@ type fence struct {
 	k        *Kafka
 	id       string // empty: there is none
 	of       *Recovery
-	off      string // why there is none
-	inVain   bool   // the fence was waited for in vain
+	off      string   // why there is none
+	first    producer // of the first empty transaction
+	inVain   bool     // the fence was waited for in vain
 	patience *patience
 	failed   time.Time // when the fence last failed; zero: it does not
 	// unanswered says that a request for an epoch failed: the cluster may have done what it asked for.
@@ -282,6 +284,9 @@ func (f *fence) takeOnce(ctx context.Context, offsets map[Partition]int64) (prod
 	session, err := f.init(ctx, producer{id: -1, epoch: -1})
 	if err != nil || len(offsets) == 0 {
 		return session, err
+	}
+	if !f.first.known {
+		f.first = session
 	}
 	if err := f.emptyTransaction(ctx, session, offsets); err != nil {
 		return producer{}, err

@@ -10,6 +10,7 @@ import (
 // replicas is what the cluster's metadata says of those of a partition.
 type replicas struct {
 	behind []int32 // brokers whose replicas are not in sync
+	single bool    // it has no followers
 	alone  bool    // it has followers, and none of them is in sync
 }
 
@@ -19,6 +20,7 @@ func replicasOf(p *metadata.ResponsePartition) (r replicas) {
 			r.behind = append(r.behind, id)
 		}
 	}
+	r.single = len(p.ReplicaNodes) == 1
 	r.alone = len(r.behind) > 0 && len(p.IsrNodes) < 2
 	return r
 }
@@ -33,6 +35,9 @@ const (
 
 // named puts the numbers of the brokers into a hint that speaks of followers.
 func (r replicas) named(hint string) string {
+	if r.single && hint == toReplicas {
+		return "the partition has only one replica: lower min.insync.replicas of the topic to 1, or give it more replicas"
+	}
 	if len(r.behind) == 0 {
 		return hint
 	}

@@ -27,6 +27,7 @@ type tail struct {
 	ends      map[Partition]int64 // up to which the partitions were read
 	own       map[int64]bool      // ids of producers that are certainly ours
 	lost      map[Partition]int64 // partitions that lack records which they had, see lacking
+	fenced    producer            // whose transaction was the fence of this start; zero: there is none
 	patience  *patience           // with all partitions; nil: with each
 	unawaited bool                // delivery does not wait for what is found
 
@@ -65,6 +66,7 @@ func (t *tail) read(ctx context.Context, offsets map[Partition]int64) error {
 	if err != nil {
 		return err
 	}
+	offsets = t.behindMarkers(ctx, offsets, ends)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(tailParallel)
 	t.ends = make(map[Partition]int64, len(ends))
@@ -147,6 +149,9 @@ func (t *tail) skip(p Partition, why error) {
 	t.mu.Unlock()
 }
 
+// errEndsEarly is a partition that ends before the checkpoint's offset, while that is doubted.
+var errEndsEarly = fmt.Errorf("it has lost records, or: %w", kafka.OffsetNotAvailable)
+
 var errRemoved = errors.New("records were removed")
 
 type bounds struct {
@@ -215,7 +220,7 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 					short[p] = time.Now()
 				}
 				if time.Since(short[p]) < unknownDoubted {
-					later = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, o.at, offsets[p], kafka.OffsetNotAvailable)
+					later = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, o.at, offsets[p], errEndsEarly)
 				}
 				continue
 			case o.answered() && classify(o.err).class != Passing, !missing.doubted(o.err):
@@ -326,10 +331,11 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 	return nil
 }
 
-// exhausted says whether a quota has taken the time that this protection may cost. With a
-// small one there would be some progress for hours.
+// exhausted says whether a quota takes more time than this protection may cost, with the pause that the
+// broker demands now. With a small quota there would be some progress for hours.
 func (t *tail) exhausted(err error) bool {
-	if _, ok := errors.AsType[*quotaError](err); !ok {
+	quota, ok := errors.AsType[*quotaError](err)
+	if !ok {
 		return false
 	}
 	t.mu.Lock()
@@ -340,7 +346,7 @@ func (t *tail) exhausted(err error) bool {
 			t.quota = t.quota.Add(-t.patience.soFar())
 		}
 	}
-	return time.Since(t.quota) > t.k.timing.protect
+	return time.Since(t.quota)+quota.rest > t.k.timing.protect
 }
 
 func (t *tail) isFull() bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -153,7 +154,7 @@ func TestTailUnderQuota(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
-	left := throttle(c, 10)
+	left := throttle(c, 10, 5*time.Millisecond)
 	after := recovered(t, c, 0)
 	if left.Load() > 0 {
 		t.Fatalf("%d answers more should have been empty: the test tests nothing", left.Load())
@@ -166,21 +167,23 @@ func TestTailUnderQuota(t *testing.T) {
 // the next start will be the same.
 func TestTailGivenUpUnderQuota(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
-	predecessor(t, c, 8)
-	throttle(c, 1<<30)
-	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
-	r.ReplayOver(1)
-	if off := r.Status().Protection.Tail; !strings.Contains(off, "consumer_byte_rate") {
-		t.Errorf("tail off: %q, want the quota", off)
+	for _, rest := range []time.Duration{5 * time.Millisecond, time.Hour} {
+		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
+		predecessor(t, c, 8)
+		throttle(c, 1<<30, rest)
+		r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+		must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
+		r.ReplayOver(1)
+		if off := r.Status().Protection.Tail; !strings.Contains(off, "consumer_byte_rate") {
+			t.Errorf("tail off: %q, want the quota", off)
+		}
+		r.sendAll(t, 8)
+		r.drained(t)
 	}
-	r.sendAll(t, 8)
-	r.drained(t)
 }
 
 // throttle lets so many fetches be answered as a broker does for a quota.
-func throttle(c *kfake.Cluster, n int32) (left *atomic.Int32) {
+func throttle(c *kfake.Cluster, n int32, rest time.Duration) (left *atomic.Int32) {
 	left = &atomic.Int32{}
 	left.Store(n)
 	c.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -189,7 +192,7 @@ func throttle(c *kfake.Cluster, n int32) (left *atomic.Int32) {
 			return nil, nil, false
 		}
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.ThrottleMillis = 5
+		resp.ThrottleMillis = int32(rest.Milliseconds())
 		return resp, nil, true
 	})
 	return left

@@ -359,7 +359,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(leaders) {
 			return true // a list with holes: the cluster has not settled yet
 		}
-		if len(p.IsrNodes) < len(p.ReplicaNodes) {
+		if len(p.IsrNodes) < len(p.ReplicaNodes) || len(p.ReplicaNodes) == 1 {
 			synced[p.PartitionIndex] = replicasOf(p)
 		}
 		code := kafka.Error(p.ErrorCode)

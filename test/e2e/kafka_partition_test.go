@@ -361,3 +361,47 @@ func TestMissingTopicIsNoOutage(t *testing.T) {
 	}
 	r.stop()
 }
+
+// TestI9LastRecordLost: a partition has lost exactly one record while no relay ran. The marker of the next relay's fence takes its offset.
+func TestI9LastRecordLost(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	spec := topic.Spec{Name: o.topic("order"), Partitions: 1}
+	testkit.CreateTopicSpec(t, o.brokers, spec)
+	r := o.start()
+	o.insertMany("order", 1, 10, 3)
+	r.awaitPublished(10)
+	o.awaitConfirmed()
+	r.stop()
+	before := o.read("order")
+	o.deleteTopic("order")
+	testkit.CreateTopicSpec(t, o.brokers, spec)
+	for i := range before[:9] {
+		o.produce(0, &before[i])
+	}
+	r = o.start()
+	o.wantGap(r, "kafka_lost")
+	o.must("recover", "--wait", "1m")
+	o.noRepeats("order", 10)
+	r.stop()
+}
+
+// TestFewerReplicasThanMinISR: a topic can never take a record, and its events fill the memory. The other topics flow.
+func TestFewerReplicasThanMinISR(t *testing.T) {
+	t.Parallel()
+	cluster := privateKafka(t, kafkaserver.Options{Release: "2.8"}) // newer brokers ask for no more replicas than a topic has
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	r := o.publishTen()
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("strict"), Partitions: 1, Config: map[string]string{"min.insync.replicas": "2"}})
+	for n := range 9 { // 8 MB, and 6 MiB are allowed
+		o.insertLarge("strict", "a", n+1, 900_000)
+	}
+	o.insertMany("order", 11, 10, 3)
+	o.awaitCount("order", 20)
+	o.awaitConfirmed()
+	o.says(3, "the partition has only one replica: lower min.insync.replicas", "status")
+	alterTopic(t, o.brokers, o.topic("strict"), "min.insync.replicas", "1")
+	o.awaitCount("strict", 9)
+	r.stop()
+	o.noRepeats("strict", 9)
+}
