@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -289,6 +290,8 @@ func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord in
 		}
 		l.headRefused = true
 		if k.quarantine.Keep != nil { // until something is delivered, it is the configuration's fault
+			v.hint += fmt.Sprintf(". It is not set aside, because %d events in a row were refused for this reason (quarantine.in_a_row). "+
+				"If the events are at fault, and not the configuration, restart with --quarantine-in-a-row 0", k.quarantine.InARow)
 			k.holdLane(l, v, detail)
 			k.delay(l, k.timing.backoff(Passing, l.attempts))
 			return

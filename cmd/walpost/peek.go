@@ -278,6 +278,9 @@ func (p *peeking) print() error {
 			return err
 		}
 	}
+	if n := p.flags.limit; n > 0 && len(p.out.Events) >= n && p.out.Events[n-1].Quarantine != nil {
+		cli.PrintNote(p.app.stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
+	}
 	s := p.out.Slot
 	switch {
 	case s.Problem != nil:

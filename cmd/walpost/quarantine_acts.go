@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,9 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 		return op, err
 	}
 	op.plan = []string{fmt.Sprintf("%s %d events", doing, events)}
+	if named := int64(len(slices.Compact(slices.Sorted(slices.Values(r.sel.Numbers))))); named > events && events > 0 {
+		op.plan[0] += fmt.Sprintf(", of %d that are named: the other numbers are of no event that is refused now", named)
+	}
 	if behind > 0 {
 		op.plan = append(op.plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}

@@ -133,6 +133,10 @@ func (r *recovering) lacking(ctx context.Context) string {
 			text += fmt.Sprintf("; it may lack %d more: these rows have no time, which would tell whether their records were removed", f.Deleted)
 		}
 	}
+	if report.Deleted > 0 {
+		text += fmt.Sprintf(`; it may also lack the %d whose rows cleanup has deleted, which recover cannot publish: "walpost verify" counts those that are missing, `+
+			"and rows can be put back from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)", report.Deleted)
+	}
 	return text
 }
 

@@ -54,8 +54,9 @@ forget their ids first.
 
 The events come in the order of the table, which --plan names, and behind what the
 topic has. A compacted topic keeps the last record of a key, so that an old event
-takes the place of a newer one: replay refuses that without --overwrite. The time of
-the records is now: retention counts from there.
+takes the place of a newer one: replay refuses that without --overwrite, also for an
+empty topic while the relay publishes to it. Events that the relay publishes during a
+replay come between the old ones. The time of the records is now: retention counts from there.
 
 Left out is what the relay has yet to publish, and what was discarded in quarantine.
 Rows that were written while an older transaction was open are left out, too: replay
@@ -162,6 +163,9 @@ type replaying struct {
 	before *checkpoint.Replay // the run that goes on, or nil
 	sel    *replay.Selection
 	plan   replayPlan
+
+	relayRuns bool
+	written   []string // topics that the relay is known to publish to
 }
 
 func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
@@ -181,8 +185,12 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	defer r.close(ctx)
-	if left, err := checkpoint.Read(ctx, r.conn, cfg.Postgres.Slot); err == nil && relay.InDoubt(left) != nil {
+	left, err := checkpoint.Read(ctx, r.conn, cfg.Postgres.Slot)
+	if err == nil && relay.InDoubt(left) != nil {
 		return &cli.Exit{Code: cli.Decision, Err: relay.InDoubt(left)}
+	}
+	if err := r.lookAtRelay(ctx, left); err != nil {
+		return err
 	}
 	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
 		return err

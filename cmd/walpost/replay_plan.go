@@ -380,6 +380,11 @@ func (r *replaying) refused() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
 		switch i := p.topics[name]; {
+		case i.Empty && i.Compacted && r.relayWrites(name):
+			return &cli.Exit{
+				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would take the place of one that comes during the replay", name),
+				HintText: "stop the relay, replay, and start it again: new events wait meanwhile, and come last. Or say --overwrite if no event comes",
+			}
 		case i.Empty:
 		case i.Compacted:
 			return &cli.Exit{
@@ -391,6 +396,27 @@ func (r *replaying) refused() error {
 				Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", name, i.Unknown),
 				HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
 			}
+		}
+	}
+	return nil
+}
+
+// relayWrites says whether a relay runs that may publish to a topic.
+func (r *replaying) relayWrites(topic string) bool {
+	return r.relayRuns && (r.sel.ToTopic == "" || slices.Contains(r.written, topic))
+}
+
+// lookAtRelay finds out what relayWrites needs.
+func (r *replaying) lookAtRelay(ctx context.Context, left *checkpoint.Checkpoint) error {
+	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+	if err != nil {
+		return setupExit(err)
+	}
+	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error comes again where the published events are counted
+	r.relayRuns, r.written = info.Active || cursor != nil && cursor.Held, []string{r.cfg.Topic}
+	if left != nil {
+		for p := range left.Offsets {
+			r.written = append(r.written, p.Topic)
 		}
 	}
 	return nil

@@ -75,6 +75,9 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		return outcome, nil
 	}
 	hint := "go on with: walpost replay --resume " + shell.Quote(name)
+	if r.cfg.Retention.Published > 0 {
+		hint += "; until then cleanup may delete rows that the run has not published yet"
+	}
 	if !resumable {
 		hint = ""
 	}

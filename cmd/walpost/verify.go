@@ -477,6 +477,7 @@ func verified(r *verify.Report, gap bool) string {
 		text := map[string]string{
 			"quarantined": "are in quarantine", "discarded": "were discarded", "replaced": "were published in another form", "expired": "are older than what their topics keep",
 			"compacted": "are not in a compacted topic, which has a newer event of their key", "kafka_only": `are in Kafka and lost by the database ("walpost kafka-only")`,
+			"outdated":  "are only in another topic, and their own is compacted and has a newer event of their key",
 			"decided":   "were published from quarantine, perhaps in another form,",
 			"unordered": "cannot be compared in their order, because the sequence of their table has begun again",
 		}[s.What]

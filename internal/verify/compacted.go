@@ -23,6 +23,9 @@ func (r *comparison) addRemoved(f *Finding) error {
 	if f.valueless && time.Since(f.stamp) > r.topics[f.Topic].Tombstones {
 		e.flags |= gone
 	}
+	if f.Kind == WrongTopic {
+		e.flags |= astray
+	}
 	if f.formedRow {
 		e.flags |= formed
 	}
@@ -52,6 +55,7 @@ type lonely struct {
 	key   keyOf
 	older uint64 // the newest event of the key that the table has and that is there
 	since int64  // the time that its record would have, in milliseconds
+	as    string // what it counts as where a newer one is found
 }
 
 type keyOf struct {
@@ -64,16 +68,20 @@ const lonelyAtOnce = 100_000
 
 // replaced decides on a missing event.
 func (r *comparison) replaced(ctx context.Context, e *entry, top *lastKept) error {
+	as := "compacted"
+	if e.flags&astray != 0 {
+		as = "outdated"
+	}
 	switch {
 	case top.there && e.order < top.order:
-		r.report.settle("compacted", "", "")
+		r.report.settle(as, "", "")
 		return nil
 	case e.flags&gone != 0:
 		top.there, top.order = true, e.order
-		r.report.settle("compacted", "", "")
+		r.report.settle(as, "", "")
 		return nil
 	}
-	r.alone = append(r.alone, lonely{doubt{kind: Missing, at: e.value, formed: e.flags&formed != 0, last: true}, keyOf{e.topic, e.id}, top.id, int64(e.at)})
+	r.alone = append(r.alone, lonely{doubt{kind: Missing, at: e.value, formed: e.flags&formed != 0, last: true}, keyOf{e.topic, e.id}, top.id, int64(e.at), as})
 	if len(r.alone) < lonelyAtOnce {
 		return nil
 	}
@@ -117,7 +125,7 @@ func (r *comparison) settleAlone(ctx context.Context) error {
 	}
 	for _, a := range r.alone {
 		if l := keys[a.key]; l.time > 0 && l.id != a.older && l.time >= a.since {
-			r.report.settle("compacted", "", "")
+			r.report.settle(a.as, "", "")
 			continue
 		}
 		if r.doubts = append(r.doubts, a.doubt); len(r.doubts) >= examineAtOnce {

@@ -88,7 +88,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		Finding
 		behind, odd bool
 		formed      bool
-		topic       string // of the row
+		topic, key  string // of the row
 		source      uint32
 		last        bool
 	}
@@ -106,7 +106,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			seen[d.at] = true
 			of := again{source: h.source, last: d.last, Finding: Finding{Kind: d.kind, ID: string(f.id), Partition: -1, Offset: -1, Time: f.written, at: d.rec, row: rowAge{h.table, f.order, f.spot(n)}}, behind: f.behind, odd: f.odd, formed: d.formed}
 			if !f.odd {
-				of.topic, of.stamp, of.valueless = f.Topic, f.Record.Time, f.Value == nil
+				of.topic, of.key, of.stamp, of.valueless = f.Topic, string(f.Key), f.Record.Time, f.Value == nil
 			}
 			if d.kind == Missing {
 				of.Table, of.Topic = t.def.Table.String(), of.topic
@@ -129,11 +129,16 @@ func (r *comparison) examineRows(ctx context.Context) error {
 	if err != nil {
 		return pg.Describe(err)
 	}
-	var topics []string
+	var topics, own []string
 	for i := range list {
 		if f := &list[i]; f.Kind == Missing {
 			topics = append(topics, f.topic, about(known[f.ID], f.source).topic)
+		} else if f.Kind == WrongTopic {
+			own = append(own, f.topic)
 		}
+	}
+	if err := r.lookAt(ctx, own); err != nil {
+		return err
 	}
 	if err := r.lookForUnread(ctx, topics); err != nil {
 		return err
@@ -170,6 +175,11 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		case missing:
 			f.formedRow = f.formed
 			lost = append(lost, f.Finding)
+		case f.Kind == WrongTopic && !f.formed && r.topics[f.topic].Compacted: // a replay must not put it behind a newer one
+			f.Topic, f.Key = f.topic, f.key
+			if err := r.addRemoved(&f.Finding); err != nil {
+				return err
+			}
 		default:
 			if err := r.addReplay(ctx, f.Finding); err != nil {
 				return err

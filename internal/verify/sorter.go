@@ -38,6 +38,7 @@ const (
 	changed                    // an operator has published another form than the row makes
 	removed                    // no record: a compacted topic has none of the event; at is the time that it would have, and value the place of the row
 	gone                       // the same, and it had no value, so that it goes after a while
+	astray                     // the same, and another topic has a record of it
 )
 
 const entrySize = int(unsafe.Sizeof(entry{}))

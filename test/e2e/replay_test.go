@@ -290,3 +290,32 @@ func TestReplayResumes(t *testing.T) {
 		})
 	}
 }
+
+// TestI2ReplayIntoANewCompactedTopic: the relay has moved there, and the old events are to follow. No command that
+// walpost takes or names makes an old event the last of its key.
+func TestI2ReplayIntoANewCompactedTopic(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.publishTen().stop()
+	o.prefix += ".state"
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}})
+	r := o.start()
+	r.awaitReady()
+	o.says(4, "stop the relay", "replay", "--from", "1h")
+	o.insertMany("order", 11, 2, 2)
+	r.awaitPublished(2)
+	o.awaitConfirmed()
+	// Two of the three keys have a newer event there.
+	v := o.verify(3)
+	for _, f := range v.Findings {
+		if key := query[string](o, `select aggregate_id from `+o.table+` where event_id = $1`, f.ID); key != "2" {
+			t.Errorf("an event of key %s is to be published again: %+v", key, f)
+		}
+	}
+	if !strings.Contains(v.Text, "are only in another topic") {
+		t.Error(v.Text)
+	}
+	o.must(strings.Fields(v.Replay)[1:]...)
+	o.verify(0)
+	r.stop()
+}
