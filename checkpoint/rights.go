@@ -22,22 +22,22 @@ func (e *unusableError) Unwrap() error { return e.error }
 func (e *unusableError) Hint() string { return e.hint }
 
 // usableHint names the missing grants, or the command that makes the tables.
-func usableHint(err error, role string) string {
-	grants := Grants(pg.QuoteIdent(role))
-	switch pg.SQLState(err) {
-	case "42501":
+func usableHint(err error, conn *pgx.Conn) string {
+	grants := Grants(pg.QuoteIdent(conn.Config().User))
+	switch state := pg.SQLState(err); {
+	case state == "42501":
 		if strings.Contains(err.Error(), "row-level security") {
 			return "alter table " + strings.Join(Tables, " disable row level security; alter table ") + " disable row level security"
 		}
 		return strings.Join(grants, "; ")
-	case "25006":
+	case state == "25006", conn.PgConn().ParameterStatus("in_hot_standby") == "on":
 		return "name the primary in postgres.dsn as well: a standby cannot be written"
 	}
 	return `run "walpost init", which makes the tables and upgrades old ones`
 }
 
 const usable = `
-select not pg_is_in_recovery() and ` + Current + `, row_security_active('walpost.checkpoint') or row_security_active('walpost.checkpoint_offset') or row_security_active('walpost.gap'), (
+select pg_is_in_recovery(), ` + Current + `, row_security_active('walpost.checkpoint') or row_security_active('walpost.checkpoint_offset') or row_security_active('walpost.gap'), (
   select coalesce(min(name) filter (where not has_table_privilege('walpost.' || name, privilege)), '') from (values
     ('checkpoint', 'select'), ('checkpoint', 'insert'), ('checkpoint', 'update'), ('checkpoint_offset', 'select'),
     ('checkpoint_offset', 'insert'), ('checkpoint_offset', 'update'), ('checkpoint_offset', 'delete'),
@@ -47,11 +47,13 @@ select not pg_is_in_recovery() and ` + Current + `, row_security_active('walpost
 // nothing.
 func (s *Store) Usable(ctx context.Context) error {
 	return s.do(ctx, "look whether the checkpoint can be used", func(conn *pgx.Conn) error {
-		var current, hidden bool
+		var standby, current, hidden bool
 		var denied string
-		switch err := conn.QueryRow(ctx, usable).Scan(&current, &hidden, &denied); {
+		switch err := conn.QueryRow(ctx, usable).Scan(&standby, &current, &hidden, &denied); {
 		case err != nil:
 			return err
+		case standby: // as the server would say it
+			return &pgconn.PgError{Severity: "ERROR", Code: "25006", Message: "the server is a standby"}
 		case hidden:
 			return &pgconn.PgError{Severity: "ERROR", Code: "42501", Message: "row-level security hides walpost's tables"}
 		case denied != "": // as the server would say it

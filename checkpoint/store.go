@@ -591,7 +591,7 @@ func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) e
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	if err = noStore(err); errors.Is(err, ErrNoStore) {
-		return &unusableError{fmt.Errorf("%s: %w", doing, err), usableHint(err, s.at.User)}
+		return &unusableError{fmt.Errorf("%s: %w", doing, err), usableHint(err, s.conn)}
 	}
 	s.close(context.WithoutCancel(ctx))
 	return fmt.Errorf("%s: %w", doing, s.explained(pg.Describe(err)))

@@ -66,7 +66,7 @@ func lostSlot(info *Info) *Error {
 		cause = "it was idle for longer than idle_replication_slot_timeout"
 	case "rows_removed":
 		cause = "a conflict with recovery removed catalog rows that it needed"
-		first = "set hot_standby_feedback = on and primary_slot_name on the standby, or this happens again. Then "
+		first = "see that the standby has hot_standby_feedback = on and a primary_slot_name, and that nobody drops that slot on the primary, or this happens again. Then "
 	case "wal_level_insufficient":
 		cause = "wal_level was lowered"
 	}

@@ -137,7 +137,7 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 		_, _ = conn.Exec(ctx, "set client_connection_check_interval = '1s'")
 	}
 	var lsn string
-	stop := NameOpenTransaction(ctx, conn)
+	stop := NameOpenTransaction(ctx, conn.Config(), "")
 	err = conn.QueryRow(ctx, CreateSQL(opt.Name, opt.Failover && !opt.Standby, version)).Scan(&lsn)
 	if stop(); err != nil {
 		if err = createFailed(ctx, conn, opt, err); opt.Patient {
@@ -155,25 +155,32 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 // ErrOpenTransaction says that PostgreSQL makes no slot and no snapshot yet. It waits for the transactions of all databases.
 var ErrOpenTransaction = errors.New("PostgreSQL waits for an open transaction before it makes a slot or a snapshot")
 
-// NameOpenTransaction is pg.WhileWaiting for such a wait. It asks the server of conn, on a connection of its own.
-func NameOpenTransaction(ctx context.Context, conn *pgx.Conn) (stop func()) {
-	cfg := unprepared(conn.Config())
+// NameOpenTransaction is pg.WhileWaiting for such a wait. It asks a server on a connection of its own. where is empty, or OnPrimary if a standby waits.
+func NameOpenTransaction(ctx context.Context, server *pgx.ConnConfig, where string) (stop func()) {
+	cfg := unprepared(server)
 	return pg.WhileWaiting(ctx, func(ctx context.Context) *pg.Error {
 		aside, err := pg.Connect(ctx, cfg, cfg.RuntimeParams["application_name"])
 		if err != nil {
 			return nil
 		}
 		defer func() { _ = aside.Close(context.WithoutCancel(ctx)) }()
-		oldest := waitedFor(ctx, aside)
-		if oldest == nil {
-			return nil
-		}
-		return &pg.Error{
-			Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error() + ": " + oldest.name(),
-			HintText: "walpost goes on when it has ended; to end it: " + oldest.End(),
-		}
+		return waitedFor(ctx, aside).waitError(where)
 	})
 }
+
+// waitError says that the transaction is waited for; nil: there is none. where names another server than the one that waits.
+func (p *Pinner) waitError(where string) *pg.Error {
+	if p == nil {
+		return nil
+	}
+	return &pg.Error{
+		Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error() + ": " + p.name() + where,
+		HintText: "walpost goes on when it has ended; to end it" + where + ": " + p.End(),
+	}
+}
+
+// OnPrimary names the primary in a text about a standby's wait.
+const OnPrimary = " on the primary"
 
 // waitedFor is the transaction that explains a wait of some seconds; nil: none is known.
 func waitedFor(ctx context.Context, conn *pgx.Conn) *Pinner {
@@ -225,7 +232,8 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
 		e.HintText = "end them, or let them end, and run it again"
 		if opt.Standby {
-			e.HintText = "on the primary: select pg_log_standby_snapshot(); and run it again; with the primary among the hosts of --dsn, that is done for you"
+			e.HintText = "on the primary, end the oldest transaction in pg_stat_activity, if one is open that long, and select pg_log_standby_snapshot(); then run it again. " +
+				"With the primary among the hosts of --dsn, walpost names the transaction, and calls the function"
 		}
 		if oldest := waitedFor(ctx, conn); oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
@@ -279,11 +287,23 @@ func (p *Pinner) End() string {
 }
 
 // LogRunning makes a primary log which transactions are running, again and again, until done is closed. A standby makes no slot and
-// no snapshot before, and a quiet primary seldom does it by itself. Where the role may not, it says so after pg.LongWait.
+// no snapshot before, and a quiet primary seldom does it by itself. The standby then waits for those transactions, and cannot name them.
+// So after pg.LongWait this names one that has lasted as long, or else says that the role may not make the primary log.
 func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
+	var before *Pinner // the oldest transaction at the last look
 	for began := time.Now(); ; {
 		_, err := primary.Exec(ctx, "select pg_log_standby_snapshot()")
-		if pg.SQLState(err) == "42501" && time.Since(began) > pg.LongWait {
+		var open *Pinner
+		if time.Since(began) > pg.LongWait {
+			now := waitedFor(ctx, primary)
+			if now != nil && (now.Age > pg.LongWait || now.Age == 0 && before != nil && *now == *before) {
+				open = now
+			}
+			before = now
+		}
+		if open != nil {
+			pg.TellWait(ctx, open.waitError(OnPrimary))
+		} else if pg.SQLState(err) == "42501" && time.Since(began) > pg.LongWait {
 			pg.TellWait(ctx, &pg.Error{
 				Text: "the standby makes a slot or a snapshot only when the primary has logged its running transactions, and this role may not make it do that",
 				HintText: "it goes on by itself, mostly within 30 seconds. To end the wait, on the primary: grant execute on function pg_log_standby_snapshot() to " +

@@ -108,13 +108,21 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	if err := conn.QueryRow(ctx, systemIDSQL).Scan(&info.SystemID); err != nil && pg.SQLState(err) != "42501" {
 		return nil, describe("read the system identifier", err)
 	}
-	if info.RestartPinner, err = oldestTransaction(ctx, conn, pinnerAge); err == nil && info.RestartPinner == nil {
-		info.Unaged, err = oldestUnaged(ctx, conn)
-	}
-	if err != nil {
-		return nil, describe("look at open transactions", err)
+	if err := info.FindOpenTransaction(ctx, conn); err != nil {
+		return nil, err
 	}
 	return info, nil
+}
+
+// FindOpenTransaction sets RestartPinner and Unaged. For a slot on a standby only a connection to the primary finds them.
+func (i *Info) FindOpenTransaction(ctx context.Context, conn *pgx.Conn) (err error) {
+	if i.RestartPinner, err = oldestTransaction(ctx, conn, pinnerAge); err == nil && i.RestartPinner == nil {
+		i.Unaged, err = oldestUnaged(ctx, conn)
+	}
+	if err != nil {
+		return describe("look at open transactions", err)
+	}
+	return nil
 }
 
 func inspectSlot(ctx context.Context, conn *pgx.Conn, info *Info) error {

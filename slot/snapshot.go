@@ -145,7 +145,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return describe("identify system", err)
 	}
 	s.temporary = fmt.Sprintf("walpost_snapshot_%d", s.repl.PID())
-	stop := NameOpenTransaction(ctx, s.conn)
+	stop := NameOpenTransaction(ctx, s.conn.Config(), "")
 	created, err := pglogrepl.CreateReplicationSlot(ctx, s.repl, s.temporary, "pgoutput", pglogrepl.CreateReplicationSlotOptions{
 		Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT", Mode: pglogrepl.LogicalReplication,
 	})

@@ -106,6 +106,8 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			asked = time.Now()
 			if list := r.holding(ctx); len(list) > 0 {
 				p.Note(list[0].Error() + "; " + cli.Hint(list[0]))
+			} else if info.InRecovery && info.CurrentLSN < end {
+				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.conn).HintText)
 			}
 		}
 		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))

@@ -128,6 +128,10 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 			return err
 		}
 		defer func() { _ = r.books.Close(context.WithoutCancel(ctx)) }()
+		if r.books.PgConn().ParameterStatus("in_hot_standby") == "on" {
+			return cli.UsageError("only a standby answers, and gaps are noted on the primary: it is not known whether events are missing in Kafka",
+				"name the primary in --dsn beside the standby, also for the relay, and see that it runs")
+		}
 	}
 	if err := r.look(ctx); err != nil {
 		return setupExit(err)
@@ -546,6 +550,9 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		return "the relay publishes what is missing", false, nil
 	}
 	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+	if err == nil && info.InRecovery {
+		err = info.FindOpenTransaction(ctx, r.books)
+	}
 	if err != nil {
 		return "", false, setupExit(err)
 	}

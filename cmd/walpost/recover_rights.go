@@ -33,6 +33,9 @@ func (r *recovering) noGap(ctx context.Context) error {
 		return setupExit(err)
 	}
 	live := fetchLive(ctx, r.cfg.Admin.Listen, r.info)
+	if live != nil && live.unwritten && live.Protection.Checkpoint != nil {
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(orUnknown(text(live.Detail))), HintText: text(live.Hint)}
+	}
 	if live != nil && live.stillLooking() {
 		return &cli.Exit{
 			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + orUnknown(text(live.Detail))),

@@ -242,7 +242,7 @@ func (l *liveStatus) rows(t *cli.Table) {
 		}
 		why := *off.why
 		if off.why == l.Protection.Checkpoint {
-			why += "; a slot that was made anew or moved is not noticed either"
+			why += "; a slot that was made anew or moved is not noticed either, and a restart forgets a gap"
 		}
 		t.Row("at-least-once", off.name+" off", why)
 	}

@@ -27,7 +27,7 @@ func newReportStandby(s *slot.OnStandby) reportStandby {
 }
 
 // lookAtPrimary counts the lag of a slot on a standby from the end of the primary's WAL, where the DSN
-// names both. It also looks whether the primary has its synchronous standbys.
+// names both. It also looks whether the primary has its synchronous standbys, and for its oldest transaction.
 func (s *statusView) lookAtPrimary(ctx context.Context, cfg *pgx.ConnConfig, name string) {
 	if !s.info.InRecovery {
 		return
@@ -38,6 +38,7 @@ func (s *statusView) lookAtPrimary(ctx context.Context, cfg *pgx.ConnConfig, nam
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	s.noStandby = pg.MissingStandbys(ctx, conn)
+	_ = s.info.FindOpenTransaction(ctx, conn) // without it, status only names none
 	if end, _, err := slot.Ended(ctx, conn); err == nil {
 		s.info.Follow(end)
 	}

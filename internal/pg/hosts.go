@@ -186,7 +186,7 @@ func (h *Hosts) newest(ctx context.Context, list []target, known Server) (*found
 		if err = onlyPrimaryLeft(all); err == nil {
 			err = unreachable(all, h.dsn)
 		}
-	case h.slot != "" && h.dsn.ValidateConnect != nil && best.server.InRecovery:
+	case h.slot != "" && h.dsn.ValidateConnect != nil && (best.server.InRecovery || best.second):
 		err = away(all, h.slot)
 	}
 	return best, all, err

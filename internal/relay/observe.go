@@ -339,6 +339,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case len(s.Gaps) > 0:
 		// Events flow, and some that were committed before may not have: I9.
 		s.tell("gap", s.Gaps[0].String(), s.Gaps[0].Hint())
+		if s.Gaps[0].ID == 0 && s.CheckpointOff != "" {
+			s.Hint = `only this process knows of the gap, and "walpost recover" needs the checkpoint, which is off: ` + s.CheckpointOff + ". " + afterRestart
+		}
 	case s.unread != nil:
 		s.tell(CheckpointDenied, s.unread.Error(), hint(s.unread))
 	case s.Slot != nil && s.Slot.SyncStandby && s.SlotStreaming:
@@ -357,7 +360,7 @@ func (s *Snapshot) tell(reason, detail, hint string) {
 // ofOnePartition says whether a hold is that of a partition, while the cluster answers. waited says that Kafka has acknowledged nothing for a while.
 func ofOnePartition(h *sink.Hold, waited bool) bool {
 	if h.Topic == "" {
-		return h.Reason == sink.NoLeader // a start waits for it
+		return h.Reason == sink.NoLeader || h.Reason == sink.NoEnd // a start waits for it
 	}
 	return h.Class == sink.Passing && (!waited || sink.Answered(h.Reason))
 }

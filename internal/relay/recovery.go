@@ -248,7 +248,7 @@ func (r *recovery) disable(err error) {
 	r.off, r.offHint = err.Error(), pg.Hint(err, "")
 	r.mu.Unlock()
 	if first {
-		r.log.Warn("no checkpoint: what is in flight when this process is killed comes again, and a slot that was made anew or moved is not noticed", zap.Error(err),
+		r.log.Warn("no checkpoint: what is in flight when this process is killed comes again, a slot that was made anew or moved is not noticed, and a restart forgets a gap", zap.Error(err),
 			zap.String("hint", hint(err)))
 	}
 }

@@ -189,7 +189,7 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 		return nil, err
 	}
 	if err := apply(ctx, owner, steps, opt.Slot, lost); err != nil {
-		return nil, readOnly(err)
+		return nil, readOnly(err, steps)
 	}
 	if info.Exists && made(steps, "publication") {
 		if err := noteUnpublished(ctx, owner, opt, left); err != nil {
@@ -525,7 +525,7 @@ func finish(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot
 		return nil, err
 	}
 	if info.Exists {
-		if opt.Failover && info.Failover != nil && !*info.Failover {
+		if opt.Failover && info.Failover != nil && !*info.Failover && !info.InRecovery { // a standby's own slot is never synchronized
 			s.Note = "standbys do not synchronize it; to change that, on a replication connection while nothing streams: ALTER_REPLICATION_SLOT " +
 				opt.Slot + " (FAILOVER true)"
 		}

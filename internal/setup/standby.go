@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -70,11 +71,17 @@ func pause(ctx context.Context) bool {
 }
 
 // readOnly is the refusal of a standby to make anything but a slot.
-func readOnly(err error) error {
+func readOnly(err error, steps []step) error {
 	if pg.SQLState(err) != "25006" {
 		return err
 	}
-	return onlyPrimary("something is missing that only the primary can make", errors.Unwrap(err))
+	var missing []string
+	for _, s := range steps {
+		if s.State != Unchanged {
+			missing = append(missing, s.Name+" "+s.Object)
+		}
+	}
+	return onlyPrimary("only the primary can make or change: "+strings.Join(missing, ", "), errors.Unwrap(err))
 }
 
 func onlyPrimary(why string, cause error) error {

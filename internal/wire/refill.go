@@ -261,15 +261,15 @@ func (w *wiring) awaitOlder(ctx context.Context, xid string, wait time.Duration)
 		return xid, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	return awaitOlder(ctx, conn, xid, wait)
-}
-
-func awaitOlder(ctx context.Context, conn *pgx.Conn, xid string, wait time.Duration) (string, error) {
 	// A server that was restored may not have come to that transaction.
 	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
 		return "", pg.Describe(err)
 	}
-	defer slot.NameOpenTransaction(ctx, conn)()
+	writable, where := w.hosts.Writable(), ""
+	if writable != w.hosts.Config() {
+		where = slot.OnPrimary
+	}
+	defer slot.NameOpenTransaction(ctx, writable, where)()
 	for began := time.Now(); ; {
 		var ended bool
 		if err := conn.QueryRow(ctx, "select pg_snapshot_xmin(pg_current_snapshot()) >= $1::xid8", xid).Scan(&ended); err != nil {
@@ -310,6 +310,6 @@ func (w *wiring) small(ctx context.Context) (small bool, err error) {
 	if !small {
 		return false, nil
 	}
-	_, err = awaitOlder(ctx, conn, "", relay.UntilEnded)
+	_, err = w.awaitOlder(ctx, "", relay.UntilEnded)
 	return true, err
 }

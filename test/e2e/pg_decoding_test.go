@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -136,4 +137,82 @@ func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
 			r.stop()
 		})
 	}
+}
+
+// TestPreferredStandbyRestarts: the primary answers meanwhile, and lacks the slot. That is no reason to end, or to make another slot.
+func TestPreferredStandbyRestarts(t *testing.T) {
+	t.Parallel()
+	o, _, primary, standby := onStandby(t, 17)
+	there := o.viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "prefer-standby")
+	there.must("init", "--create-table")
+	r := there.start()
+	o.insertMany("order", 1, 10, 3)
+	r.awaitPublished(10)
+	must.OK(t, standby.Stop(t.Context(), pgserver.Fast))
+	o.insertMany("order", 11, 10, 3)
+	r.awaitSaid("it may be on " + standby.Addr())
+	there.says(1, "it may be on "+standby.Addr(), "recover")
+	must.OK(t, standby.StartAgain(t.Context()))
+	r.awaitPublished(20)
+	r.stop()
+	o.noRepeats("order", 20)
+}
+
+// TestStandbyWaitsForThePrimarysTransaction: for a new slot, and to fill a gap. The standby does not know whose it is.
+func TestStandbyWaitsForThePrimarysTransaction(t *testing.T) {
+	t.Parallel()
+	o, there, _, standby := onStandby(t, 17)
+	there.must("init", "--create-table")
+	r := there.start()
+	o.insertMany("order", 1, 10, 3)
+	r.awaitPublished(10)
+	r.stop()
+	o.at(standby).dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	other := testkit.Connect(t, o.dsn)
+	end := fmt.Sprintf("pg_terminate_backend(%d)", other.PgConn().PID())
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
+	if _, stderr, code := there.run("init"); code == 0 || !strings.Contains(stderr, "to end it on the primary: select "+end) {
+		t.Errorf("init: exit %d\n%s", code, stderr)
+	}
+	testkit.ExecOn(t, other, `commit`)
+	there.must("init")
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`)
+	o.insertMany("order", 21, 10, 3)
+	r = there.start()
+	if s := r.awaitReason("open_transaction"); !strings.Contains(value(s.Hint), end) {
+		t.Errorf("hint %q", value(s.Hint))
+	}
+	testkit.ExecOn(t, other, `commit`)
+	r.awaitReady()
+	o.awaitCount("order", 30)
+	r.stop()
+	o.noRepeats("order", 30)
+}
+
+// TestStandbyAloneInTheDSN: the relay cannot note a gap. All hints lead to the primary, and there the gap is filled.
+func TestStandbyAloneInTheDSN(t *testing.T) {
+	t.Parallel()
+	o, there, _, standby := onStandby(t, 17)
+	there.must("init", "--create-table")
+	r := there.start()
+	o.insertMany("order", 1, 10, 3)
+	r.awaitPublished(10)
+	r.stop()
+	alone := o.viaHosts(standby.Addr()).withParam("target_session_attrs", "standby")
+	r = alone.start("--poll-interval", "1s")
+	r.awaitReady()
+	o.exec(`alter publication ` + o.slot + ` drop table ` + o.table)
+	o.insertMany("order", 11, 10, 3)
+	o.exec(`alter publication ` + o.slot + ` add table ` + o.table)
+	if s := r.awaitReason("gap"); !strings.Contains(value(s.Hint), "name the primary") {
+		t.Errorf("hint %q", value(s.Hint))
+	}
+	r.stop()
+	r.awaitSaid("a gap is not noted in the database")
+	alone.says(2, "name the primary", "recover", "--offline")
+	r = there.start()
+	o.awaitCount("order", 20)
+	r.awaitReady()
+	r.stop()
 }
