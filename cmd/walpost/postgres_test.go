@@ -92,7 +92,7 @@ func TestPostgresUnreachable(t *testing.T) {
 var columns = regexp.MustCompile(`(?m)([^\n ])? {2,}(\S)`)
 
 // variable is what differs from run to run.
-var variable = regexp.MustCompile(`0/[0-9A-F]+|PID \d+|127\.0\.0\.1:\d+|(lag|retained) [0-9.]+ [KM]?B`)
+var variable = regexp.MustCompile(`\b0/[0-9A-F]+|PID \d+|127\.0\.0\.1:\d+|(lag|retained) [0-9.]+ [KM]?B`)
 
 func TestInitAndStatus(t *testing.T) {
 	if testing.Short() {
