@@ -76,15 +76,6 @@ func (g *gaps) note(gap checkpoint.Gap) {
 // afterRestart is what to do about a gap that was never written.
 const afterRestart = `If the next relay does not show the gap, "walpost verify --settle 0s" names the missing events, and the command that publishes them`
 
-// tellUnwritten says at the end of a relay which gaps only it has known.
-func (g *gaps) tellUnwritten() {
-	for _, gap := range g.all() {
-		if gap.ID == 0 {
-			g.log.Error("a gap is not noted in the database, and the next relay may not find it", zap.String("gap", gap.String()), zap.String("hint", afterRestart))
-		}
-	}
-}
-
 // NoteGap takes a gap that was found outside of the stream.
 func (r *Relay) NoteGap(gap checkpoint.Gap) { r.gaps.note(gap) }
 

@@ -280,7 +280,6 @@ func (r *Relay) Run(intake, hard context.Context) error {
 	r.log.Info("relay ended", fields...)
 	if !IsFenced(err) { // else another relay has them
 		r.quarantine.tellLeft()
-		r.gaps.tellUnwritten()
 	}
 	return err
 }

@@ -209,10 +209,14 @@ func TestStandbyAloneInTheDSN(t *testing.T) {
 		t.Errorf("hint %q", value(s.Hint))
 	}
 	r.stop()
-	r.awaitSaid("a gap is not noted in the database")
+	r.awaitSaid("a gap could not be written")
 	alone.says(2, "name the primary", "recover", "--offline")
 	r = there.start()
-	o.awaitCount("order", 20)
+	r.awaitSaid(`"reason":"slot_moved"`) // the last relay has not written its position
+	there.must("recover", "--wait", "1m")
 	r.awaitReady()
 	r.stop()
+	if missing := o.missing("order"); len(missing) > 0 {
+		t.Errorf("%d events are missing", len(missing))
+	}
 }
