@@ -318,6 +318,7 @@ func TestReadQuota(t *testing.T) {
 	must.OK(t, err)
 	must.OK(t, resp.Entries[0].Error)
 	r = o.start()
+	r.awaitReady() // the killed relay may have confirmed everything
 	o.awaitConfirmed()
 	s, _ := r.status()
 	t.Logf("%d events were found in Kafka", s.Ignored["already_in_kafka"])
