@@ -261,6 +261,10 @@ func (w *wiring) awaitOlder(ctx context.Context, xid string, wait time.Duration)
 		return xid, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return w.awaitOlderOn(ctx, conn, xid, wait)
+}
+
+func (w *wiring) awaitOlderOn(ctx context.Context, conn *pgx.Conn, xid string, wait time.Duration) (string, error) {
 	// A server that was restored may not have come to that transaction.
 	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
 		return "", pg.Describe(err)
@@ -310,6 +314,6 @@ func (w *wiring) small(ctx context.Context) (small bool, err error) {
 	if !small {
 		return false, nil
 	}
-	_, err = w.awaitOlder(ctx, "", relay.UntilEnded)
+	_, err = w.awaitOlderOn(ctx, conn, "", relay.UntilEnded)
 	return true, err
 }
