@@ -408,12 +408,15 @@ func (r *replaying) relayWrites(topic string) bool {
 
 // lookAtRelay finds out what relayWrites needs.
 func (r *replaying) lookAtRelay(ctx context.Context, left *checkpoint.Checkpoint) error {
-	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
-	if err != nil {
-		return setupExit(err)
-	}
 	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error comes again where the published events are counted
-	r.relayRuns, r.written = info.Active || cursor != nil && cursor.Held, []string{r.cfg.Topic}
+	r.relayRuns, r.written = cursor != nil && cursor.Held, []string{r.cfg.Topic}
+	if cursor == nil && r.cfg.Source != config.SourcePoll { // a server that is polled may be too old for a look at slots
+		info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+		if err != nil {
+			return setupExit(err)
+		}
+		r.relayRuns = info.Active
+	}
 	if left != nil {
 		for p := range left.Offsets {
 			r.written = append(r.written, p.Topic)
