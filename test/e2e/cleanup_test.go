@@ -133,7 +133,12 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	r.stop()
 	refuses := func(when string, flags ...string) {
 		t.Helper()
-		_, stderr, code := o.run(append([]string{"cleanup", "--retention-published", "24h"}, flags...)...)
+		var stderr string
+		var code int
+		testkit.Await(t, "a turn between the relay's own cleanups", func() bool {
+			_, stderr, code = o.run(append([]string{"cleanup", "--retention-published", "24h"}, flags...)...)
+			return code != 1 || !strings.Contains(stderr, "another process deletes rows")
+		})
 		if code != 3 || !strings.Contains(stderr, "topic "+o.topic("order")) || !strings.Contains(stderr, "walpost recover") {
 			t.Fatalf("%s: exit %d\n%s", when, code, stderr)
 		}
