@@ -176,7 +176,14 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	if hint := r.grants(); hint != "" {
 		return &cli.Exit{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
 	}
-	return a.operate(cmd, r.books, cfg.Postgres.Slot, operation{plan: r.steps(ctx)}, r.do)
+	before := r.quarantined(ctx)
+	if err := a.operate(cmd, r.books, cfg.Postgres.Slot, operation{plan: r.steps(ctx)}, r.do); err != nil {
+		return err
+	}
+	if more := r.quarantined(ctx) - before; more > 0 {
+		return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine meanwhile", plural(int(more), "event")), HintText: toQuarantine}
+	}
+	return nil
 }
 
 // recovering is one run of recover.
@@ -199,8 +206,6 @@ type recovering struct {
 	rows    int64         // to look at; 0: not known
 	older   *slot.Pinner  // the transaction that the relay waits for
 	relayed time.Time     // when a relay was last seen at work
-
-	quarantined int64 // events, before the gaps are filled
 
 	unaged      int32 // the PID of slot.Info.Unaged at the last look; 0: there was none
 	unagedSince time.Time
@@ -333,7 +338,6 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 }
 
 func (r *recovering) do(ctx context.Context, _ string) (string, error) {
-	r.quarantined = r.inQuarantine(ctx)
 	if r.slotErr != nil {
 		if err := r.makeSlot(ctx); err != nil {
 			return "", setupExit(err)
@@ -533,8 +537,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if len(others) > 0 {
 			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, gapProblem(others[0])), HintText: others[0].Hint()}
 		}
-		said, err := r.closed(ctx, how)
-		return said, err == nil, err
+		return how + r.inQuarantine(ctx), true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
 		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
@@ -589,8 +592,8 @@ func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
 	return time.Since(r.relayed) < betweenSessions || fetchLive(ctx, r.cfg.Admin.Listen, info) != nil
 }
 
-// inQuarantine counts the events that wait there; 0 also where that is not known.
-func (r *recovering) inQuarantine(ctx context.Context) int64 {
+// quarantined counts the events that wait there; 0 also where that is not known.
+func (r *recovering) quarantined(ctx context.Context) int64 {
 	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
 	if err != nil {
 		return 0
@@ -598,16 +601,13 @@ func (r *recovering) inQuarantine(ctx context.Context) int64 {
 	return q.Events
 }
 
-// closed is the outcome when the gaps are closed. That is so also when Kafka has refused their events: it is a finding if the quarantine has grown.
-func (r *recovering) closed(ctx context.Context, how string) (string, error) {
-	const hint = `"walpost status" names the command that mends each reason`
-	events := r.inQuarantine(ctx)
+const toQuarantine = `"walpost status" names the command that mends each reason`
+
+// inQuarantine is what the outcome says of events that wait there; empty: none do. A gap is closed also when Kafka has refused its events.
+func (r *recovering) inQuarantine(ctx context.Context) string {
+	events := r.quarantined(ctx)
 	if events == 0 {
-		return how, nil
+		return ""
 	}
-	how += fmt.Sprintf("; but Kafka lacks %s in quarantine, which may be of the gap", plural(int(events), "event"))
-	if events > r.quarantined {
-		return "", &cli.Exit{Code: cli.Findings, Err: errors.New(how), HintText: hint}
-	}
-	return how + ": " + hint, nil
+	return fmt.Sprintf("; but Kafka lacks %s in quarantine, which may be of the gap: %s", plural(int(events), "event"), toQuarantine)
 }

@@ -153,7 +153,7 @@ func (o *operator) fill(ctx context.Context) error {
 		pause(ctx, 100*time.Millisecond)
 		err = recovered()
 	}
-	if err != nil && strings.Contains(err.Error(), "in quarantine, which may be of the gap") { // the judge counts them there
+	if err != nil && strings.Contains(err.Error(), "went into quarantine meanwhile") { // the judge counts them there
 		return nil
 	}
 	if err == nil || !strings.Contains(err.Error(), "--give-up") {
