@@ -23,9 +23,12 @@ func (o *outbox) passUnsendable(r *relay, says string) *relay {
 	r.wait()
 	o.must(strings.Fields(command[1])...)
 	r = o.start()
-	if o.source == "message" {
+	switch {
+	case o.source == "message":
 		o.must("recover", "--give-up", "it was no event")
-	} else {
+	case says == "0x81": // the row itself cannot be read from the table either
+		o.says(3, "1 event went into quarantine", "recover")
+	default:
 		o.must("recover")
 	}
 	return r

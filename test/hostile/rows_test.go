@@ -267,7 +267,9 @@ func TestPassingAnUnprintableRow(t *testing.T) {
 	if stdout, _, err := r.run("status"); err == nil || !strings.Contains(stdout, "gap") {
 		t.Errorf("nothing says that events are missing: %v\n%s", err, stdout)
 	}
-	r.must("recover")
+	if stdout, stderr, err := r.run("recover"); err == nil || !strings.Contains(stderr, "1 event went into quarantine") {
+		t.Fatalf("recover does not say that Kafka lacks the row: %v\n%s%s", err, stdout, stderr)
+	}
 	r.arrived("order", 3)
 	if list := r.refused(1); list[0].Key != "unprintable" || list[0].EventID == "" {
 		t.Errorf("in quarantine: %+v", list)
