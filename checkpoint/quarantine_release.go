@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,7 +94,7 @@ const discardedSQL = `select source_table, event_id, id from walpost.quarantine
 
 // openSQL knows a row that makes a record by now, and was refused as that, by its attempts alone.
 const openSQL = `select id, digest, topic, key, is_row or resolved_by is not null or attempts > 1,
-       ` + ofNoTable + `, commit_lsn::text, ordinal from walpost.quarantine
+       ` + ofNoTable + `, pg_lsn_send(commit_lsn), ordinal from walpost.quarantine
  where slot = $1 and (event_id <> '' or is_row) and not ` + releasing + ` and ` + openStates + ` order by id`
 
 // InQuarantine reads it, as of the slot's position from.
@@ -159,11 +160,11 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 			return err
 		}
 		var open Unpublished
-		if _, err = pgx.ForEachRow(rows, []any{&open.ID, &open.Digest, &topic, &key, &open.Remade, &open.NoTable, &lsn, &ordinal}, func() error {
-			at, err := pglogrepl.ParseLSN(lsn)
-			open.Key, open.At = NameOf(topic, key), Position{at, uint32(ordinal)}
+		var commit []byte // to parse the text of very many would delay a start
+		if _, err = pgx.ForEachRow(rows, []any{&open.ID, &open.Digest, &topic, &key, &open.Remade, &open.NoTable, &commit, &ordinal}, func() error {
+			open.Key, open.At = NameOf(topic, key), Position{pglogrepl.LSN(binary.BigEndian.Uint64(commit)), uint32(ordinal)}
 			q.Open = append(q.Open, open)
-			return err
+			return nil
 		}); err != nil {
 			return err
 		}

@@ -139,11 +139,17 @@ type PublicationChange struct {
 }
 
 // Expect sets what the publication was when streaming began, and what was read just
-// before it. From then on every difference that loses rows is told once.
+// before it. From then on every difference that loses rows is told once. The monitor looks at
+// once, while the relay still waits for Kafka: the first row needs that look.
 func (m *Monitor) Expect(p *Published, before *Info) {
 	m.mu.Lock()
 	m.expected, m.lastGood, m.brokenReported, m.latest.ChangesKnownTo = p, before, false, 0
 	m.mu.Unlock()
+	select {
+	case m.requests <- request{context.Background(), m.lookUnlessKnown(1), make(chan error, 1)}:
+		m.wakeUp()
+	default: // LookBehind asks
+	}
 }
 
 // OnPublicationBroken sets what is called when the publication does not publish the
@@ -543,13 +549,35 @@ func (m *Monitor) Root(ctx context.Context, relOID uint32) (root Table, publishe
 // LookBehind returns when every change of the publication is told that was committed before
 // that position. It waits while there is no connection.
 func (m *Monitor) LookBehind(ctx context.Context, at pglogrepl.LSN) error {
-	m.mu.Lock()
-	known := m.latest.ChangesKnownTo >= at
-	m.mu.Unlock()
-	if known {
+	if m.knows(at) {
 		return nil
 	}
-	return m.ask(ctx, m.look)
+	return m.ask(ctx, m.lookUnlessKnown(at))
+}
+
+func (m *Monitor) knows(at pglogrepl.LSN) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.latest.ChangesKnownTo >= at
+}
+
+// lookUnlessKnown is a request for a look. Another look may come before its turn, and make it needless.
+func (m *Monitor) lookUnlessKnown(at pglogrepl.LSN) func(context.Context, *pgx.Conn) error {
+	return func(ctx context.Context, conn *pgx.Conn) error {
+		if m.knows(at) {
+			return nil
+		}
+		return m.look(ctx, conn)
+	}
+}
+
+// wakeUp makes Run see a request.
+func (m *Monitor) wakeUp() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.wake != nil {
+		m.wake()
+	}
 }
 
 // ask has Run call do on its connection, and on the next one if that breaks.
@@ -561,11 +589,7 @@ func (m *Monitor) ask(ctx context.Context, do func(context.Context, *pgx.Conn) e
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		m.mu.Lock()
-		if m.wake != nil {
-			m.wake()
-		}
-		m.mu.Unlock()
+		m.wakeUp()
 		select {
 		case err := <-done:
 			if !errors.Is(err, errAskAgain) {

@@ -112,7 +112,7 @@ type quarantine struct {
 	handled    map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
 	rows       map[[16]byte]int64               // rows that an operator has decided on; the pump's
 	discarded  map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
-	counted    bool                             // prepare has read the summary; the pump's
+	counted    bool                             // prepare has read the summary, and looked for orphans; the pump's
 	replayed   atomic.Bool                      // nothing comes any more that is older than what is in quarantine
 	replayedTo atomic.Uint64                    // where the WAL ended when the session began; set with replayed
 	lacksOlder atomic.Bool                      // after a restore; see awaitsOlder
@@ -198,7 +198,9 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	for _, g := range in.Groups {
 		forSink.Groups = append(forSink.Groups, sink.Group(g))
 	}
-	_, err = q.count(ctx)
+	if _, err = q.count(ctx); err == nil && len(in.Releasing) == 0 {
+		err = q.opt.Quarantine.Store.Orphans(ctx)
+	}
 	q.counted = err == nil // else begin tries again
 	return in, nil
 }
@@ -307,7 +309,8 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			err = q.opt.Quarantine.Store.Unreleased(ctx, not, 0)
 		}
 	}
-	if err == nil {
+	stale := len(found)+len(unread)+len(there)+len(not) > 0 || !q.counted
+	if err == nil && stale {
 		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}
 	if err == nil && len(there)+len(found) > 0 {
@@ -320,7 +323,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	q.mu.Lock()
 	q.thereAtStart = open
 	q.mu.Unlock()
-	if changed := len(found)+len(unread)+len(there)+len(not) > 0; err == nil && (changed || !q.counted) { // before anything is kept
+	if err == nil && stale { // before anything is kept
 		if _, err := q.count(ctx); err != nil {
 			q.log.Debug("quarantine not read", zap.Error(err))
 		}
