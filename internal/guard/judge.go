@@ -226,7 +226,11 @@ func (v *Verdict) Hint(i *slot.Info) string {
 		} else if p != nil {
 			return fmt.Sprintf("the relay is up to date; the transaction of PID %d (%s) holds the WAL: end it, or %s", p.PID, p.Application, p.End())
 		}
-		return "the relay is up to date: the server lets the WAL go at a checkpoint, once the oldest transaction in pg_stat_activity has ended"
+		if !i.Active {
+			return `start "walpost run": little is left to publish, but the server lets the WAL go only when the slot is read`
+		}
+		return "the relay is up to date, and sees no old transaction: the server lets the WAL go at one of its next checkpoints; " +
+			"if it does not, look for an old transaction in pg_stat_activity as a superuser"
 	case OtherSlot:
 		// Only the first command looks at what waits there, also in quarantine. The slot may be that of a relay for another database.
 		return fmt.Sprintf("start what reads from slot %q; if nothing does any more, drop it. One of walpost: walpost slot drop --slot %[1]s --reason WHY, "+

@@ -87,6 +87,18 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+// TestNoTransactionIsSeen: as after a release. The hint does not send anybody to end a transaction that is not there.
+func TestNoTransactionIsSeen(t *testing.T) {
+	t.Parallel()
+	for active, want := range map[bool]string{true: "sees no old transaction", false: `start "walpost run"`} {
+		i := info(8*gb, 0, 0)
+		i.Active = active
+		if v := Judge(Input{Slot: i, Budget: 8 * gb}); !strings.Contains(v.Hint(i), want) {
+			t.Errorf("active %t: %s", active, v.Hint(i))
+		}
+	}
+}
+
 // TestOtherSlotHolds: the hint names the command that looks at the quarantine of a slot before it drops it.
 func TestOtherSlotHolds(t *testing.T) {
 	t.Parallel()

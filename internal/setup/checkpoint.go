@@ -170,7 +170,7 @@ func noteGap(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, 
 	}
 	gap := checkpoint.Gap{
 		From: max(c.LSN, c.Began), Reason: checkpoint.SlotMissing, PublishedBefore: c.PublishedBefore,
-		Detail: fmt.Sprintf("slot %q did not exist, and walpost has published from it up to %s", name, c.LSN),
+		Detail: fmt.Sprintf("slot %q was dropped or lost, and walpost has published from it up to %s", name, c.LSN),
 	}
 	if from != name {
 		gap.Detail = fmt.Sprintf("slot %q is new, and walpost has published these tables from slot %q up to %s", name, from, c.LSN)
