@@ -163,9 +163,7 @@ type replaying struct {
 	before *checkpoint.Replay // the run that goes on, or nil
 	sel    *replay.Selection
 	plan   replayPlan
-
-	relayRuns bool
-	written   []string // topics that the relay is known to publish to
+	left   *checkpoint.Checkpoint // of the relay, or nil
 }
 
 func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
@@ -189,9 +187,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if err == nil && relay.InDoubt(left) != nil {
 		return &cli.Exit{Code: cli.Decision, Err: relay.InDoubt(left)}
 	}
-	if err := r.lookAtRelay(ctx, left); err != nil {
-		return err
-	}
+	r.left = left
 	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
 		return err
 	}
@@ -215,6 +211,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	refused := r.refused()
+	if refused == nil {
+		refused = r.alone(ctx, r.before != nil)
+	}
 	if f.plan {
 		r.stillThere(ctx)
 		if err := r.plan.print(a); err != nil {

@@ -381,10 +381,7 @@ func (r *replaying) refused() error {
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
 		switch i := p.topics[name]; {
 		case i.Empty && i.Compacted && r.relayWrites(name):
-			return &cli.Exit{
-				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would take the place of one that comes during the replay", name),
-				HintText: "stop the relay, replay, and start it again: new events wait meanwhile, and come last. Or say --overwrite if no event comes",
-			}
+			r.sel.Fills = name
 		case i.Empty:
 		case i.Compacted:
 			return &cli.Exit{
@@ -401,28 +398,37 @@ func (r *replaying) refused() error {
 	return nil
 }
 
-// relayWrites says whether a relay runs that may publish to a topic.
+// relayWrites says whether a relay publishes to a topic, when one runs.
 func (r *replaying) relayWrites(topic string) bool {
-	return r.relayRuns && (r.sel.ToTopic == "" || slices.Contains(r.written, topic))
+	if r.sel.ToTopic == "" || topic == r.cfg.Topic {
+		return true
+	}
+	return r.left != nil && slices.ContainsFunc(slices.Collect(maps.Keys(r.left.Offsets)), func(p checkpoint.Partition) bool { return p.Topic == topic })
 }
 
-// lookAtRelay finds out what relayWrites needs.
-func (r *replaying) lookAtRelay(ctx context.Context, left *checkpoint.Checkpoint) error {
-	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error comes again where the published events are counted
-	r.relayRuns, r.written = cursor != nil && cursor.Held, []string{r.cfg.Topic}
-	if cursor == nil && r.cfg.Source != config.SourcePoll { // a server that is polled may be too old for a look at slots
-		info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
-		if err != nil {
-			return setupExit(err)
-		}
-		r.relayRuns = info.Active
+// alone refuses to fill a compacted topic beside a relay: an old event would take the place of a new one. begun says that
+// events of this run are in Kafka.
+func (r *replaying) alone(ctx context.Context, begun bool) error {
+	if r.sel.Fills == "" || r.flags.overwrite {
+		return nil
 	}
-	if left != nil {
-		for p := range left.Offsets {
-			r.written = append(r.written, p.Topic)
+	users, err := slot.Users(ctx, r.conn, r.cfg.Postgres.Slot) // a relay that decodes on a standby is connected here, too
+	if err != nil {
+		return setupExit(err)
+	}
+	if cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot); len(users) == 0 && (cursor == nil || !cursor.Held) {
+		return nil
+	}
+	if begun {
+		return &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay has started that publishes to it: an old event may have taken the place of a new one", r.sel.Fills),
+			HintText: "stop the relay, begin the replay anew with --overwrite and without --to, and start the relay again: the newest event of each key comes last then",
 		}
 	}
-	return nil
+	return &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would take the place of one that comes during the replay", r.sel.Fills),
+		HintText: "stop the relay, replay, and start it again: new events wait meanwhile, and come last. Or say --overwrite if no event comes",
+	}
 }
 
 // stillThere counts the events that are in their topics.

@@ -31,6 +31,8 @@ type Selection struct {
 	AskedBefore string `json:"asked_before,omitempty"`
 	// WithoutQuarantined leaves aggregates out that have events in quarantine.
 	WithoutQuarantined bool `json:"without_quarantined,omitempty"`
+	// Fills is a compacted topic of the relay that was empty when the run began. No relay may run beside it.
+	Fills string `json:"fills,omitempty"`
 	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
 	Rate *float64 `json:"rate,omitempty"`
 }

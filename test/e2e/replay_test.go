@@ -319,3 +319,34 @@ func TestI2ReplayIntoANewCompactedTopic(t *testing.T) {
 	o.verify(0)
 	r.stop()
 }
+
+// TestI2RelayStartsDuringAReplay: the replay fills a new compacted topic, and a supervisor starts the relay meanwhile. The replay
+// says so, also where a standby decodes. Its hint makes the newest event of each key the last one.
+func TestI2RelayStartsDuringAReplay(t *testing.T) {
+	t.Parallel()
+	o, there, _, _ := onStandby(t, 17)
+	there.must("init", "--create-table")
+	r := there.start()
+	o.insertMany("order", 1, 60, 3)
+	r.awaitPublished(60)
+	r.stop()
+	there.prefix += ".state"
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: there.topic("order"), Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}})
+	r = there.start() // it notes the new template
+	r.awaitReady()
+	there.says(4, "stop the relay", "replay", "--from", "1h")
+	r.stop()
+	said := make(chan string, 1)
+	go func() { said <- there.says(4, "a relay has started", "replay", "--from", "1h", "--rate", "1") }()
+	testkit.Await(t, "the replay's first event", func() bool { return len(there.read("order")) > 0 })
+	r = there.start()
+	if hint := <-said; !strings.Contains(hint, "anew with --overwrite") || strings.Contains(hint, "--resume") {
+		t.Error(hint)
+	}
+	o.insertMany("order", 61, 3, 3)
+	r.awaitPublished(3)
+	r.stop()
+	if out := there.must("replay", "--from", "1h", "--overwrite"); !strings.Contains(out, "63 events are published again") {
+		t.Error(out)
+	}
+}
