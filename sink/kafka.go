@@ -436,12 +436,19 @@ func (k *Kafka) Status() Status {
 		}
 		s.Holds = append(s.Holds, h)
 	}
+	for i := range s.Holds {
+		h := &s.Holds[i]
+		h.InQuarantine = h.Class == Permanent && h.Topic != "" && k.quarantine.heldTopic(h.Topic)
+	}
 	s.HoldCount = len(s.Holds)
 	if s.HoldCount == 0 && k.records > 0 && time.Since(k.lastAck) > time.Second {
 		s.Unsent = k.unsent()
 	}
 	sort.Slice(s.Holds, func(i, j int) bool {
 		a, b := &s.Holds[i], &s.Holds[j]
+		if a.InQuarantine != b.InQuarantine {
+			return b.InQuarantine
+		}
 		return cmp.Or(
 			cmp.Compare(b.Class, a.Class),
 			a.Since.Compare(b.Since),

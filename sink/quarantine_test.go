@@ -178,6 +178,18 @@ func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 	r.until(t, "the next record set aside", func() bool { return len(q.values()) == 2 })
 }
 
+// TestHoldOfATopicInQuarantine: its hold says that it is only another attempt, and hides no hold for which events wait.
+func TestHoldOfATopicInQuarantine(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil)
+	r.quarantine.begin(Quarantine{Keep: new(kept).keep, Groups: []Group{{Topic: "aside", All: true}}})
+	r.held[&lane{hold: &Hold{Topic: "aside", Class: Permanent}}] = struct{}{}
+	r.held[&lane{hold: &Hold{Topic: "waits", Class: Passing}}] = struct{}{}
+	if h := r.Status().Holds; len(h) != 2 || h[0].Topic != "waits" || h[0].InQuarantine || !h[1].InQuarantine {
+		t.Errorf("holds: %+v", h)
+	}
+}
+
 // TestI2KeyHeldInATopicThatGoesOn: a topic was missing, and an operator has replaced an event that waited for it. So what waits for
 // the end of the release, and what comes later, is held behind that event. Other keys go on.
 func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) {

@@ -144,6 +144,8 @@ type Hold struct {
 	Since     time.Time
 	Attempts  int
 	Poison    *Record // the record in the way without its value, when Class is Poison
+	// InQuarantine says that the topic's events are set aside already. So the hold is that of another attempt, and no other event waits for it.
+	InQuarantine bool
 
 	closedOnce   bool          // the last failure was a closed connection, and Err is that of the one before
 	loggedReason string        // the reason that the log has

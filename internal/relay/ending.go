@@ -106,6 +106,6 @@ func (r *recovery) leaveGaps(ctx context.Context) {
 	}
 	if err := r.gaps.update(ctx); err != nil {
 		r.log.Error("a gap could not be written: the next relay may not know of it", zap.Error(err),
-			zap.String("hint", `"walpost verify" names the events that Kafka lacks, and the command that publishes them`))
+			zap.String("hint", afterRestart))
 	}
 }

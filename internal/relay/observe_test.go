@@ -30,6 +30,7 @@ func TestReadiness(t *testing.T) {
 		"it fills the memory":           {&sink.Hold{Topic: "t", Class: sink.Passing, Reason: sink.NoLeader}, time.Minute, 1, time.Minute, false, "partition_unavailable"},
 		"too few replicas":              {&sink.Hold{Topic: "t", Class: sink.Passing, Reason: "NOT_ENOUGH_REPLICAS"}, time.Minute, 1, time.Minute, false, "partition_unavailable"},
 		"a missing topic":               {&sink.Hold{Topic: "t", Partition: -1, Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}, 0, 1, 0, false, "topic_missing"},
+		"a topic that is tried again":   {&sink.Hold{Topic: "t", Class: sink.Permanent, InQuarantine: true}, time.Second, 1, 0, false, ""},
 		"the start waits for Kafka":     {&sink.Hold{Partition: -1, Class: sink.Passing}, 6 * time.Second, 0, 0, true, "kafka_unreachable"},
 		"the start":                     {&sink.Hold{Partition: -1, Class: sink.Passing}, time.Second, 0, 0, true, "recovering"},
 		"the start waits for a topic":   {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}, 6 * time.Second, 0, 0, true, "recovering"},

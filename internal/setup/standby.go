@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -48,7 +49,7 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 			asked = time.Now()
 			pg.TellWait(ctx, slot.Lagging(ctx, standby))
 		}
-		if !there && !pause(ctx) {
+		if !there && retry.Wait(ctx, 50*time.Millisecond) != nil {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -59,15 +60,6 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 	}()
 	slot.LogRunning(ctx, primary, done)
 	return lsn, err
-}
-
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(50 * time.Millisecond):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // readOnly is the refusal of a standby to make anything but a slot.
