@@ -145,11 +145,11 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	if err != nil {
 		return describe("look for deleted rows of "+def.String(), err)
 	}
-	lacking := int64(0)
+	var lacking, inARow int64
 	for _, h := range holes {
-		lacking += h.Last - h.First + 1
+		lacking, inARow = lacking+h.Last-h.First+1, max(inARow, h.Last-h.First+1)
 	}
-	if usual, err := s.usualHoles(ctx, def, column, first, n.last-first+1); err != nil || lacking <= usual {
+	if most, longest, err := s.usualHoles(ctx, def, column, first, n.last-first+1); err != nil || lacking <= most && inARow <= longest {
 		return err
 	}
 	var list []string
@@ -166,23 +166,37 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	}
 }
 
-// usualSQL gives how many of the numbers before the given one there can be, and are.
-const usualSQL = `select $1::bigint - min(%[1]s), count(*) from %[2]s where %[1]s >= $1::bigint - 1000 and %[1]s < $1::bigint`
+// usualSQL gives the lengths of the holes among the thousand numbers before the given one, the shortest first, and how many numbers that are.
+const usualSQL = `
+select coalesce(array_agg(next - n - 1 order by next - n) filter (where next > n + 1), '{}'), coalesce($1::bigint - min(n), 0) from (
+  select %[1]s::bigint as n, lead(%[1]s::bigint, 1, $1::bigint) over (order by %[1]s) as next
+    from %[2]s where %[1]s >= $1::bigint - 1000 and %[1]s < $1::bigint) pairs`
+
+// usualFrom is how many holes it takes to show that an application rolls inserts back. Fewer may be of crashes, or of an operator.
+const usualFrom = 5
 
 // usualHoles is how many of so many numbers may be lacking from first on, because inserts of this
-// application are rolled back. It looks at the rows before first: all were published, and no deletion
+// application are rolled back, and how many of them in a row. It looks at the rows before first: all were published, and no deletion
 // among them is known.
-func (s *Snapshot) usualHoles(ctx context.Context, def *Definition, column string, first, among int64) (most int64, err error) {
-	var span *int64
-	var there int64
-	if err := s.conn.QueryRow(ctx, fmt.Sprintf(usualSQL, column, def.from()), first).Scan(&span, &there); err != nil {
-		return 0, describe("look for inserts of "+def.String()+" that were rolled back", err)
+func (s *Snapshot) usualHoles(ctx context.Context, def *Definition, column string, first, among int64) (most, longest int64, err error) {
+	var lengths []int64
+	var span, lacking int64
+	if err := s.conn.QueryRow(ctx, fmt.Sprintf(usualSQL, column, def.from()), first).Scan(&lengths, &span); err != nil {
+		return 0, 0, describe("look for inserts of "+def.String()+" that were rolled back", err)
 	}
-	// Where many are lacking, they have another reason, such as cleanup.
-	if span == nil || *span < 100 || there == *span || there < *span*3/4 {
-		return 0, nil
+	if span < 100 || len(lengths) < usualFrom {
+		return 0, 0, nil
 	}
-	return 3 + 3*among*(*span-there) / *span, nil
+	longest = 3 + 3*lengths[len(lengths)/2]
+	for _, n := range lengths {
+		if n <= longest { // a longer one has another reason
+			lacking += n
+		}
+	}
+	if lacking > span/4 { // so many have another reason, such as cleanup
+		return 0, 0, nil
+	}
+	return 3 + 3*among*lacking/span, longest, nil
 }
 
 // firstSQL gives the number from which on none may be lacking: that of the rows which were published

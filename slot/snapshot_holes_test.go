@@ -151,6 +151,8 @@ func TestRollbacksAreUsual(t *testing.T) {
 	}{
 		"as_before": {"n % 20 = 7", ""},
 		"many":      {"n % 20 = 7 or n between 420 and 450", "numbers 407 to 407, 420 to 450"},
+		"one_crash": {"n between 100 and 131 or n between 420 and 440", "numbers 420 to 440"},
+		"in_a_row":  {"n % 20 = 7 or n between 410 and 420", "410 to 420"},
 		"first":     {"n = 450 or n between 460 and 470", "numbers 450 to 450, 460 to 470"},
 	} {
 		exec(t, conn, "create table "+name+"(n int generated always as identity, at timestamptz default now())", "insert into "+name+" select from generate_series(1, 399)", "insert into "+name+" select")

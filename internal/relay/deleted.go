@@ -141,6 +141,8 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		return "", doubt, nil
 	}
 	switch waited, unpublished := droppedTables(gaps); {
+	case len(waited) > 0 && reasonsOf(gaps).published:
+		return missing("an earlier table %s was dropped, and the events of its rows may be missing", strings.Join(waited, ", "))
 	case len(waited) > 0:
 		return missing("what waited in %s when it was dropped is missing", strings.Join(waited, ", "))
 	case len(unpublished) > 0 && !decided(gaps):
@@ -205,7 +207,7 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		}
 		return "", lacking, nil
 	}
-	return "the rows that were published last before the gap are there, and the numbers that a sequence has given to the rows since have no hole but what it skips in a crash or a promotion (up to 32 rows that were deleted right before that would not show)", nil, err
+	return "the rows that were published last before the gap are there, and the numbers that a sequence has given to the rows since have no hole but what it skips in a crash or a promotion (up to 32 rows that were deleted right before that would not show), or short ones where the application has often rolled inserts back before", nil, err
 }
 
 // unconfigured names a table of the gaps that may have rows from since they began, and is not read: another configuration has named it.
