@@ -75,7 +75,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: A failover would lose slot {{ $labels.slot }}, or a standby has an old slot of that name, which holds WAL there.
+          summary: A failover would lose slot {{ $labels.slot }}, or a standby refuses the login, or has an old slot of that name, which holds WAL there.
           description: |
             Run `walpost status`: it names the standby, and what mends it.
 

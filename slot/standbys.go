@@ -2,6 +2,8 @@ package slot
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -20,11 +22,15 @@ type OnStandby struct {
 	HoldsWAL bool
 	// Wanted says that an operator has set the servers up so that a failover keeps the slot.
 	Wanted bool
+	// Refuses says that it runs, and does not let the role in. It may be the primary by now, and nothing would tell.
+	Refuses bool
 }
 
 // Wrong says that there is something to mend. A standby without the slot is right where no operator has
 // set up failover slots.
-func (s *OnStandby) Wrong() bool { return s.Err == nil && s.Text != "" && (s.HoldsWAL || s.Wanted) }
+func (s *OnStandby) Wrong() bool {
+	return s.Refuses || s.Err == nil && s.Text != "" && (s.HoldsWAL || s.Wanted)
+}
 
 // LookAtStandbys looks at the slot on the standbys of the DSN. here is the slot that is read. Where that is one of a
 // standby, another server may have a slot that no relay reads.
@@ -45,6 +51,10 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 		if s.Err == nil {
 			s.Err = s.look(ctx, standby.Config, application, here, drop)
 		}
+		if strings.HasPrefix(pg.SQLState(s.Err), "28") { // invalid authorization
+			s.Refuses, s.Text = true, "it refuses the login, so walpost cannot tell whether it is the primary by now, and has events that are not published: "+pg.Describe(s.Err).Text
+			s.HintText = "let the role in on that server, too (pg_hba.conf, password, certificate); or take it out of --dsn if it never becomes the primary"
+		}
 		wanted = wanted || s.Wanted
 		list = append(list, s)
 	}
@@ -52,6 +62,27 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 		list[i].Wanted = wanted
 	}
 	return list
+}
+
+// OnOlderPrimary is for a slot that the newest primary lacks. It says so where an older primary runs and has the slot; else it is nil.
+// Only an operator knows which of the two the applications use.
+func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application string) *Error {
+	for _, old := range pg.OlderPrimaries(ctx, cfg, application) {
+		conn, err := pg.Connect(ctx, old.Config, application)
+		if err != nil {
+			continue
+		}
+		there, err := Inspect(ctx, conn, name)
+		_ = conn.Close(context.WithoutCancel(ctx))
+		if err == nil && there.Exists {
+			return &Error{
+				Text: fmt.Sprintf("two primaries run: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
+				HintText: "if applications use " + old.Address + ", as when a standby was promoted for a test: stop the newer one, or take it out of --dsn, and start the relay again; nothing is lost. " +
+					"After a failover: stop " + old.Address + `, save the rows that only it has, and run "walpost recover"`,
+			}
+		}
+	}
+	return nil
 }
 
 func (s *OnStandby) look(ctx context.Context, cfg *pgx.ConnConfig, application string, primary *Info, drop string) error {

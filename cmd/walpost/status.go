@@ -131,7 +131,8 @@ type statusView struct {
 	kafkaOnly      checkpoint.KafkaOnlySummary
 	reused         error // a sequence gives the ids of lost events once more
 	standbys       []slot.OnStandby
-	noStandby      *pg.Error // the primary lacks a synchronous standby
+	twoPrimaries   *slot.Error // an older one has the slot
+	noStandby      *pg.Error   // the primary lacks a synchronous standby
 	walInput       guard.Input
 	wal            guard.Verdict
 	live           *liveStatus             // nil: no instance answered
@@ -240,6 +241,8 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	}
 	if s.info.Exists {
 		s.standbys = slot.LookAtStandbys(ctx, cfg, name, s.info)
+	} else {
+		s.twoPrimaries = slot.OnOlderPrimary(ctx, cfg, c.Postgres.Slot, name)
 	}
 	return s, nil
 }
@@ -324,6 +327,9 @@ func (s *statusView) problems() problems {
 	}
 	if s.live != nil && text(s.live.Reason) == "standby_missing" {
 		list = s.live.addTo(list)
+	}
+	if s.twoPrimaries != nil {
+		list = append(list, s.twoPrimaries)
 	}
 	if s.noSource != nil { // the slot may be lost all the same, so the rest is told, too
 		list = append(list, s.noSource)

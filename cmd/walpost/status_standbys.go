@@ -20,7 +20,7 @@ type reportStandby struct {
 
 func newReportStandby(s *slot.OnStandby) reportStandby {
 	r := reportStandby{Address: s.Address, Usable: s.Usable, BehindBytes: s.Behind, Problem: known(s.Text)}
-	if s.Err != nil {
+	if s.Err != nil && !s.Refuses {
 		r.Problem = new("it does not answer: " + pg.Describe(s.Err).Text)
 	}
 	return r
@@ -65,10 +65,10 @@ func standbyProblems(standbys []slot.OnStandby) (list problems) {
 			continue
 		}
 		text := "standby " + s.Address + ": " + s.Text
-		if !s.Usable {
+		if !s.Usable && !s.Refuses {
 			text += "; a failover to it would lose the slot"
 		}
-		list = append(list, &problem{text: text, hint: s.HintText, passes: !s.HoldsWAL})
+		list = append(list, &problem{text: text, hint: s.HintText, passes: !s.HoldsWAL && !s.Refuses})
 	}
 	return list
 }

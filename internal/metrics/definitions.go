@@ -106,7 +106,7 @@ func definitions() []definition {
 		{name: "slot_info", kind: gauge, labels: []string{"database", "plugin", "failover", "synced", "two_phase", "invalidation_reason"}, help: "Always 1; an empty label is one that this server version does not know."},
 		{name: "slot_holder_age_seconds", kind: gauge, help: "Age of the oldest transaction that keeps restart_lsn back."},
 		{name: "other_slots_retained_wal_bytes", kind: gauge, help: "WAL held back by the largest of the other slots."},
-		{name: "standby_slot_problems", kind: gauge, help: "Standbys of the DSN that would lose the slot in a failover, though failover slots are set up, or where a slot that nobody reads holds WAL."},
+		{name: "standby_slot_problems", kind: gauge, help: "Standbys of the DSN that would lose the slot in a failover, though failover slots are set up, where a slot that nobody reads holds WAL, or that refuse the login."},
 		{name: "archiver_failing", kind: gauge, help: "1 when WAL archiving fails, which keeps WAL too."},
 		{name: "publication_ok", kind: gauge, help: "1 when publication and outbox tables are what they were at the start."},
 		{name: "postgres_poll_success", kind: gauge, help: "1 when the last look at PostgreSQL succeeded."},

@@ -126,12 +126,12 @@ func choose(list []found, known Server) (*found, error) {
 // outdated says why a primary cannot be the newest one.
 func outdated(best *Server, list []found, known Server) error {
 	if known.SystemID != "" && best.sameCluster(known.SystemID) && best.Timeline > 0 && best.Timeline < known.Timeline {
-		return stale(best, known.Timeline, "walpost has streamed from")
+		return stale(best, known.Timeline, "walpost has streamed from", "restart walpost")
 	}
 	for i := range list {
 		if s := list[i].server; s != nil && s.InRecovery && s.SystemID != "" && s.SystemID == best.SystemID &&
 			best.Timeline > 0 && s.Timeline > best.Timeline {
-			return stale(best, s.Timeline, "the standby at "+s.Address+" follows")
+			return stale(best, s.Timeline, "the standby at "+s.Address+" follows", "stop that standby, or make it anew from this primary")
 		}
 	}
 	return nil

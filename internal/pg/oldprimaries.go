@@ -37,6 +37,22 @@ func (h *Hosts) Primaries(ctx context.Context) (list []OldPrimary) {
 	return list
 }
 
+// OlderPrimaries are the primaries of a DSN that have a lower timeline than the newest one.
+func OlderPrimaries(ctx context.Context, cfg *pgx.ConnConfig, application string) (list []OldPrimary) {
+	hosts := targets(ctx, cfg)
+	if len(hosts) < 2 {
+		return nil
+	}
+	all := survey(ctx, hosts, application, "", func(s *Server) bool { return !s.InRecovery })
+	newest := newestPrimary(all, Server{})
+	for i := range all {
+		if s := all[i].server; newest != nil && s != nil && !s.InRecovery && s.Timeline > 0 && s.Timeline < newest.server.Timeline && s.sameCluster(newest.server.SystemID) {
+			list = append(list, all[i].asOld())
+		}
+	}
+	return list
+}
+
 func (f *found) asOld() OldPrimary {
 	config := f.target.config.Copy()
 	config.ValidateConnect = nil

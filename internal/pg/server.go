@@ -117,11 +117,12 @@ func ask(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) ([][
 	return results[0].Rows[0], nil
 }
 
-func stale(old *Server, newest int32, why string) error {
+// stale is the error of an old primary. onPurpose is what to do if that is the one in use.
+func stale(old *Server, newest int32, why, onPurpose string) error {
 	return &Error{
 		Err:      ErrStalePrimary,
 		Text:     fmt.Sprintf("the primary at %s is on timeline %d, and %s timeline %d: it is an old primary that came back", old.Address, old.Timeline, why, newest),
-		HintText: "stop it, or let the DSN lead to the newest primary; before you rewind it, save what applications have written there; if an older state was restored on purpose, restart walpost",
+		HintText: "stop it, or let the DSN lead to the newest primary; before you rewind it, save what applications have written there; if an older state was restored on purpose, " + onPurpose,
 	}
 }
 

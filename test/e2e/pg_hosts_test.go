@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 
@@ -207,6 +208,41 @@ func TestOldPrimaryInUse(t *testing.T) {
 	r.awaitReady()
 	r.stop()
 	o.noRepeats("order", 10)
+}
+
+// TestPromotedForATestWithoutTheSlot: the relay ends, and no hint leads it away from the primary that the application uses.
+func TestPromotedForATestWithoutTheSlot(t *testing.T) {
+	t.Parallel()
+	o, old := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	test := standbyOf(t, old, pgserver.StandbyOptions{})
+	must.OK(t, test.Promote(t.Context()))
+	o.insertMany("order", 11, 10, 3)
+	hosts := o.viaHosts(old.Addr(), test.Addr())
+	hosts.start().wantExit(4, "does not exist", "walpost recover")
+	hosts.says(3, "if applications use "+old.Addr(), "status")
+	hosts.says(4, "if applications use "+old.Addr(), "recover", "--offline")
+	must.OK(t, test.Stop(t.Context(), pgserver.Fast))
+	r := hosts.start()
+	r.awaitPublished(10)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 20)
+}
+
+// TestStandbyRefusesTheLogin: after a failover to it the relay would stay with the old primary, and see no event.
+func TestStandbyRefusesTheLogin(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{})
+	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
+	both, there := o.viaHosts(primary.Addr(), standby.Addr()), o.at(standby)
+	r := both.start("--poll-interval", "1s")
+	r.awaitReady()
+	must.OK(t, os.WriteFile(query[string](there, `show hba_file`), []byte("local all all trust\nhost all all all reject\n"), 0o600))
+	there.exec(`select pg_reload_conf()`)
+	r.awaitSaid("it refuses the login")
+	both.says(3, "pg_hba.conf", "status")
+	r.stop()
 }
 
 // TestI9SlotLeftOver: a switchover to a standby with wal_level = replica, and back. The first server still has its slot, and PostgreSQL 15
