@@ -99,7 +99,7 @@ Only a row that was too large (row_too_large) cannot be taken back.`
 	replace.Flags().StringVar(&f.payload, "payload", "", "file with the payload of one event")
 	replace.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
 	replace.Flags().StringVar(&f.ofType, "aggregate-type", "", "only events whose header aggregate_type says this")
-	replace.Flags().BoolVar(&f.overwrite, "overwrite", false, "move events to a compacted topic, where an old event becomes the last of its key")
+	replace.Flags().BoolVar(&f.overwrite, "overwrite", false, "move events to a compacted topic, or to another key there, where an old event becomes the last of its key")
 	replace.Long = `replace publishes events that are refused in another form. What is not replaced stays, also
 the headers. Of a row that made no event, the rest is made of the row, as the configuration
 says. Where that fails and you give topic, key and payload, the event has no other header than its id.

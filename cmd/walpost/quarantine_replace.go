@@ -27,9 +27,10 @@ type replacing struct {
 	payload    []byte
 	remaking   *wire.Remaking // for rows that have made no event; nil: none has come yet
 	// For the plan:
-	bare  bool // an event is made of the flags alone
-	moved bool // an event leaves its topic or its key
-	joins bool // an event comes to a topic whose events have not waited for it
+	bare    bool   // an event is made of the flags alone
+	moved   bool   // an event leaves its topic or its key
+	joins   bool   // an event comes to a topic whose events have not waited for it
+	rekeyed string // the topic in which an event comes to another key
 }
 
 func (r *quarantineRun) replace(ctx context.Context) error {
@@ -102,7 +103,11 @@ func (f *replacing) read() (err error) {
 // replace goes on.
 func (f *replacing) refuseTopic(ctx context.Context) error {
 	r := f.run
-	if f.topic == nil || len(r.cfg.Kafka.Brokers) == 0 {
+	name := f.rekeyed
+	if f.topic != nil {
+		name = *f.topic
+	}
+	if name == "" || len(r.cfg.Kafka.Brokers) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -110,18 +115,18 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 	var topics map[string]sink.TopicInfo
 	k, err := r.app.commandSink(r.cfg, "replace", nil)
 	if err == nil {
-		topics, err = k.DescribeTopics(ctx, []string{*f.topic})
+		topics, err = k.DescribeTopics(ctx, []string{name})
 	}
 	if err != nil {
-		r.app.warn("Kafka does not tell whether topic "+*f.topic+" exists: "+err.Error(), "")
+		r.app.warn("Kafka does not tell whether topic "+name+" exists: "+err.Error(), "")
 		return nil
 	}
-	switch t := topics[*f.topic]; {
-	case !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
-		return cli.UsageError("--to-topic: topic "+*f.topic+" does not exist", "correct the name, or create the topic first")
-	case t.Compacted && !t.Empty && f.joins && !r.flags.overwrite:
+	switch t := topics[name]; {
+	case f.topic != nil && !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
+		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
+	case t.Compacted && !t.Empty && (f.joins || f.rekeyed != "") && !r.flags.overwrite:
 		return &cli.Exit{
-			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", *f.topic),
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
 			HintText: `add --overwrite if none is there, or if that is meant; else give the event up with "walpost quarantine discard"`,
 		}
 	}
@@ -253,6 +258,9 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 		one.Value = f.payload
 	}
 	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
+	if one.Topic == q.Topic && !bytes.Equal(one.Key, q.Key) && len(q.Key) > 0 {
+		f.rekeyed = one.Topic
+	}
 	f.joins = f.joins || one.Topic != q.Topic
 	return one, nil
 }

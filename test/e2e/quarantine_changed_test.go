@@ -179,6 +179,19 @@ func TestI2TemplateTakenBack(t *testing.T) {
 	}
 }
 
+// TestI2AnotherKeyInACompactedTopic: the old event would take the place of the newest one of that key.
+func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	r := o.publishTen()
+	alterTopic(t, o.brokers, o.topic("order"), "cleanup.policy", "compact")
+	o.insertLarge("order", "large", 11, 2<<20)
+	o.awaitQuarantined("refused", 1)
+	number := query[string](o, `select coalesce(number, id)::text from walpost.quarantine where slot = $1`, o.slot)
+	o.says(4, "--overwrite", "quarantine", "replace", number, "--key", "1", "--reason", "the wrong key")
+	r.stop()
+}
+
 // TestI2TemplateTakenBackNotAllowed: the wrong template has made one topic for two types, and topics.allow lacks it.
 func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
 	t.Parallel()
