@@ -95,6 +95,8 @@ type Gap struct {
 	// Lost are partitions that have lost what they had, with the offsets at which what they have
 	// since begins. NoteGap adds them to those of an open gap, and a successor reads from there.
 	Lost map[Partition]int64
+	// Losses is how many of these were added up to when the gap was read. A partition can be among them twice.
+	Losses int
 }
 
 // Wanted says which rows an operator wants to be published for a gap. Zero: those that nothing tells
@@ -319,7 +321,7 @@ const (
 
 // noteGap keeps one row for a gap that is found again and again: from the same
 // position, for the same reason, as long as it is open. It has the outbox tables that
-// exist, and those that were published when the relay last looked. After a dump all tables have
+// exist, and those that were published when the relay last looked; for what Kafka has lost, all that there ever were. After a dump all tables have
 // other OIDs: they are kept with the OID 00. A table that is not configured is noted once: an
 // operator may have said that it is no outbox. A gap that is of its tables alone is not the same as
 // one of other tables, or of all. See Gap.Same.
@@ -346,7 +348,7 @@ select $1, $2::pg_lsn, nullif($3::pg_lsn, '0/0'), $4, $5,
        case when $10 then ` + partitionsOf("select split_part(t, ' ', 1)::oid from unnest($8::text[]) t") + ` else e.parts end,
        coalesce(e.dropped, false),
        $8::text[] || array(select ` + entryOfGap + ` from walpost.checkpoint, unnest(checkpoint.tables) t
-              where slot = $1 and not $10 and t <> all ($8::text[]) and ` + concernsGap + `),
+              where slot = $1 and not $10 and t <> all ($8::text[]) and ($4 in ('kafka_lost', 'another_kafka') or ` + concernsGap + `)),
        coalesce(nullif($9, '')::jsonb, (select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(older_offset, log_offset))) from walpost.checkpoint_offset where slot = $1 and $4 <> 'kafka_lost'))
   from (select) one left join evidence e on true
  where not $7 and not exists (select from known)
@@ -405,10 +407,6 @@ update walpost.gap set requested_at = now() where slot = $1 and closed_at is nul
 const refillFailed = `
 update walpost.gap set requested_at = null, problem = $2 where slot = $1 and id = any ($3::bigint[]) and closed_at is null and requested_at is not null`
 
-const refilled = `
-update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = $2, to_lsn = $4::pg_lsn
- where slot = $1 and closed_at is null and requested_at is not null and id = any ($3::bigint[])`
-
 const closeGap = `
 update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = $3
  where slot = $1 and id = $2 and closed_at is null`
@@ -447,18 +445,6 @@ func (s *Store) Gaps(ctx context.Context) (gaps []Gap, err error) {
 }
 
 func idsOf(gaps []Gap) []int64 { return column(gaps, func(g *Gap) int64 { return g.ID }) }
-
-// Refilled closes gaps: what was missing is published. They must have been requested.
-func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
-	var end pglogrepl.LSN
-	for _, g := range gaps {
-		end = max(end, g.To)
-	}
-	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
-		_, err := run(ctx, conn, refilled, s.slot, because, idsOf(gaps), end.String())
-		return err
-	})
-}
 
 // Refillable says whether the gap needs no operator: it is known which rows may be
 // missing, and that no operator meant to pass them over, as one does who advances a slot.
@@ -596,7 +582,9 @@ func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
 		if err = g.takeEntries(); err != nil {
 			return g, err
 		}
-		g.Polled = IsCursor(g.Slot)
+		if g.Polled = IsCursor(g.Slot); g.Reason == KafkaLost {
+			g.Losses = len(offsets)
+		}
 		g.Offsets = make(map[Partition]int64, len(offsets))
 		for _, o := range offsets {
 			g.Offsets[o.Partition] = o.Offset

@@ -510,6 +510,33 @@ func TestI9ClosedWhereRead(t *testing.T) {
 	}
 }
 
+// TestI9LostDuringTheRefill: another topic loses records, or the same one again, and a recover that waits requests the gap once more.
+// The refill that is under way has not published them.
+func TestI9LostDuringTheRefill(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	s, conn := newStore(t, dsn, "orders"), testkit.Connect(t, dsn)
+	claim(t, s, "first")
+	lose := func(topic string) []checkpoint.Gap {
+		must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{To: 0x200, Reason: checkpoint.KafkaLost, Lost: map[checkpoint.Partition]int64{{Topic: topic}: 0}}))
+		_, err := checkpoint.RequestRefill(t.Context(), conn, "orders", gaps(t, s), checkpoint.Wanted{})
+		must.OK(t, err)
+		return gaps(t, s)
+	}
+	read := lose("a")
+	for _, topic := range []string{"b", "a"} {
+		grown := lose(topic)
+		must.OK(t, s.Refilled(t.Context(), read, "filled"))
+		if read = grown; len(gaps(t, s)) != 1 {
+			t.Fatalf("closed, though %s has lost records since", topic)
+		}
+	}
+	must.OK(t, s.Refilled(t.Context(), read, "filled"))
+	if open := gaps(t, s); len(open) > 0 {
+		t.Errorf("open: %+v", open)
+	}
+}
+
 // TestLeftOut: the rows of the stream lack a column that the table had when they were written.
 func TestLeftOut(t *testing.T) {
 	t.Parallel()

@@ -62,7 +62,8 @@ gap stays until you give it up.
 Where a table was written anew, or came from a dump, nothing may tell which rows were
 published long ago, and Kafka may not have their records any more. Then nothing is sent
 again before you say from when on rows are wanted: --from takes a time as
-2026-12-02T14:00, in UTC where it has no zone, or how long ago: 90m; or "all".
+2026-12-02T14:00, in UTC where it has no zone, or how long ago: 90m; or "all". Older rows
+are given up. So a time is refused where walpost can tell which rows are missing.
 
 --give-up closes a gap without publishing anything, and keeps the reason. Where several are
 open, --gap says which: each may have other events. Without --give-up, recover fills all
@@ -99,7 +100,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		if err != nil {
 			return cli.UsageError("--from: "+err.Error(), `write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m; or "all"`)
 		}
-		wanted.From = from
+		if wanted.From = from; from.After(time.Now()) {
+			return cli.UsageError("--from: "+from.UTC().Format(time.RFC3339)+" has not come yet, so nothing would be published", "a time without a zone is in UTC: add the zone, or say how long ago: 90m")
+		}
 	}
 	cfg, err := a.load(cmd, config.NeedPostgres)
 	if err != nil {
@@ -140,6 +143,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		return err
 	}
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
+		if two := slot.OnOlderPrimary(ctx, given, cfg.Postgres.Slot, name); two != nil {
+			return &cli.Exit{Code: cli.Decision, Err: two}
+		}
 		if err := a.forgottenSource(ctx, r.books, cfg); err != nil {
 			return err
 		}
@@ -165,6 +171,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	if f.giveUp == "" {
+		if err := r.refuseFrom(); err != nil {
+			return err
+		}
 		r.warnOfCapacity(ctx)
 	}
 	switch {

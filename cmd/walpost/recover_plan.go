@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -59,7 +60,29 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 			rows[len(rows)-1] += fmt.Sprintf(", and of %s in %s, which had its name", written, was)
 		}
 	}
-	return append(steps, publishing(rows)...)
+	steps = append(steps, publishing(rows)...)
+	for _, g := range here {
+		switch from := g.Wanted.From; {
+		case !r.wanted.From.IsZero():
+			return append(steps, "but give up the rows from before "+r.wanted.From.UTC().Format(time.RFC3339)+", as --from says")
+		case !from.IsZero() && !r.wanted.All:
+			steps = append(steps, fmt.Sprintf("but for gap %d, give up the rows from before %s, as an earlier --from has said; --from all takes that back", g.ID, from.UTC().Format(time.RFC3339)))
+		}
+	}
+	return steps
+}
+
+// refuseFrom refuses a time where it would give up rows that are known as never published.
+func (r *recovering) refuseFrom() error {
+	tells := func(g checkpoint.Gap) bool {
+		asked := g.Wanted != checkpoint.Wanted{} || strings.Contains(g.Problem, "--from TIME")
+		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
+	}
+	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {
+		return nil
+	}
+	return cli.UsageError("--from would give up older events that were never published",
+		`run "walpost recover" without it: that publishes what Kafka lacks, and asks for --from where nothing tells which rows were published. "walpost recover --give-up REASON" publishes nothing`)
 }
 
 // renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.

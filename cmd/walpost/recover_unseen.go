@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
@@ -29,14 +30,12 @@ func (r *recovering) unseen(ctx context.Context) error {
 	if left == nil {
 		return nil
 	}
-	had := make(map[sink.Partition]int64)
-	for p, offset := range left.Offsets {
-		if offset > 0 {
-			had[sink.Partition(p)] = offset
-		}
-	}
+	had := hadRecords(left)
 	if len(had) == 0 {
 		return nil
+	}
+	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.books, r.cfg.Postgres.Slot); len(deleted) > 0 {
+		return &cli.Exit{Code: cli.Findings, Err: deletedProblems(deleted)}
 	}
 	if len(r.cfg.Kafka.Brokers) == 0 {
 		cli.PrintNote(r.app.stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
@@ -63,6 +62,47 @@ func (r *recovering) unseen(ctx context.Context) error {
 		return &cli.Exit{
 			Code: cli.Findings, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet", short.Topic, short.Number),
 			HintText: `run this again in a minute; if it says the same, start or restart "walpost run" first, and check that kafka.brokers here names the relay's cluster`,
+		}
+	}
+	return nil
+}
+
+// hadRecords are the partitions that had records, with the offsets up to which they had.
+func hadRecords(left *checkpoint.Checkpoint) map[sink.Partition]int64 {
+	had := make(map[sink.Partition]int64)
+	for p, offset := range left.Offsets {
+		if offset > 0 {
+			had[sink.Partition(p)] = offset
+		}
+	}
+	return had
+}
+
+// unnoted refuses a replay into a partition that has lost records while no relay runs. Only its end tells the next relay of
+// the loss, and the replay would move that.
+func (r *replaying) unnoted(ctx context.Context) error {
+	if r.left == nil || r.before != nil || len(r.plan.gaps) > 0 {
+		return nil
+	}
+	had := hadRecords(r.left)
+	maps.DeleteFunc(had, func(p sink.Partition, _ int64) bool { return r.plan.Topics[p.Topic] == 0 })
+	if len(had) == 0 {
+		return nil
+	}
+	if runs, err := r.relayRuns(ctx); err != nil || runs {
+		return err
+	}
+	kafka, err := r.app.kafkaToAsk(r.cfg)
+	if err != nil {
+		return err
+	}
+	defer kafka.CloseIdle()
+	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	defer cancel()
+	if short, _ := kafka.Lacks(ctx, had); short != nil { // the replay itself says what does not answer
+		return &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", short.Topic, short.Number),
+			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,
 		}
 	}
 	return nil

@@ -212,6 +212,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	}
 	refused := r.refused()
 	if refused == nil {
+		refused = r.unnoted(ctx)
+	}
+	if refused == nil {
 		refused = r.alone(ctx, r.before != nil)
 	}
 	if f.plan {

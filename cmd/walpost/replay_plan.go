@@ -343,7 +343,7 @@ func (r *replaying) steps() []string {
 		if unseen := p.gaps[i].Unseen(); unseen != "" {
 			steps = append(steps, fmt.Sprintf("gap %d may have events that this does not publish: %s", p.gaps[i].ID, unseen))
 		}
-		if p.gaps[i].Polled {
+		if p.gaps[i].Polled || p.gaps[i].NeedsReplay() {
 			continue // "walpost recover" publishes nothing there
 		}
 		steps = append(steps, fmt.Sprintf("gap %d is open, and \"walpost recover\" has yet to publish what is missing: run that first, for it does not count what is published here, and would send it again", p.gaps[i].ID))
@@ -406,18 +406,24 @@ func (r *replaying) relayWrites(topic string) bool {
 	return r.left != nil && slices.ContainsFunc(slices.Collect(maps.Keys(r.left.Offsets)), func(p checkpoint.Partition) bool { return p.Topic == topic })
 }
 
+// relayRuns says whether a relay is connected, or has the cursor.
+func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
+	users, err := slot.Users(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
+	if err != nil {
+		return false, setupExit(err)
+	}
+	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error has come where the published events are counted
+	return len(users) > 0 || cursor != nil && cursor.Held, nil
+}
+
 // alone refuses to fill a compacted topic beside a relay: an old event would take the place of a new one. begun says that
 // events of this run are in Kafka.
 func (r *replaying) alone(ctx context.Context, begun bool) error {
 	if r.sel.Fills == "" || r.flags.overwrite {
 		return nil
 	}
-	users, err := slot.Users(ctx, r.conn, r.cfg.Postgres.Slot) // a relay that decodes on a standby is connected here, too
-	if err != nil {
-		return setupExit(err)
-	}
-	if cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot); len(users) == 0 && (cursor == nil || !cursor.Held) {
-		return nil
+	if runs, err := r.relayRuns(ctx); err != nil || !runs {
+		return err
 	}
 	if begun {
 		return &cli.Exit{

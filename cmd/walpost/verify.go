@@ -273,7 +273,7 @@ func verifyExit(err error, conn *pgx.Conn) error {
 
 // refilled says that "walpost recover" publishes what is missing, before anything else does.
 func refilled(gaps []checkpoint.Gap) bool {
-	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary })
+	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary && !g.NeedsReplay() })
 }
 
 // mendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
@@ -308,7 +308,7 @@ func pendingMend(polls bool, broken error) string {
 
 func mendGap(g checkpoint.Gap) string {
 	switch {
-	case g.Reason == checkpoint.OldPrimary, g.Unseen() != "":
+	case g.Reason == checkpoint.OldPrimary, g.Unseen() != "", g.NeedsReplay():
 		return g.Hint()
 	case g.Polled:
 		return fmt.Sprintf("verify cannot tell whether rows that are older than what their topics keep were ever published: publish those of the gap with walpost replay --from TIME; "+

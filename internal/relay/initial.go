@@ -231,6 +231,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 				p.status.ignore("not_insert")
 				return nil
 			}
+			delete(p.withoutRows, p.record.Topic)
 			give, aside, err = p.decided(waiting, &change, placed, give, aside)
 			if err != nil || give == nil || p.onlyTopics != nil && !p.onlyTopics[p.record.Topic] {
 				return err

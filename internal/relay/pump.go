@@ -60,6 +60,7 @@ type pump struct {
 	saidUnasked    bool            // it was said that logical messages are left out
 	ownNames       bool            // partitions of an outbox table are published under their own names
 	onlyTopics     map[string]bool // topics to which rows are published that come before the stream; nil: all
+	withoutRows    map[string]bool // those of onlyTopics to which no row has belonged so far
 	onlyTables     map[string]bool // tables of which they are, by their names; nil: all
 }
 

@@ -107,7 +107,8 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 		return nil
 	}
 	r.pump.onlyTopics, r.pump.onlyTables = only, tablesOfAnyAge(gaps)
-	defer func() { r.pump.onlyTopics, r.pump.onlyTables = nil, nil }()
+	r.pump.withoutRows = maps.Clone(only)
+	defer func() { r.pump.onlyTopics, r.pump.onlyTables, r.pump.withoutRows = nil, nil, nil }()
 	newest, history := r.pump.newest, r.status.history()
 	goesOn := !r.recovery.mustRecover() && !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.Reason != checkpoint.PublicationChanged })
 	r.resetPositions()
@@ -186,12 +187,29 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 		return err
 	}
 	found := fmt.Sprintf("%d events are published from the table, of %d that it has", published, n)
+	if from := gaps[0].Wanted.From; !from.IsZero() {
+		found += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+	} else if doubt == nil {
+		doubt = noRowsFor(r.pump.withoutRows)
+	}
 	if doubt != nil {
 		r.log.Warn("gap refilled in part", zap.Int("rows", n), zap.Uint64("published", published), zap.String("missing", doubt.Text))
 		return r.refillFailed(intake, gaps, &slot.Error{Text: found + "; " + doubt.Text, HintText: doubt.HintText})
 	}
 	r.log.Info("gap refilled", zap.Int("rows", n), zap.Uint64("published", published), zap.String("complete", proof))
 	return r.refilled(intake, gaps, rows, found+": those that were missing, and later ones of their aggregates; "+proof)
+}
+
+// noRowsFor is the doubt about topics that have lost records, and to which no row belongs; nil: there are none.
+func noRowsFor(topics map[string]bool) *slot.Error {
+	if len(topics) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(topics))
+	return &slot.Error{
+		Text:     checkpoint.NoRows + strings.Join(names[:min(len(names), topicsNamed)], ", ") + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
+		HintText: `"walpost verify --settle 0s" names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: "walpost recover --give-up REASON"`,
+	}
 }
 
 // sinceLastLook comes before a refill writes the checkpoint. Until a session has compared the publication with it, only the

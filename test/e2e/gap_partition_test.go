@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // partitioned is an outbox with two partitions, and a relay that has published ten events of each:
@@ -114,12 +113,7 @@ func TestCleanupDropsPartition(t *testing.T) {
 	})
 	r.stop()
 	before := o.read("order")
-	testkit.DeleteTopic(t, o.brokers, o.topic("order"))
-	o.createTopic("order")
-	testkit.Await(t, "the end of the old records", func() bool {
-		have, err := topic.Count(t.Context(), o.brokers, o.topic("order"))
-		return err == nil && have == 0
-	})
+	o.makeAnew("order")
 	o.produce(before[0].Partition, &before[0])
 	r = o.start()
 	o.wantGap(r, "kafka_lost")

@@ -311,12 +311,7 @@ func TestI9TopicMadeAnew(t *testing.T) {
 				r.awaitReady()
 			}
 			before := o.read("order")
-			testkit.DeleteTopic(t, o.brokers, o.topic("order"))
-			o.createTopic("order")
-			testkit.Await(t, "the end of the old records", func() bool {
-				have, err := topic.Count(t.Context(), o.brokers, o.topic("order"))
-				return err == nil && have == 0
-			})
+			o.makeAnew("order")
 			for i := range before {
 				if string(before[i].Key) == "0" {
 					o.produce(before[i].Partition, &before[i])

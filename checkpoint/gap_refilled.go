@@ -1,0 +1,35 @@
+package checkpoint
+
+import (
+	"context"
+	"strings"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+)
+
+// refilled leaves a gap open to which a loss was added since the refill read it. That an operator has
+// requested it again says nothing: the refill has chosen its topics before.
+const refilled = `
+update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = $2, to_lsn = $4::pg_lsn
+  from unnest($3::bigint[], $5::integer[]) as read (id, losses)
+ where slot = $1 and closed_at is null and requested_at is not null and g.id = read.id
+   and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)`
+
+// Refilled closes gaps: what was missing is published. They must have been requested.
+func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
+	var end pglogrepl.LSN
+	for _, g := range gaps {
+		end = max(end, g.To)
+	}
+	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
+		_, err := run(ctx, conn, refilled, s.slot, because, idsOf(gaps), end.String(), column(gaps, func(g *Gap) int { return g.Losses }))
+		return err
+	})
+}
+
+// NoRows begins the part of Problem that names lost topics to which no row belongs any more.
+const NoRows = "no row belongs to "
+
+// NeedsReplay says that another refill would publish nothing: the events belong to other topics now.
+func (g Gap) NeedsReplay() bool { return strings.Contains(g.Problem, NoRows) }
