@@ -276,12 +276,18 @@ func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
 
 // behindSQL keeps the order of a key where its topic takes records again, and the key
 // has one that is refused. It looks at the oldest events of the topic.
+//
+// It has no join. The server's statistics of this table are often far off, and it then read the table once for each event.
 const behindSQL = `
-with oldest as (select id, key from walpost.quarantine where slot = $1 and topic = $3 and state = 'topic' order by id limit $4)
-update walpost.quarantine q set state = 'behind', retry_at = null from oldest o
- where q.id = o.id and q.state = 'topic' and exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $2)
-   and exists (select from walpost.quarantine f where f.slot = $1 and f.topic = $3 and f.` + keyedStates + `
-                  and coalesce(sha256(f.key), '') = coalesce(sha256(o.key), '') and f.id < o.id)`
+with oldest as materialized (select id, key from walpost.quarantine where slot = $1 and topic = $3 and state = 'topic' order by id limit $4),
+judged as (
+  select id, waits, bool_or(not waits) over (partition by coalesce(sha256(key), '') order by id) as behind from (
+    select id, key, true as waits from oldest
+    union all
+    select id, key, false from walpost.quarantine where slot = $1 and topic = $3 and ` + keyedStates + ` and id < (select max(id) from oldest)) together)
+update walpost.quarantine set state = 'behind', retry_at = null
+ where id = any (array(select id from judged where waits and behind)) and state = 'topic'
+   and exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $2)`
 
 const heldKeysSQL = `select distinct topic, case when length(key) > 64 then sha256(key) else key end, false from walpost.quarantine where slot = $1 and topic = $2 and ` + keyedStates
 
