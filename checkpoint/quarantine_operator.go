@@ -235,14 +235,10 @@ again as (
   returning coalesce(number, id) as number)
 select number from back union all select number from again`
 
-// CountDiscarded counts the events that Retry takes back.
-func CountDiscarded(ctx context.Context, db Executor, slot string, s Selection) (n int64, err error) {
-	rows, err := db.Query(ctx, `select count(*) from walpost.quarantine where `+discarded, s.args(slot)...)
-	if err != nil {
-		return 0, noStore(err)
-	}
-	n, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int64])
-	return n, noStore(err)
+// CountDiscarded counts the events that Retry takes back, and names their topics.
+func CountDiscarded(ctx context.Context, conn *pgx.Conn, slot string, s Selection) (n int64, topics []string, err error) {
+	err = conn.QueryRow(ctx, `select count(*), array_agg(distinct topic) filter (where topic <> '') from walpost.quarantine where `+discarded, s.args(slot)...).Scan(&n, &topics)
+	return n, topics, noStore(err)
 }
 
 // Retry lets the relay try the selected events again, and what is held behind them. So it does

@@ -82,6 +82,7 @@ with the time at which it was discarded.`
 	some(retry)
 	acts(retry)
 	retry.Flags().BoolVar(&f.all, "all", false, "all events")
+	retry.Flags().BoolVar(&f.overwrite, "overwrite", false, "take a discarded event back in a compacted topic, where it becomes the last of its key")
 	discard := sub("discard ID...", "Never publish an event, and let the others of its aggregate go on", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, (*quarantineRun).discard)
 	some(discard)
 	acts(discard)

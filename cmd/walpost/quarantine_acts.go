@@ -56,9 +56,14 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	late, err := checkpoint.CountDiscarded(ctx, r.conn, r.slot, r.sel)
+	late, topics, err := checkpoint.CountDiscarded(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
 		return err
+	}
+	for name, t := range r.describeTopics(ctx, topics...) {
+		if t.Compacted && !t.Empty && !r.flags.overwrite {
+			return wouldOverwrite(name, "leave it discarded")
+		}
 	}
 	if late > 0 {
 		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), checkpoint.LateHeader))

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -107,30 +108,44 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 	if f.topic != nil {
 		name = *f.topic
 	}
-	if name == "" || len(r.cfg.Kafka.Brokers) == 0 {
+	if name == "" {
+		return nil
+	}
+	topics := r.describeTopics(ctx, name)
+	switch t := topics[name]; {
+	case topics == nil:
+	case f.topic != nil && !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
+		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
+	case t.Compacted && !t.Empty && (f.joins || f.rekeyed != "") && !r.flags.overwrite:
+		return wouldOverwrite(name, `give the event up with "walpost quarantine discard"`)
+	}
+	return nil
+}
+
+// describeTopics is nil where Kafka does not answer, or is not configured.
+func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
+	if len(names) == 0 || len(r.cfg.Kafka.Brokers) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	var topics map[string]sink.TopicInfo
-	k, err := r.app.commandSink(r.cfg, "replace", nil)
+	k, err := r.app.commandSink(r.cfg, r.cmd.Name(), nil)
 	if err == nil {
-		topics, err = k.DescribeTopics(ctx, []string{name})
+		topics, err = k.DescribeTopics(ctx, names)
 	}
 	if err != nil {
-		r.app.warn("Kafka does not tell whether topic "+name+" exists: "+err.Error(), "")
+		r.app.warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
 		return nil
 	}
-	switch t := topics[name]; {
-	case f.topic != nil && !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
-		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
-	case t.Compacted && !t.Empty && (f.joins || f.rekeyed != "") && !r.flags.overwrite:
-		return &cli.Exit{
-			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
-			HintText: `add --overwrite if none is there, or if that is meant; else give the event up with "walpost quarantine discard"`,
-		}
+	return topics
+}
+
+// wouldOverwrite refuses to publish an old event to a compacted topic. instead is the other way.
+func wouldOverwrite(topic, instead string) error {
+	return &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", topic),
+		HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
 	}
-	return nil
 }
 
 // looksCutOff is only a reason to warn: a payload may be any bytes.

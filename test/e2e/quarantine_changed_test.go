@@ -179,7 +179,7 @@ func TestI2TemplateTakenBack(t *testing.T) {
 	}
 }
 
-// TestI2AnotherKeyInACompactedTopic: the old event would take the place of the newest one of that key.
+// TestI2AnotherKeyInACompactedTopic: the old event would take the place of the newest one of that key. So would one that is taken back.
 func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
@@ -189,6 +189,9 @@ func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
 	o.awaitQuarantined("refused", 1)
 	number := query[string](o, `select coalesce(number, id)::text from walpost.quarantine where slot = $1`, o.slot)
 	o.says(4, "--overwrite", "quarantine", "replace", number, "--key", "1", "--reason", "the wrong key")
+	o.must("quarantine", "discard", number, "--reason", "too large")
+	o.says(4, "--overwrite", "quarantine", "retry", number)
+	o.says(0, "had been discarded", "quarantine", "retry", number, "--overwrite", "--plan")
 	r.stop()
 }
 
