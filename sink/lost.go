@@ -109,17 +109,22 @@ func (k *Kafka) watchEnds(ctx context.Context) error {
 			k.transport.CloseIdleConnections() // one may lead to where the record was written, and should not have been
 			k.lookWritten(ctx, nil)
 		case <-regular.C:
-			had := make(map[Partition]int64)
-			k.mu.Lock()
-			for p, end := range k.registered { // in no order: of many, others each time
-				if end > 0 && len(had) < endsAtOnce {
-					had[p] = end
-				}
-			}
-			k.mu.Unlock()
-			k.lookWritten(ctx, k.compare(ctx, withFirst(had)))
+			k.LookAtEnds(ctx)
 		}
 	}
+}
+
+// LookAtEnds looks once whether the partitions still have what they have acknowledged. Lost gives what it finds.
+func (k *Kafka) LookAtEnds(ctx context.Context) {
+	had := make(map[Partition]int64)
+	k.mu.Lock()
+	for p, end := range k.registered { // in no order: of many, others each time
+		if end > 0 && len(had) < endsAtOnce {
+			had[p] = end
+		}
+	}
+	k.mu.Unlock()
+	k.lookWritten(ctx, k.compare(ctx, withFirst(had)))
 }
 
 // withFirst adds the first partition of each topic. It tells a topic that was made again with fewer partitions from a deleted one.

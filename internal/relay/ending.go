@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -78,10 +79,14 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 }
 
 // lookLast looks at the publication once more. The next relay takes what was made after the last look for something
-// that this one has not passed over.
+// that this one has not passed over. It also looks at Kafka: only this relay knows its last batches, and where others write
+// to a topic that was made again, nothing else tells of the loss.
 func (r *recovery) lookLast(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
+	var kafka sync.WaitGroup
+	defer kafka.Wait()
+	kafka.Go(func() { r.sink.LookAtEnds(ctx) })
 	if err := r.monitor.LookBehind(ctx, r.tracker.Mark()); err != nil {
 		r.log.Debug("the publication was not looked at", zap.Error(err))
 	}

@@ -56,6 +56,7 @@ type recoverer interface {
 	ReplayOver(commit uint64)
 	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)
 	Compared()
+	LookAtEnds(context.Context)
 	FindLost(context.Context) bool
 	Lost() map[sink.Partition]int64
 	ClusterID(context.Context) (string, error)

@@ -179,6 +179,8 @@ func (l *left) Foreign() []sink.Partition {
 	return foreign
 }
 
+func (*left) LookAtEnds(context.Context) {}
+
 // FindLost takes as long as the caller waits, as with a partition that has no leader.
 func (l *left) FindLost(ctx context.Context) bool {
 	l.mu.Lock()

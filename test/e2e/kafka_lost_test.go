@@ -95,3 +95,17 @@ func TestI9FromGivesUpNothingUnsaid(t *testing.T) {
 	o.says(0, "as an earlier --from has said", "recover", "--plan")
 	o.says(0, "older rows are left out", "recover", "--offline")
 }
+
+// TestI9SharedTopicMadeAnewBeforeTheStop: another producer has filled the new topic beyond the old end. The next relay could not tell.
+func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	r := o.publishTen()
+	before := o.read("order")
+	o.makeAnew("order")
+	for _, was := range append(before, before...) {
+		o.produce(was.Partition, &topic.Record{Topic: was.Topic, Key: []byte("another"), Value: []byte("{}"), Time: was.Time})
+	}
+	r.stop()
+	o.says(3, "Kafka has lost records", "status")
+}
