@@ -105,7 +105,7 @@ select before + 1, n - 1 from (
 func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, all bool) error {
 	n, ok := s.numbers[def.OID]
 	none := &Error{
-		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server has begun to count anew, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
+		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server's count of deleted rows does not tell, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
 		HintText: `compare with what the application knows, then "walpost recover --give-up REASON"`,
 	}
 	if !ok {

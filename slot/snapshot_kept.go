@@ -30,6 +30,9 @@ type Kept struct {
 	// Emptied says that one of several tables may have been truncated. What is found of the others proves nothing
 	// of it.
 	Emptied bool
+	// Reloaded says that a table may have been truncated, and has no row under its transaction id of before. Old rows
+	// in it prove nothing: they may have been written again, without the newer ones.
+	Reloaded bool
 }
 
 // olderSQL looks for a row from before WrittenSince.
@@ -141,6 +144,7 @@ func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, s
 	}
 	if err == nil && !def.Partitioned {
 		err = s.conn.QueryRow(ctx, wholeSQL, int64(def.OID)).Scan(&k.Whole)
+		k.Reloaded = !k.Whole && !k.All
 	}
 	if err != nil {
 		return k, describe("look for deleted rows of "+def.String(), err)

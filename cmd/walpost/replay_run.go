@@ -93,6 +93,9 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	}
 	if first := cli.Hint(err); first != "" {
 		hint = first + "; then " + hint
+		if resumable {
+			hint += "; what it has published in its last seconds comes once more"
+		}
 	}
 	return "", &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
 }

@@ -126,7 +126,7 @@ func choose(list []found, known Server) (*found, error) {
 // outdated says why a primary cannot be the newest one.
 func outdated(best *Server, list []found, known Server) error {
 	if known.SystemID != "" && best.sameCluster(known.SystemID) && best.Timeline > 0 && best.Timeline < known.Timeline {
-		return stale(best, known.Timeline, "walpost has streamed from", "restart walpost")
+		return stale(best, known.Timeline, "walpost has streamed from", `restart walpost; "walpost verify --settle 0s" then shows as unknown the events that only Kafka has`)
 	}
 	for i := range list {
 		if s := list[i].server; s != nil && s.InRecovery && s.SystemID != "" && s.SystemID == best.SystemID &&

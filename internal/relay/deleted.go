@@ -187,19 +187,22 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		return missing("%d rows were deleted since the gap began, and may be missing", n.rows)
 	case is.published && n.deletes:
 		return missing("rows were deleted after they were published, and may be missing now")
-	case n.known && n.busy == "":
+	case n.known && n.busy == "" && !kept.Reloaded:
 		return "the server has counted no deleted row since the gap began", nil, nil
 	case !n.known && (n.deletes || kept.Counted && !older):
 		return missing("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash or a promotion, or did not count: they may be missing")
 	}
-	// No deletion is known, and the server's number is no proof: it has begun anew, or a session has not added to it yet.
+	// No deletion is known, and the server's number is no proof: it has begun anew, a session has not added to it yet, or TRUNCATE has passed it by.
 	recent := gaps[0].Recent
 	if !kept.Sampled {
 		recent = nil
 	}
 	err = from.Holes(ctx, recent, is.published)
 	if lacking, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrTable) {
-		if n.known {
+		switch {
+		case n.known && kept.Reloaded:
+			lacking = &slot.Error{Text: "the table may have been truncated and filled again, which the server does not count; " + lacking.Text, HintText: lacking.HintText}
+		case n.known:
 			lacking = &slot.Error{
 				Text:     "the session with PID " + n.busy + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
 				HintText: `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + n.busy + `)`,
@@ -383,6 +386,7 @@ func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []
 		}
 		n = deletedRows{counts: d.In != "", deletes: gap.Deletes || d.Rows > 0 || cleaned && d.Cleaned > 0, busy: d.StillBusy(busy)}
 		n.rows, n.known = gap.DeletedSince(d)
+		n.known = n.known && !gap.FromDump() // the number is of other tables, also on a server from the same disk image
 		enough := !n.counts ||
 			n.deletes && !n.known || // nothing to compare with
 			n.rows > 0 || d.All

@@ -146,7 +146,7 @@ func (m *missing) Kept(ctx context.Context, recent []string, same bool, newTable
 		m.all[def.OID] = one.All
 		k.Emptied = k.Emptied || len(m.tables) > 1 && !one.All && !one.Whole && !def.Partitioned
 		k.Older, k.All, k.Whole = k.Older && one.Older, k.All && one.All, k.Whole && one.Whole
-		k.Sampled, k.Counted = k.Sampled || one.Sampled, k.Counted || one.Counted
+		k.Sampled, k.Counted, k.Reloaded = k.Sampled || one.Sampled, k.Counted || one.Counted, k.Reloaded || one.Reloaded
 	}
 	return k, nil
 }

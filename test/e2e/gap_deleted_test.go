@@ -116,6 +116,23 @@ func TestI9DeletionsNotCounted(t *testing.T) {
 	}
 }
 
+// TestI9TruncatedAndReloaded: the old rows are written again, and those of the gap are not. The server counts no deleted row.
+func TestI9TruncatedAndReloaded(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	r := o.publishTen("--poll-interval", "1s")
+	testkit.Await(t, "the number of the newest row in the checkpoint", func() bool {
+		return query[bool](o, `select recent::text like '%seq%' from walpost.checkpoint where slot = $1`, o.slot)
+	})
+	r.stop()
+	o.exec(`create table kept as select * from outbox_events`)
+	o.insertMany("order", 11, 5, 3)
+	o.dropSlot()
+	o.statements(`alter table outbox_events disable trigger user; truncate outbox_events; insert into outbox_events overriding system value select * from kept`)
+	o.insertMany("order", 16, 2, 3)
+	o.says(3, "lacks the numbers 11 to 15", "recover", "--offline")
+}
+
 // TestI9DeletedWhileAway: no relay runs, the server begins to count again, and the slot is lost. What
 // was deleted before it was published leaves the gap open, though no relay ever saw a deletion, and so
 // does an insert that was rolled back: it leaves the same hole. Without a hole the gap is closed.
