@@ -233,6 +233,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 			}
 			delete(p.withoutRows, p.record.Topic)
 			give, aside, err = p.decided(waiting, &change, placed, give, aside)
+			delete(p.withoutRows, p.record.Topic) // an operator may have moved it
 			if err != nil || give == nil || p.onlyTopics != nil && !p.onlyTopics[p.record.Topic] {
 				return err
 			}
