@@ -231,7 +231,7 @@ func TestDiscardedWithAnotherTopic(t *testing.T) {
 	o.must("quarantine", "discard", "--code", "MESSAGE_TOO_LARGE", "--reason", "test")
 	r.stop()
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
-	o.exec(`update walpost.checkpoint set published_before = '3' where slot = $1`, o.slot) // the gap has all rows
+	o.exec(`update walpost.checkpoint set published_before = '3', written_by = null where slot = $1`, o.slot) // the gap has all rows, and this is no dump
 	o.prefix += "_new"
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
 	o.createTopic("order")
