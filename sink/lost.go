@@ -116,6 +116,7 @@ func (k *Kafka) watchEnds(ctx context.Context) error {
 
 // LookAtEnds looks once whether the partitions still have what they have acknowledged. Lost gives what it finds.
 func (k *Kafka) LookAtEnds(ctx context.Context) {
+	defer k.disconnect()
 	had := make(map[Partition]int64)
 	k.mu.Lock()
 	for p, end := range k.registered { // in no order: of many, others each time

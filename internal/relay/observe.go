@@ -374,10 +374,8 @@ func doubtsTopic(h *sink.Hold) bool {
 func stands(h *sink.Hold, now time.Time, recovering bool) bool {
 	held := now.Sub(h.Since)
 	switch {
-	case h.InQuarantine:
-		return false
 	case h.Class != sink.Passing:
-		return true
+		return !h.InQuarantine
 	case h.Topic != "" || recovering:
 		return held > stuck
 	}

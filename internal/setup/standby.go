@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -49,7 +48,7 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 			asked = time.Now()
 			pg.TellWait(ctx, slot.Lagging(ctx, standby))
 		}
-		if !there && retry.Wait(ctx, 50*time.Millisecond) != nil {
+		if !there && !pause(ctx) {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -60,6 +59,15 @@ func createOnStandby(ctx context.Context, primary, standby *pgx.Conn, create fun
 	}()
 	slot.LogRunning(ctx, primary, done)
 	return lsn, err
+}
+
+func pause(ctx context.Context) bool {
+	select {
+	case <-time.After(50 * time.Millisecond):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // readOnly is the refusal of a standby to make anything but a slot.
