@@ -61,11 +61,11 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		}
 	}
 	steps = append(steps, publishing(rows)...)
+	if from := r.wanted.From; !from.IsZero() && len(here) > 0 {
+		return append(steps, "but give up the rows from before "+from.UTC().Format(time.RFC3339)+", as --from says")
+	}
 	for _, g := range here {
-		switch from := g.Wanted.From; {
-		case !r.wanted.From.IsZero():
-			return append(steps, "but give up the rows from before "+r.wanted.From.UTC().Format(time.RFC3339)+", as --from says")
-		case !from.IsZero() && !r.wanted.All:
+		if from := g.Wanted.From; !from.IsZero() && !r.wanted.All {
 			steps = append(steps, fmt.Sprintf("but for gap %d, give up the rows from before %s, as an earlier --from has said; --from all takes that back", g.ID, from.UTC().Format(time.RFC3339)))
 		}
 	}

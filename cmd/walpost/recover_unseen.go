@@ -45,10 +45,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer kafka.CloseIdle()
-	ctx, cancel := context.WithTimeout(ctx, publishPatience)
-	defer cancel()
-	short, err := kafka.Lacks(ctx, had)
+	short, err := askOnce(ctx, kafka, had)
 	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
 		return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + e.Error()), HintText: e.Hint()}
 	}
@@ -65,6 +62,14 @@ func (r *recovering) unseen(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// askOnce is sink.Kafka.Lacks for a limited time. It closes the connections.
+func askOnce(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]int64) (*sink.Partition, error) {
+	defer kafka.CloseIdle()
+	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	defer cancel()
+	return kafka.Lacks(ctx, had)
 }
 
 // hadRecords are the partitions that had records, with the offsets up to which they had.
@@ -96,10 +101,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer kafka.CloseIdle()
-	ctx, cancel := context.WithTimeout(ctx, publishPatience)
-	defer cancel()
-	if short, _ := kafka.Lacks(ctx, had); short != nil { // the replay itself says what does not answer
+	if short, _ := askOnce(ctx, kafka, had); short != nil { // the replay itself says what does not answer
 		return &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", short.Topic, short.Number),
 			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,

@@ -36,12 +36,11 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	cli.PrintNote(r.app.stderr, "run "+name)
 	progress := cli.NewProgress(r.app.stderr, nil)
 	defer progress.End()
-	var beside error // a relay has started
 	run := &replay.Run{
 		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.rate, From: r.place(), Events: state.Events,
 		Save: func(ctx context.Context, at replay.Place, events int64, finished bool) error {
-			if beside = r.alone(ctx, true); beside != nil {
-				return beside
+			if err := r.alone(ctx, true); err != nil {
+				return err
 			}
 			state.Table, state.Place, state.Events, state.Finished = at.Table, at.Row, events, finished
 			if !resumable {
@@ -71,8 +70,8 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		err = failed
 	}
 	progress.End()
-	if e, ok := errors.AsType[*cli.Exit](beside); ok && e.Code == cli.Decision {
-		return "", beside // to resume would not help
+	if e, ok := errors.AsType[*cli.Exit](err); ok && e.Code == cli.Decision {
+		return "", e // a relay has started: to resume would not help
 	}
 	if err == nil {
 		outcome := fmt.Sprintf("%d events are published again; their header walpost-replay is %s", state.Events, name)

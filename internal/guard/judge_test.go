@@ -87,7 +87,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestNoTransactionIsSeen: as after a release. The hint does not send anybody to end a transaction that is not there.
+// TestNoTransactionIsSeen: as after a release. The hint does not send the operator to end a transaction that is not there.
 func TestNoTransactionIsSeen(t *testing.T) {
 	t.Parallel()
 	for active, want := range map[bool]string{true: "sees no old transaction", false: `start "walpost run"`} {
