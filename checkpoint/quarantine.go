@@ -218,7 +218,7 @@ kept as (
     from mine, unnest($3::bigint[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[], $9::integer[], $10::bytea[], $11::bytea[], $12::boolean[],
                       $13::text[], $14::timestamptz[])
                with ordinality as g (id, state, reason, detail, retry_at, topic, partition, key, value, is_row, headers, record_time, n)
-   where q.slot = mine.slot and q.id = g.id and q.` + openStates + `)
+   where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + openStates + `)
 select count(*) from mine`
 
 // Keep makes events durable in quarantine, also on a synchronous standby: the slot passes
@@ -245,7 +245,9 @@ func (s *Store) Keep(ctx context.Context, list []Quarantined) error {
 				s.keptAgain = append(s.keptAgain, id)
 			}
 		}
-		err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error { return s.keep(ctx, conn, fresh, again) })
+		err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
+			return withoutNestedLoops(ctx, conn, func() error { return s.keep(ctx, conn, fresh, again) })
+		})
 		if err == nil && len(fresh) > 0 {
 			s.kept = digestOf(&fresh[len(fresh)-1])
 		}

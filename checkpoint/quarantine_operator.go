@@ -265,7 +265,7 @@ update walpost.quarantine q set topic = g.topic, partition = g.partition, key = 
        headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(sha256(coalesce(q.value, '')), 'hex')))
   from unnest($2::bigint[], $3::text[], $4::integer[], $5::bytea[], $6::bytea[], $7::boolean[], $8::text[], $9::timestamptz[])
        as g (id, topic, partition, key, value, changed, headers, record_time)
- where q.slot = $1 and q.id = g.id and q.state in ('refused', 'topic') and not q.` + releasing + ` returning coalesce(q.number, q.id)`
+ where q.slot = $1 and q.id = any ($2) and q.id = g.id and q.state in ('refused', 'topic') and not q.` + releasing + ` returning coalesce(q.number, q.id)`
 
 // Replacement is an event in another form.
 type Replacement struct {
@@ -319,7 +319,7 @@ func locked(ctx context.Context, db Beginner, slot string, change func(pgx.Tx) e
 		return err
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
-	if _, err := tx.Exec(ctx, lockWait); err != nil {
+	if _, err := tx.Exec(ctx, lockWait+"; set local "+noNestedLoops); err != nil {
 		return err
 	}
 	if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock("+lockOf+")", slot); err != nil {

@@ -115,9 +115,9 @@ select substring(value from start for $3), length(value) from whole, generate_se
 
 // marked reads events that are being released. Large values come in pieces: the client library would keep another copy.
 // That takes several statements, and no operator changes such an event between them.
-func (s *Store) marked(ctx context.Context, conn *pgx.Conn, where string, args ...any) ([]Quarantined, error) {
+func (s *Store) marked(ctx context.Context, conn *pgx.Conn, ids []int64) ([]Quarantined, error) {
 	columns := strings.Replace(quarantinedColumns, " value,", fmt.Sprintf(" case when length(value) <= %d then value end,", valuePiece), 1)
-	list, err := readQuarantined(ctx, conn, `select `+columns+` from walpost.quarantine where slot = $1 and `+where+` order by id`, append([]any{s.slot}, args...)...)
+	list, err := readQuarantined(ctx, conn, `select `+columns+` from walpost.quarantine where slot = $1 and id = any ($2) and `+openStates+` order by id`, s.slot, ids)
 	if err != nil {
 		return nil, err
 	}

@@ -168,7 +168,11 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		}); err != nil {
 			return err
 		}
-		if q.Releasing, err = s.marked(ctx, conn, releasing+` and `+openStates); err != nil {
+		var ids []int64
+		if err = conn.QueryRow(ctx, `select (select releasing from walpost.checkpoint where slot = $1)`, s.slot).Scan(&ids); err != nil {
+			return err
+		}
+		if q.Releasing, err = s.marked(ctx, conn, ids); err != nil {
 			return err
 		}
 		return s.forgetParts(ctx, conn)
@@ -395,7 +399,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 				continue // others take their places
 			}
 		}
-		list, err = s.marked(ctx, conn, `id = any ($2) and `+openStates, ids)
+		list, err = s.marked(ctx, conn, ids)
 		list = slices.DeleteFunc(list, func(q Quarantined) bool {
 			return q.Topic != topic || (q.State == StateTopic) != whole ||
 				!whole && !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(q.Key, key) })
@@ -432,9 +436,9 @@ mine as (update walpost.checkpoint set releasing = ` + without3 + `, ` + setWrit
 published as (
   select q.id, q.state = 'topic' and q.resolved_by is null and q.commit_lsn > '0/0' and q.commit_lsn < mine.lsn and q.id < (select max(i) from unnest($3::bigint[]) i) as over
     from walpost.quarantine q, mine where q.slot = mine.slot and q.id = any ($3) and q.id in (select id from marked) and q.` + openStates + `),
-gone as (delete from walpost.quarantine q using published p where q.id = p.id and p.over)
+gone as (delete from walpost.quarantine q using published p where q.id = any ($3) and q.id = p.id and p.over)
 update walpost.quarantine q set state = 'published', retry_at = null, ` + withoutForm + `, resolved_at = now(), resolved_because = coalesce(resolved_because, $4)
-  from published p where q.id = p.id and not p.over`
+  from published p where q.id = any ($3) and q.id = p.id and not p.over`
 
 // strayedSQL forgets a release that was broken off: its events are due as before.
 const strayedSQL = `update walpost.checkpoint set releasing = '{}', ` + setWrittenBy + ` where slot = $1 and epoch = $2 and releasing <> '{}'`
@@ -448,7 +452,7 @@ update walpost.quarantine q set retry_at = now() from heads where q.id = heads.i
 // Orphans lets the relay go on with what a release that was broken off has left. None may be
 // under way, and nothing of it in Kafka.
 func (s *Store) Orphans(ctx context.Context) error {
-	return s.do(ctx, "look for events that nobody releases", func(conn *pgx.Conn) error {
+	return s.doJoins(ctx, "look for events that nobody releases", func(conn *pgx.Conn) error {
 		// Another session may have locked the checkpoint. As long as there is nothing to forget,
 		// the relay goes on without writing it.
 		var strayed bool
@@ -475,7 +479,7 @@ var ErrWentBack = errors.New("the database lacks what this process has written t
 // nothing: the events may have other ids there.
 func (s *Store) Published(ctx context.Context, ids []int64, because string) error {
 	wentBack := false
-	err := s.do(ctx, "note what was released from quarantine", func(conn *pgx.Conn) error {
+	err := s.doJoins(ctx, "note what was released from quarantine", func(conn *pgx.Conn) error {
 		released := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return slices.Contains(s.keptAgain, id) })
 		if err := conn.QueryRow(ctx, unmarkedSQL, s.slot, s.epoch, released).Scan(&wentBack); err != nil || wentBack {
 			return err
@@ -523,7 +527,7 @@ update walpost.quarantine q set retry_at = case when $4::float8 >= 0 then now() 
 // Unreleased notes that events were not published after all, and when to try again: each time
 // later, and not by itself when that is negative.
 func (s *Store) Unreleased(ctx context.Context, ids []int64, in time.Duration) error {
-	return s.do(ctx, "note what was not released from quarantine", func(conn *pgx.Conn) error {
+	return s.doJoins(ctx, "note what was not released from quarantine", func(conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, unreleasedSQL, s.slot, s.epoch, ids, in.Seconds())
 		return err
 	})

@@ -27,5 +27,5 @@ select count(*) from mine`
 // Reorder brings the events of each key into the order of their positions. An event that was kept as Unplaced gets its position
 // when it comes again, and older events of its key may have been kept since.
 func (s *Store) Reorder(ctx context.Context) error {
-	return s.do(ctx, "order the events in quarantine", func(conn *pgx.Conn) error { return s.guarded(ctx, conn, reorderSQL) })
+	return s.doJoins(ctx, "order the events in quarantine", func(conn *pgx.Conn) error { return s.guarded(ctx, conn, reorderSQL) })
 }
