@@ -129,11 +129,11 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		}
 		relay.Fill(&t.change, row[:n], long)
 		f = found{Record: &t.record, heap: row[n+2], place: row[n+3], behind: row[n+4][0] == 't'}
-		if micros, err := strconv.ParseInt(string(row[n]), 10, 64); err == nil {
+		if micros, err := parseInt(row[n]); err == nil {
 			f.written = time.UnixMicro(micros)
 		}
 		if row[n+1] != nil {
-			f.order, failed = strconv.ParseInt(string(row[n+1]), 10, 64)
+			f.order, failed = parseInt(row[n+1])
 			f.ordered = true
 		}
 		if failed == nil {
@@ -171,6 +171,18 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		return pg.Describe(err)
 	}
 	return nil
+}
+
+// parseInt is strconv.ParseInt, and faster for the usual numbers.
+func parseInt(text []byte) (n int64, err error) {
+	usual := len(text) > 0 && len(text) <= 18
+	for _, c := range text {
+		n, usual = 10*n+int64(c-'0'), usual && c-'0' <= 9
+	}
+	if !usual {
+		return strconv.ParseInt(string(text), 10, 64)
+	}
+	return n, nil
 }
 
 // make does what the relay does.
@@ -264,7 +276,11 @@ func (r *comparison) readTables(ctx context.Context) error {
 				socket.ReadInBulk(r.Conn.PgConn().Conn(), !r.oneByOne)
 				r.Show("rows read", n, 0)
 			}
-			number, ok := heaps[string(f.heap)]
+			number := uint64(len(r.heaps) - 1)
+			ok := len(r.heaps) > 0 && r.heaps[number].oid == string(f.heap) // as nearly always
+			if !ok {
+				number, ok = heaps[string(f.heap)]
+			}
 			if !ok {
 				number = uint64(len(r.heaps))
 				heaps[string(f.heap)], r.heaps = number, append(r.heaps, heap{string(f.heap), i, t.source})
@@ -356,7 +372,10 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		}
 		return e
 	}
-	e.id, e.topic = retention.Hash(f.id), r.topic(f.Topic)
+	if int(r.lastTopic) >= len(r.names) || r.names[r.lastTopic] != f.Topic {
+		r.lastTopic = r.topic(f.Topic)
+	}
+	e.id, e.topic = retention.Hash(f.id), r.lastTopic
 	e.key, e.value, e.order = hashOf(f.Key), valueOf(f.id, f.Value), f.order
 	if !isUUID(f.id) { // a sequence may give it to another event, which says the same
 		e.slice = uint32(f.written.UnixMicro())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"unsafe"
@@ -48,25 +49,40 @@ func raw(list []entry) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(list))), len(list)*entrySize)
 }
 
-// order of entries: by a hash, and then by what tells equal ones apart.
-type order struct {
-	hash func(*entry) uint64
-	rest func(a, b *entry) int
+// rank is where an entry belongs in an order: by hash, then by class, then by rest. It is what is moved and compared while
+// entries are sorted, because it is small.
+type rank struct {
+	hash, rest uint64
+	class      uint32
+	i          int32 // of the entry in its chunk
 }
 
-var byID = order{func(e *entry) uint64 { return e.id }, func(a, b *entry) int { return cmp.Compare(a.at, b.at) }}
-
-var byKey = order{func(e *entry) uint64 { return e.key }, func(a, b *entry) int {
-	if a.flags&b.flags&removed != 0 {
-		return cmp.Compare(b.order, a.order)
+func (a rank) compare(b rank) int {
+	switch {
+	case a.hash != b.hash:
+		return cmp.Compare(a.hash, b.hash)
+	case a.class != b.class:
+		return cmp.Compare(a.class, b.class)
 	}
-	if (a.flags^b.flags)&(removed|home) == 0 {
-		return cmp.Compare(a.at, b.at)
-	}
-	return cmp.Or(cmp.Compare(a.flags&removed, b.flags&removed), cmp.Compare(b.flags&home, a.flags&home))
-}}
+	return cmp.Compare(a.rest, b.rest)
+}
 
-var byPlace = order{func(e *entry) uint64 { return e.at }, func(a, b *entry) int { return 0 }}
+// order of entries.
+type order func(*entry) rank
+
+func byID(e *entry) rank    { return rank{hash: e.id, rest: e.at} }
+func byPlace(e *entry) rank { return rank{hash: e.at} }
+
+// byKey gives a key's records in its own partition, then those in others, and then its removed events, the newest first.
+func byKey(e *entry) rank {
+	switch {
+	case e.flags&removed != 0:
+		return rank{hash: e.key, class: 2, rest: math.MaxInt64 - uint64(e.order)}
+	case e.flags&home == 0:
+		return rank{hash: e.key, class: 1, rest: e.at}
+	}
+	return rank{hash: e.key, rest: e.at}
+}
 
 // sorter orders entries. So many are held in memory, the others are in a temporary file that
 // has no name any more.
@@ -75,18 +91,12 @@ type sorter struct {
 	by   order
 	most int
 
-	chunk  []entry
-	hashes []hashed // of the chunk, while it is sorted
-	ends   []int32  // for sort
-	file   *os.File
-	runs   []int64 // bytes of the sorted parts of the file, one after the other
-	count  int64
-}
-
-// hashed is what is moved while entries are sorted, because it is small.
-type hashed struct {
-	hash uint64
-	i    int32
+	chunk []entry
+	ranks []rank  // of the chunk, while it is sorted
+	ends  []int32 // for sort
+	file  *os.File
+	runs  []int64 // bytes of the sorted parts of the file, one after the other
+	count int64
 }
 
 const (
@@ -120,37 +130,33 @@ func (s *sorter) add(list ...entry) error {
 
 // sort leaves the chunk as it is, and gives the order of its entries. The first bits of the hashes
 // bring them nearly to their places.
-func (s *sorter) sort() []hashed {
+func (s *sorter) sort() []rank {
 	const first = 16
 	s.ends = slices.Grow(s.ends[:0], 1<<first+1)[:1<<first+1]
 	ends := s.ends
 	clear(ends)
 	for i := range s.chunk {
-		ends[s.by.hash(&s.chunk[i])>>(64-first)+1]++
+		ends[s.by(&s.chunk[i]).hash>>(64-first)+1]++
 	}
 	for i := range 1 << first {
 		ends[i+1] += ends[i]
 	}
-	s.hashes = slices.Grow(s.hashes[:0], len(s.chunk))[:len(s.chunk)]
+	s.ranks = slices.Grow(s.ranks[:0], len(s.chunk))[:len(s.chunk)]
 	for i := range s.chunk {
-		hash := s.by.hash(&s.chunk[i])
-		at := &ends[hash>>(64-first)]
-		s.hashes[*at] = hashed{hash, int32(i)}
+		r := s.by(&s.chunk[i])
+		r.i = int32(i)
+		at := &ends[r.hash>>(64-first)]
+		s.ranks[*at] = r
 		*at++
 	}
 	begin := int32(0)
 	for _, end := range ends[:1<<first] {
 		if end-begin > 1 {
-			slices.SortFunc(s.hashes[begin:end], func(a, b hashed) int {
-				if a.hash != b.hash {
-					return cmp.Compare(a.hash, b.hash)
-				}
-				return s.by.rest(&s.chunk[a.i], &s.chunk[b.i])
-			})
+			slices.SortFunc(s.ranks[begin:end], rank.compare)
 		}
 		begin = end
 	}
-	return s.hashes
+	return s.ranks
 }
 
 func (s *sorter) spill() error {
@@ -191,7 +197,7 @@ func (s *sorter) finish() error {
 			sorted = append(sorted, s.chunk[h.i])
 		}
 	}
-	s.chunk, s.hashes, s.ends = sorted, nil, nil
+	s.chunk, s.ranks, s.ends = sorted, nil, nil
 	return nil
 }
 
@@ -209,7 +215,7 @@ type reader struct {
 }
 
 type run struct {
-	hash  uint64    // of its next entry
+	rank            // of its next entry
 	next  []entry   // in memory
 	file  io.Reader // has what follows; nil: nothing does
 	block []entry
@@ -229,7 +235,7 @@ func (s *sorter) reader() (*reader, error) {
 			return nil, err
 		}
 		if len(run.next) > 0 {
-			run.hash = r.by.hash(&run.next[0])
+			run.rank = r.by(&run.next[0])
 			r.heap = append(r.heap, run)
 		}
 	}
@@ -252,15 +258,15 @@ func (r *run) fill() error {
 	return nil
 }
 
-func (r *reader) before(a, b *run) bool {
-	return a.hash < b.hash || a.hash == b.hash && r.by.rest(&a.next[0], &b.next[0]) < 0
+func (r *run) before(other *run) bool {
+	return r.hash < other.hash || r.hash == other.hash && r.compare(other.rank) < 0
 }
 
 func (r *reader) down(i int) {
 	for {
 		least := i
 		for _, child := range [...]int{2*i + 1, 2*i + 2} {
-			if child < len(r.heap) && r.before(r.heap[child], r.heap[least]) {
+			if child < len(r.heap) && r.heap[child].before(r.heap[least]) {
 				least = child
 			}
 		}
@@ -291,7 +297,7 @@ func (r *reader) pop() (entry, error) {
 		r.heap[0] = r.heap[len(r.heap)-1]
 		r.heap = r.heap[:len(r.heap)-1]
 	} else {
-		first.hash = r.by.hash(&first.next[0])
+		first.rank = r.by(&first.next[0])
 	}
 	r.down(0)
 	return e, nil

@@ -126,8 +126,9 @@ type comparison struct {
 	firstTable []int  // of which each topic has an event, by the topic's number; -1: none
 	apart      []bool // by the tables' numbers: see Report.Apart
 
-	oneByOne bool // a row cannot be read with the others
-	forms    bool // there are entries of that kind
+	lastTopic uint16 // of the row before
+	oneByOne  bool   // a row cannot be read with the others
+	forms     bool   // there are entries of that kind
 
 	doubts []doubt // still to be looked at
 	extra  *sorter // records without a row, and copies
