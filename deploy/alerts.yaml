@@ -88,6 +88,16 @@ groups:
           description: |
             Run `walpost status`: it names the reason, and the command that publishes them.
 
+      - alert: WalpostTopicDeleted
+        expr: max by (job, slot) (walpost_deleted_topics) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A topic of slot {{ $labels.slot }} is deleted. Its events are not in Kafka any more, and cleanup keeps all rows.
+          description: |
+            Run `walpost status`: it names the topic, and how to publish its events again.
+            If it was deleted on purpose, run `walpost cleanup --forget-topic TOPIC --reason WHY`, and restart the relay.
+
       - alert: WalpostKafkaOnly
         expr: max by (job, slot) (walpost_kafka_only_events) > 0
         labels: {severity: ticket}

@@ -161,6 +161,7 @@ tests:
       - {series: 'walpost_quarantine_events{job="w", slot="s", instance="b", state="refused"}', values: 1x600}
       - {series: 'walpost_quarantine_events{job="w", slot="s", instance="b", state="held"}', values: 2x600}
       - {series: 'walpost_kafka_only_events{job="w", slot="s", instance="a"}', values: 7x600}
+      - {series: 'walpost_deleted_topics{job="w", slot="s", instance="a"}', values: 1x600}
       - {series: 'walpost_standby_slot_problems{job="w", slot="s", instance="a"}', values: 1x600}
       - {series: 'walpost_protection_off{job="w", slot="s", instance="a", protection="fence"}', values: 1x600}
       - {series: 'walpost_protection_off{job="w", slot="s", instance="a", protection="copy"}', values: 0x600}
@@ -180,6 +181,7 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="WalpostQuarantine"}', value: 1}
+          - {labels: '{alertname="WalpostTopicDeleted"}', value: 1}
           - {labels: '{alertname="WalpostKafkaOnly"}', value: 1}
           - {labels: '{alertname="WalpostStandbySlot"}', value: 1}
           - {labels: '{alertname="WalpostProtectionOff"}', value: 1}

@@ -28,6 +28,7 @@ type Values struct {
 	InFlightLimitBytes int64
 	Held               int
 	Poison             bool
+	DeletedTopics      int
 	Gaps               int
 	Maintenance        bool
 	MaintenanceKnown   bool // MaintenanceEnd was read; zero: there is none
@@ -95,6 +96,7 @@ func (v *Values) samples() []sample {
 	}
 	add("held_partitions", float64(v.Held))
 	add("poison", truth(v.Poison))
+	add("deleted_topics", float64(v.DeletedTopics))
 	add("gaps", float64(v.Gaps))
 	add("maintenance", truth(v.Maintenance))
 	if v.MaintenanceKnown && v.MaintenanceEnd.IsZero() {

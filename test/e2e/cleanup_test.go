@@ -235,6 +235,9 @@ func TestI9QuietTopicDeleted(t *testing.T) {
 		_, stderr, code := o.run("status")
 		return code == 3 && strings.Count(stderr, "had records and is deleted") == 2
 	})
+	if _, body, err := r.get("/metrics"); err != nil || !strings.Contains(string(body), `walpost_deleted_topics{slot="`+o.slot+`"} 2`) {
+		t.Errorf("no metric counts them: %v\n%s", err, body)
+	}
 	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
 	o.createTopic("order")
 	o.wantGap(r, "kafka_lost")
