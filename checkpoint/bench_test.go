@@ -2,6 +2,7 @@ package checkpoint_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
@@ -19,8 +21,9 @@ import (
 // BenchmarkMissingTopic tells what it costs PostgreSQL, in bytes of WAL, that an event waits
 // for its topic: beside what the application writes for it, to keep it, and to let it go.
 func BenchmarkMissingTopic(b *testing.B) {
-	for _, size := range []int{200, 1000, 4000} {
-		b.Run(fmt.Sprintf("payload=%d", size), func(b *testing.B) {
+	for i, size := range []int{200, 1000, 4000, 200, 1000, 4000} {
+		byReference := i >= 3
+		b.Run(fmt.Sprintf("payload=%d,reference=%t", size, byReference), func(b *testing.B) {
 			dsn := testkit.Postgres(b, 0).NewDB(b)
 			table, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Guard | outbox.Table, Table: "public.outbox_events", Payload: "json"})
 			must.OK(b, err)
@@ -36,6 +39,12 @@ func BenchmarkMissingTopic(b *testing.B) {
 			const batch = 500
 			random := make([]byte, size/2)
 			events := make([]checkpoint.Quarantined, batch)
+			s.UseOutbox(func(_ context.Context, _ *pgx.Conn, _ []string, each func(string, []byte)) error {
+				for i := range events {
+					each(events[i].EventID, events[i].Value)
+				}
+				return nil
+			}, byReference, func(err error) { b.Error(err) })
 			var written, kept, released int64
 			n := 0
 			for b.Loop() {

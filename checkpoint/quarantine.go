@@ -37,6 +37,7 @@ type Quarantined struct {
 	Key       []byte
 	Value     []byte // the record's value; where the row makes no record, the row as JSON. A list does not have it
 	Bytes     int    // the length of Value, also in a list
+	Reference []byte // the SHA-256 of a value that was left in the outbox table; nil: it was not
 	Row       bool
 	Headers   []Header
 	Time      time.Time // the record's timestamp
@@ -100,6 +101,8 @@ const createQuarantine = `create table if not exists walpost.quarantine (
   resolved_at    timestamptz,
   resolved_by    text,
   resolved_because text,
+  value_bytes    integer,
+  value_sha256   bytea,
   unique (slot, commit_lsn, ordinal, digest)
 )`
 
@@ -136,12 +139,12 @@ end $$`
 
 // given are events as parameters.
 const (
-	givenColumns = `state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at, committed_at`
+	givenColumns = `state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at, committed_at, value_bytes, value_sha256`
 	givenSQL     = `
   select state, commit_lsn::pg_lsn, ordinal, digest::uuid, reason, detail, event_id, source_table, topic, partition,
-         key, ` + givenValue + `, record_time, retry_at, committed_at, there, n
+         key, ` + givenValue + `, record_time, retry_at, committed_at, nullif(value_bytes, 0) as value_bytes, value_sha256, there, n
     from unnest($3::text[], $4::text[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::text[], $12::integer[],
-                $13::bytea[], $14::bytea[], $15::boolean[], $16::text[], $17::timestamptz[], $18::timestamptz[], $19::timestamptz[], $20::bigint[])
+                $13::bytea[], $14::bytea[], $15::boolean[], $16::text[], $17::timestamptz[], $18::timestamptz[], $19::timestamptz[], $21::integer[], $22::bytea[], $20::bigint[])
          with ordinality as g (` + givenColumns + `, there, n)`
 )
 
@@ -245,6 +248,7 @@ func (s *Store) Keep(ctx context.Context, list []Quarantined) error {
 				s.keptAgain = append(s.keptAgain, id)
 			}
 		}
+		s.references.refer(ctx, conn, fresh)
 		err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
 			return withoutNestedLoops(ctx, conn, func() error { return s.keep(ctx, conn, fresh, again) })
 		})
@@ -333,7 +337,9 @@ func (s *Store) keep(ctx context.Context, conn *pgx.Conn, fresh, again []Quarant
 		column(fresh, func(q *Quarantined) time.Time { return storableTime(q.Time) }),
 		column(fresh, func(q *Quarantined) *time.Time { return known(q.RetryAt) }),
 		column(fresh, func(q *Quarantined) *time.Time { return known(q.Committed) }),
-		column(fresh, func(q *Quarantined) int64 { return q.There }))
+		column(fresh, func(q *Quarantined) int64 { return q.There }),
+		column(fresh, referredBytes),
+		column(fresh, func(q *Quarantined) []byte { return q.Reference }))
 	if err == nil && pieces {
 		err = s.guarded(ctx, conn, forgetValuesSQL)
 	}

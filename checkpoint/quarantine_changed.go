@@ -11,7 +11,7 @@ import (
 const (
 	changed     = `resolved_by is not null and not is_row`
 	formKept    = `state = 'published' and ` + changed + ` and headers <> '[]'`
-	withoutForm = `value = case when ` + changed + ` then value end, headers = case when ` + changed + ` then headers else '[]' end`
+	withoutForm = `value_bytes = null, value_sha256 = null, value = case when ` + changed + ` then value end, headers = case when ` + changed + ` and value_sha256 is null then headers else '[]' end`
 )
 
 // Changed gives an event as an operator has published it, by its ID; nil: that is not kept any more.

@@ -60,8 +60,8 @@ const summarySQL = `
 with listed as materialized (select reason as listed_reason, topic as listed_topic from walpost.quarantine where slot = $1 and state in ('refused', 'topic') and reason <> ''
                  group by 1, 2 order by count(*) desc, min(id) limit $2)
 select state = 'behind' or reason = '', coalesce(listed_reason, ''), coalesce(listed_topic, ''), count(*), min(noted_at),
-       coalesce(max(length(value) + coalesce(length(key), 0) + length(headers::text)) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
-       coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(length(value)), 0), min(record_time),
+       coalesce(max(` + valueBytes + ` + coalesce(length(key), 0) + length(headers::text)) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
+       coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(` + valueBytes + `), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')
   from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
@@ -260,9 +260,10 @@ func Discard(ctx context.Context, db Beginner, slot string, s Selection, because
 // replaceSQL leaves what is NULL as it is, but for the parts of a row that makes a record now.
 const replaceSQL = `
 update walpost.quarantine q set topic = g.topic, partition = g.partition, key = g.key, value = case when g.changed then g.value else q.value end,
+       value_bytes = case when not g.changed then q.value_bytes end, value_sha256 = case when not g.changed then q.value_sha256 end,
        record_time = g.record_time, is_row = false, state = 'refused',
        retry_at = ` + atOnce + `, resolved_by = session_user, resolved_because = $10,
-       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(sha256(coalesce(q.value, '')), 'hex')))
+       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
   from unnest($2::bigint[], $3::text[], $4::integer[], $5::bytea[], $6::bytea[], $7::boolean[], $8::text[], $9::timestamptz[])
        as g (id, topic, partition, key, value, changed, headers, record_time)
  where q.slot = $1 and q.id = any ($2) and q.id = g.id and q.state in ('refused', 'topic') and not q.` + releasing + ` returning coalesce(q.number, q.id)`

@@ -137,7 +137,7 @@ func (s *Store) marked(ctx context.Context, conn *pgx.Conn, ids []int64) ([]Quar
 			return nil, fmt.Errorf("event %d was changed while it was read", q.Number)
 		}
 	}
-	return list, nil
+	return list, s.references.fill(ctx, conn, list)
 }
 
 // A large value of an event goes to the server in pieces, too, which that puts together: the client

@@ -90,7 +90,7 @@ const decidedSQL = `select digest, case when ` + formKept + ` then id else 0 end
 
 // discardedSQL reads no payloads: they stay for ever, and would take longer at each start.
 const discardedSQL = `select source_table, event_id, id from walpost.quarantine
- where slot = $1 and state = 'discarded' and resolved_by is not null and event_id <> '' and not is_row and value is not null order by id`
+ where slot = $1 and state = 'discarded' and resolved_by is not null and event_id <> '' and not is_row and (value is not null or value_sha256 is not null) order by id`
 
 // openSQL knows a row that makes a record by now, and was refused as that, by its attempts alone.
 const openSQL = `select id, digest, topic, key, is_row or resolved_by is not null or attempts > 1,
@@ -183,7 +183,10 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 // Waiting gives an event that is to be published still, by its ID; nil: it is not there any more.
 func (s *Store) Waiting(ctx context.Context, id int64) (was *Quarantined, err error) {
 	err = s.do(ctx, "read an event in quarantine", func(conn *pgx.Conn) error {
-		was, err = first(s.quarantined(ctx, conn, `id = $2 and `+openStates, id))
+		list, err := s.quarantined(ctx, conn, `id = $2 and `+openStates, id)
+		if err == nil {
+			was, err = first(list, s.references.fill(ctx, conn, list))
+		}
 		return err
 	})
 	return was, err
@@ -192,14 +195,14 @@ func (s *Store) Waiting(ctx context.Context, id int64) (was *Quarantined, err er
 // PayloadSum gives the SHA-256 of an event's payload, by its ID; nil: that is not kept any more.
 func (s *Store) PayloadSum(ctx context.Context, id int64) (sum []byte, err error) {
 	err = s.do(ctx, "read what was discarded in quarantine", func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `select (select sha256(value) from walpost.quarantine where slot = $1 and id = $2)`, s.slot, id).Scan(&sum)
+		return conn.QueryRow(ctx, `select (select `+valueSum+` from walpost.quarantine where slot = $1 and id = $2)`, s.slot, id).Scan(&sum)
 	})
 	return sum, err
 }
 
 const quarantinedColumns = `id, coalesce(number, id), state, commit_lsn::text, ordinal, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers,
        record_time, coalesce(committed_at, '0001-01-01'), noted_at, attempts, case when retry_at is null then '0001-01-01' else greatest(retry_at, noted_at) end,
-       coalesce(length(value), 0)`
+       ` + valueBytes + `, value_sha256`
 
 // listedColumns leave out the values, each of which can have many megabytes. To tell their length, the server does not read them.
 var listedColumns = strings.Replace(quarantinedColumns, " value,", " null::bytea,", 1)
@@ -218,7 +221,7 @@ func readQuarantined(ctx context.Context, db Executor, sql string, args ...any) 
 		var ordinal int64
 		var headers []byte
 		if err = row.Scan(&q.ID, &q.Number, &q.State, &lsn, &ordinal, &q.Reason, &q.Detail, &q.EventID, &q.Table, &q.Topic, &q.Partition, &q.Key, &q.Value, &q.Row, &headers,
-			&q.Time, &q.Committed, &q.Since, &q.Attempts, &q.RetryAt, &q.Bytes); err != nil {
+			&q.Time, &q.Committed, &q.Since, &q.Attempts, &q.RetryAt, &q.Bytes, &q.Reference); err != nil {
 			return q, err
 		}
 		q.Ordinal = uint32(ordinal)
@@ -309,7 +312,7 @@ func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err e
 }
 
 // bytesOf is what an event q takes in memory. A header takes some 128 bytes beside its text, here and in its record.
-const bytesOf = `coalesce(length(value), 0)::bigint + coalesce(length(key), 0) + length(headers::text) + 128 * jsonb_array_length(headers)
+const bytesOf = valueBytes + `::bigint + coalesce(length(key), 0) + length(headers::text) + 128 * jsonb_array_length(headers)
   + case when is_row then ` + partsLength + ` else 0 end`
 
 // Both give the oldest events of a topic or of some keys, and one more than are wanted. Events without a topic
@@ -352,7 +355,7 @@ const ReleaseBytes = 4 << 20
 var ErrHeld = errors.New("older events come first, or an operator is changing some")
 
 // Release gives the oldest events of a topic, or of some keys of one topic. The caller publishes as
-// many of them as it can, and notes that it does. all says that there are no others.
+// many of them as it can, and notes that it does. all says that there are no others. An event that LacksValue must not be sent.
 func (s *Store) Release(ctx context.Context, groups []Group, limit int) (list []Quarantined, all bool, err error) {
 	held := false
 	err = s.do(ctx, "release events from quarantine", func(conn *pgx.Conn) (err error) {
@@ -400,12 +403,21 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 			}
 		}
 		list, err = s.marked(ctx, conn, ids)
+		if err != nil {
+			return nil, false, false, err
+		}
+		if missing, err := s.refuseMissing(ctx, conn, list); err != nil {
+			return nil, false, false, err
+		} else if missing && whole {
+			args[3] = max(limit, missingAtOnce)
+			continue // others take their places
+		}
 		list = slices.DeleteFunc(list, func(q Quarantined) bool {
 			return q.Topic != topic || (q.State == StateTopic) != whole ||
 				!whole && !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(q.Key, key) })
 		})
-		if err != nil || len(list) > 0 {
-			return list, all, false, err
+		if len(list) > 0 {
+			return list, all, false, s.copyRefused(ctx, conn, list)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func Statements() []string {
 
 // Upgrade may be run any number of times.
 func Upgrade() []string {
-	return append([]string{addOwner, addProducers, addHistory, addOlderOffsets, addAhead, addInstallation, createGap, addGapRecent, createQuarantine, addNumber, dropIndexOfKeys, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion, addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic, createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}, addSnapshot...)
+	return append([]string{addOwner, addProducers, addHistory, addOlderOffsets, addAhead, addInstallation, createGap, addGapRecent, createQuarantine, addNumber, addReference, dropIndexOfKeys, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion, addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic, createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}, addSnapshot...)
 }
 
 // Current is an SQL condition: the tables have what this release needs. Each of the
@@ -35,8 +35,8 @@ const Current = `((select count(*) = 17 from pg_attribute
           where attrelid = to_regclass('walpost.checkpoint_offset') and attname = 'first_offset' and not attisdropped)
         and (select count(*) = 6 from pg_attribute
           where attrelid = to_regclass('walpost.gap') and attname in ('recent', 'rows_read', 'deleted', 'counted_in', 'parts', 'dropped') and not attisdropped)
-        and (select count(*) = 2 from pg_attribute
-          where attrelid = to_regclass('walpost.quarantine') and attname in ('number', 'committed_at') and not attisdropped)
+        and (select count(*) = 3 from pg_attribute
+          where attrelid = to_regclass('walpost.quarantine') and attname in ('number', 'committed_at', 'value_sha256') and not attisdropped)
         and to_regclass('walpost.quarantine_due') is not null and to_regclass('walpost.operator_log') is not null
         and to_regclass('walpost.maintenance') is not null and to_regclass('walpost.replay') is not null
         and exists (select from pg_attribute where attrelid = to_regclass('walpost.kafka_only') and attname = 'version' and not attisdropped)

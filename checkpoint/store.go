@@ -310,6 +310,8 @@ type Store struct {
 	kept      string // digest
 	published int64
 	keptAgain []int64 // events of the newest release that were refused once more
+
+	references references
 }
 
 // NewStore makes a store; it connects to nothing yet.

@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/wire"
 )
 
 // quarantineFlags select events, and say what becomes of them.
@@ -118,6 +120,8 @@ type quarantineRun struct {
 	flags *quarantineFlags
 	cmd   *cobra.Command
 	sel   checkpoint.Selection
+
+	values checkpoint.Values // nil: no event that is kept by reference has come yet
 }
 
 func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, do func(*quarantineRun, context.Context) error) error {
@@ -271,13 +275,37 @@ func (r *quarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error
 	return q, err
 }
 
+// valueOf reads the value of an event in the outbox, where it is kept by reference.
+func (r *quarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]byte, error) {
+	if !q.LacksValue() {
+		return q.Value, nil
+	}
+	if r.values == nil {
+		t, err := r.app.readOnlyTranslation(ctx, r.cfg, r.conn.Config())
+		if err != nil {
+			return nil, err
+		}
+		t.Again = func(context.Context) (route.Translator, error) { return t.Translator, nil } // no stream uses it
+		r.values = wire.Values(r.slot, t)
+	}
+	list := []checkpoint.Quarantined{*q}
+	err := r.values.Fill(ctx, r.conn, list)
+	if err == nil && list[0].LacksValue() {
+		err = checkpoint.ErrRowMissing
+	}
+	return list[0].Value, err
+}
+
 func (r *quarantineRun) show(ctx context.Context) error {
 	q, err := r.one(ctx)
 	if err != nil {
 		return err
 	}
 	if r.flags.showPayload {
-		_, err := cli.Raw(r.app.stdout).Write(q.Value)
+		value, err := r.valueOf(ctx, q)
+		if err == nil {
+			_, err = cli.Raw(r.app.stdout).Write(value)
+		}
 		return err
 	}
 	e, err := r.event(ctx, q)
@@ -305,6 +333,9 @@ func (r *quarantineRun) show(ctx context.Context) error {
 	size := fmt.Sprintf("%d bytes; --payload prints it", e.Bytes)
 	if q.Row {
 		size = fmt.Sprintf("none: the row makes no event; --payload prints the row, %d bytes", e.Bytes)
+	}
+	if q.Reference != nil {
+		size += ", from the outbox table"
 	}
 	table.Row("payload", size)
 	table.Row("since", fmt.Sprintf("%s, tried %d times", e.Since.Format(time.RFC3339), e.Attempts))
@@ -344,7 +375,11 @@ func (r *quarantineRun) exportShare(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			e.Payload = q.Value
+			if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
+				r.app.warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
+			} else if err != nil {
+				return err
+			}
 			if err := json.NewEncoder(r.app.stdout).Encode(e); err != nil {
 				return err
 			}

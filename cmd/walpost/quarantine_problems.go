@@ -71,6 +71,7 @@ var meanings = map[string]string{
 	"INVALID_RECORD":             "a compacted topic refuses events without a key",
 	"TOPIC_AUTHORIZATION_FAILED": "walpost's principal may not write the topic",
 	"no_such_partition":          "their partition does not exist",
+	checkpoint.RowMissing:        "their payloads were left in the outbox table, and walpost does not find them there",
 	"not_mappable":               "their rows make no events",
 }
 
@@ -134,6 +135,8 @@ func mend(r checkpoint.QuarantineReason) string {
 	case "no_such_partition":
 		return fmt.Sprintf(`let the key of each event give its partition with "%s"; or, if topic %s is to have %d partitions, add them%s (nobody can remove partitions, and later events of other keys go to other partitions)`,
 			replaceKey, topic, int64(r.Partition)+1, then)
+	case checkpoint.RowMissing:
+		return checkpoint.ErrRowMissing.Hint()
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
 	case "not_mappable":

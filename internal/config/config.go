@@ -63,6 +63,7 @@ type Quarantine struct {
 	MaxBytes          Size
 	TopicMissingAfter time.Duration
 	InARow            int
+	ByReference       bool
 }
 
 // Retention is how long published rows stay in the outbox tables.

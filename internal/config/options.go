@@ -235,6 +235,11 @@ func Options() []Option {
 			Help: "so many refusals in a row, for one reason and of as many aggregates and transactions, mean that the configuration is wrong: the relay holds; 0 never does",
 			at:   func(c *Config) any { return &c.Quarantine.InARow },
 		},
+		{
+			Name: "quarantine.by_reference", Flag: "quarantine-by-reference", Group: groupQuarantine, Default: "false",
+			Help: "leave the payloads of waiting events in the outbox table; only where nothing but walpost deletes or changes its rows",
+			at:   func(c *Config) any { return &c.Quarantine.ByReference },
+		},
 
 		{
 			Name: "retention.published", Flag: "retention-published", Group: groupRetention,

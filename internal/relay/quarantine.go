@@ -179,6 +179,12 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	in, err := q.opt.Quarantine.Store.InQuarantine(ctx, from)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		q.exists.Store(false)
+		// Later events would pass those in a table that lacks a grant, or a column of this release.
+		if hidden, failed := q.opt.Store.Hidden(ctx); failed != nil {
+			return nil, failed
+		} else if hidden.Quarantine {
+			return nil, &hiddenError{err}
+		}
 		q.log.Warn("no quarantine: an event that Kafka refuses holds those behind it", zap.Error(err),
 			zap.String("hint", `"walpost init" makes the table; "walpost init --print" shows the grants`))
 		return nil, nil

@@ -228,7 +228,7 @@ func (r *recovery) beginWithout(ctx context.Context, read *checkpoint.Checkpoint
 type hiddenError struct{ error }
 
 func (e *hiddenError) Error() string {
-	return "events may wait in quarantine, and this role may not read it: " + e.error.Error()
+	return "events may wait in quarantine, and the relay cannot read it: " + e.error.Error()
 }
 
 func (e *hiddenError) Unwrap() error { return e.error }

@@ -537,6 +537,9 @@ func idsOf(list []checkpoint.Quarantined) []int64 {
 // new reason.
 func (q *quarantine) made(ctx context.Context, was *checkpoint.Quarantined) (r *sink.Record, needed bool, err error) {
 	r, needed = q.recordOf(was), true
+	if was.LacksValue() {
+		err = checkpoint.ErrRowMissing
+	}
 	if was.Row {
 		if q.opt.Quarantine.Remake == nil {
 			return nil, false, errors.New("this relay makes no records of rows in quarantine")

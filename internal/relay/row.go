@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/sink"
@@ -24,6 +25,9 @@ const (
 
 // reasonOf is short and stable.
 func reasonOf(cause error) string {
+	if errors.Is(cause, checkpoint.ErrRowMissing) {
+		return checkpoint.RowMissing
+	}
 	if reject, ok := errors.AsType[*event.Reject](cause); ok && reject.TooLarge {
 		return rowTooLarge
 	}

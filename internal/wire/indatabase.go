@@ -64,39 +64,13 @@ func (w *wiring) made(ctx context.Context, conn *pgx.Conn, known map[string]bool
 		if err != nil {
 			return nil, err
 		}
-		index, ok := translator.Lookup(t.Schema, t.Name)
+		_, ok := translator.Lookup(t.Schema, t.Name)
 		if c == nil || !ok || c.Type == "uuid" { // no UUID is given twice
 			continue
 		}
-		change := decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
-		plan, err := translator.Compile(ctx, change.Relation, index)
-		if err != nil {
-			return nil, err
-		}
-		var columns []string
-		for _, column := range def.Columns {
-			columns = append(columns, pg.QuoteIdent(column.Name))
-		}
-		where, usable := byID(*c, ids)
-		for i, id := range usable {
-			usable[i] = pg.QuoteLiteral(id)
-		}
-		where = strings.Replace(where, "$1", "array["+strings.Join(usable, ", ")+"]", 1)
-		each := func(row [][]byte, long *slot.Long) error {
-			var rec sink.Record
-			relay.Fill(&change, row[:len(def.Columns)], long)
-			if change.Long > 0 {
-				return nil
-			}
-			if publish, err := plan.Record(&change, &rec); err == nil && publish {
-				id := string(row[len(def.Columns)])
-				digests[id] = append(digests[id], sink.Digest(&rec))
-			}
-			return nil
-		}
 		// The connection may be pg.Pooled.
 		err = pg.InTransaction(ctx, conn, func() error {
-			return slot.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(c.Name)+")"), where, each)
+			return eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
 		})
 		if err != nil && pg.SQLState(err) != "42501" {
 			return nil, err
@@ -111,12 +85,17 @@ func idColumnOf(ctx context.Context, conn *pgx.Conn, t slot.Table, idColumn func
 	if err != nil || def == nil {
 		return nil, nil, err
 	}
+	return def, idColumnIn(def, idColumn), nil
+}
+
+// idColumnIn is that column of a table; nil: there is none.
+func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
 	name := idColumn(relay.RelationOf(def))
 	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
 	if at < 0 {
-		return def, nil, nil
+		return nil
 	}
-	return def, &def.Columns[at], nil
+	return &def.Columns[at]
 }
 
 // Counted are the tables whose ids come from a sequence.

@@ -151,6 +151,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	}
 	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m, look: make(chan struct{}, 1)}
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
+	w.useOutbox()
 	options := relay.Options{
 		SlotName:         cfg.Postgres.Slot,
 		Instance:         instance,

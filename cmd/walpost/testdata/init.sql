@@ -206,6 +206,8 @@ create table if not exists walpost.quarantine (
   resolved_at    timestamptz,
   resolved_by    text,
   resolved_because text,
+  value_bytes    integer,
+  value_sha256   bytea,
   unique (slot, commit_lsn, ordinal, digest)
 );
 create index if not exists quarantine_keys on walpost.quarantine (slot, topic, coalesce(sha256(key), ''), id) where state in ('refused', 'behind');

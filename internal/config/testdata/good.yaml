@@ -56,6 +56,7 @@ quarantine:
   max_events: 5000
   max_bytes: 64MiB
   in_a_row: 3
+  by_reference: true
 source: slot
 sink: kafka
 retention:
