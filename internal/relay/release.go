@@ -368,10 +368,7 @@ func (q *quarantine) free(groups []checkpoint.Group, held []sink.Group) {
 	}
 	q.mu.Unlock()
 	free := slices.DeleteFunc(slices.Clone(groups), func(g checkpoint.Group) bool { return !q.sink.Free(sink.Group(g), held...) })
-	switch {
-	case len(free) == 1:
-		q.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.ByteString("key", free[0].Key))
-	case len(free) > 1:
+	if len(free) > 0 { // a key can be personal data
 		q.log.Info("events flow again", zap.String("topic", free[0].Topic), zap.Int("keys", len(free)))
 	}
 }

@@ -67,6 +67,9 @@ func (o *outbox) startCommand(path string, out io.Writer, env []string, args ...
 			if strings.Contains(line, `"hint":""`) {
 				o.t.Errorf("an empty hint: %s", line)
 			}
+			if strings.Contains(line, `,"key":`) && !strings.Contains(line, `"level":"debug"`) {
+				o.t.Errorf("the key of an event: %s", line)
+			}
 		}
 		if strings.Contains(r.logText(), "WARNING: DATA RACE") || strings.Contains(r.logText(), "panic:") {
 			o.t.Errorf("data race or panic in the relay:\n%s", r.logText())
