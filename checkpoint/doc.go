@@ -21,10 +21,11 @@
 // event below that offset also lies below the mark. So the next relay can send
 // nothing twice.
 //
-// The package has all of the relay's tables in schema walpost (schema.go), and the
+// The package has all of the relay's tables in schema walpost, and the
 // statements on them: also gaps, the quarantine, replays, the ledger of deleted rows,
 // holds, maintenance and the operator log. Commands read and change them by functions
-// of this package.
+// of this package. Most tables are defined in the file that uses them; schema.go lists
+// all of them, and has the upgrade.
 //
 // It does not speak the replication protocol, nor Kafka's.
 package checkpoint

@@ -18,6 +18,7 @@
 //     all (I7).
 //   - Values are the server's bytes, not a copy and not a conversion (I8).
 //
-// The package does no I/O, reads no clock and logs nothing. It does not know
+// DecodeLong is for a very large row: it reads from a Reader, and keeps only the short values.
+// Apart from that, the package does no I/O, reads no clock and logs nothing. It does not know
 // which tables matter, what a column means, or what may be confirmed.
 package decoder

@@ -136,7 +136,7 @@
 //   - O7 Versions apply in order, without holes, from the first one seen.
 //   - O8 An offset may be committed exactly when the effect, or the parked event,
 //     is durable.
-//   - O10 An event below the floor is not applied, if it was known by what is forgotten.
+//   - O10 An event below the floor is not applied, if Sweep may have deleted the row that would show it as a duplicate.
 //   - O11 Resuming keeps an aggregate's order and stops at the first failure.
 //
 // They hold in every isolation level. Under REPEATABLE READ and SERIALIZABLE

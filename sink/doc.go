@@ -31,7 +31,7 @@
 // are those of a topic or partition that takes nothing for long (aside.go). Then they
 // hold only the later records of their key.
 //
-// One mutex guards the state of a Kafka; see Kafka.mu.
+// Kafka.mu guards queues, lanes and topics. Comments call it "the mutex". Some helpers have their own.
 //
 // Commands use the package, too: Scan, Find and LastValues read topics.
 //

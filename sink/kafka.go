@@ -298,9 +298,9 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 		q, l := k.queueFor(r)
 		need := q.cost(body)
 		// What waits for a place is older, and comes into quarantine first.
-		held := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.goesAside(k.topics[r.Topic]))
+		toQuarantine := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.goesAside(k.topics[r.Topic]))
 		var extra int64
-		if held {
+		if toQuarantine {
 			need = r.Cost()
 		} else if l == nil && q.count == 0 && need <= blockSize+blockOverhead {
 			extra = topicOverhead
@@ -311,12 +311,12 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			if l != nil && k.isDelivered(r) {
 				k.mu.Unlock()
 				k.observer.AlreadyThere(1)
-				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, Replay: true}})
+				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true}})
 				return nil
 			}
 			k.roomNeeded = 0
 			k.records++
-			if held {
+			if toQuarantine {
 				k.divert(r.clone())
 				k.mu.Unlock()
 				return nil

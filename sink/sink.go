@@ -52,8 +52,8 @@ type Ack struct {
 	Tx    uint32
 	N     int
 	Topic string
-	// Replay says that they were there before: a predecessor had sent them.
-	Replay bool
+	// AlreadyInKafka says that they were there before: a predecessor had sent them.
+	AlreadyInKafka bool
 	// Quarantined says that they are not in Kafka, but kept.
 	Quarantined bool
 }

@@ -5,7 +5,7 @@
 //
 // Inspect, CheckSlot and CheckPublication say whether slot and publication are
 // what the relay needs, and Monitor goes on asking. Only Create and
-// Snapshot.MakeSlot make a slot: a missing, invalidated or foreign slot is an error that
+// Snapshot.MakeSlot make a permanent slot: a missing, invalidated or foreign slot is an error that
 // names the gap and the ways out, never a silent re-creation (I6). Stream reads
 // from the slot and confirms to it (I4, I5). Snapshot and Cursor read the rows of
 // outbox tables by SQL: before a first stream, to fill a gap, or for a replay.
@@ -17,7 +17,7 @@
 //
 // Drop and Advance are for commands that an operator gives, and for the guard where the operator
 // has set guard.on_critical to release. Package relay never calls them.
-// The package does not look into pg_roles to find out what a role may do. Managed
+// The package does not look into pg_roles to find out what its own role may do. Managed
 // servers give rights in ways that do not show there. So it tries, and passes the
 // server's own words on.
 package slot

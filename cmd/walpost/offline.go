@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// addOfflineFlags lets a command do itself what it else asks the running relay for. It
+// addOfflineFlags lets a command do its work without a running relay. It
 // takes the options of run then, which its help leaves out.
 func addOfflineFlags(cmd *cobra.Command, offline *bool) {
 	cmd.Flags().BoolVar(offline, "offline", false, "do it here when no relay runs; takes the options of run")

@@ -44,7 +44,7 @@ some. Events that an operator has discarded are counted, and are no finding.
 	return cmd
 }
 
-// consumerFindings are in the order of the sentence.
+// consumerFindings are in the order in which the summary prints them.
 var consumerFindings = []struct {
 	kind       verify.Kind
 	text, mend string

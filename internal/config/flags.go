@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// AddFlags gives fs the flags of the options that keep wants: the global ones
+// AddFlags gives fs the flags of the options for which keep is true: the global ones
 // (and --config), or the others.
 func AddFlags(fs *pflag.FlagSet, keep func(*Option) bool) {
 	options := Options()

@@ -1,4 +1,4 @@
-// Package event gives an outbox row its meaning.
+// Package event makes events from outbox rows and logical messages.
 //
 // A Mapper holds the configured outbox tables. For each relation that the
 // decoder describes it compiles a Plan, which finds the columns by the names

@@ -9,6 +9,6 @@
 // Hosts finds the server to stream from, among all that a DSN names, and keeps the
 // connections of a session on that server.
 //
-// The package knows nothing of slots or publications, keeps no pool and never
+// The package looks at a slot only to choose the server. It keeps no pool and never
 // retries: the caller decides when to try again.
 package pg

@@ -19,5 +19,5 @@
 //     whose rows it covers, so they are durable, too, also where their transactions did not wait for
 //     the disk. Only who has the lease writes.
 //
-// Nothing here needs a session: each statement is a transaction of its own, as behind PgBouncer.
+// The package needs no state of a session between transactions. So it works behind PgBouncer.
 package poll

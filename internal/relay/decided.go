@@ -5,21 +5,25 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/sink"
 )
 
-// polled applies an operator's decisions in quarantine to a row that is polled. Such a row can come again,
+// submitFunc takes the record of a row. It is the sink's Submit, or it sets the record aside.
+type submitFunc = func(context.Context, *sink.Record) error
+
+// applyDecisionsIfPolled applies an operator's decisions in quarantine to a row that is polled. Such a row can come again,
 // as when an operator takes its mark away. From a slot, each row comes once, at its own position.
-func (p *pump) polled(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give giver, aside bool) (giver, error) {
+func (p *pump) applyDecisionsIfPolled(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, error) {
 	if !p.opt.Polls {
 		return give, nil
 	}
-	give, _, err := p.decided(ctx, c, placed, give, aside)
+	give, _, err := p.applyDecisions(ctx, c, placed, give, aside)
 	return give, err
 }
 
-// decided gives what takes the record of a row that may have come before, as an operator has decided on it in quarantine; nil: it is
+// applyDecisions gives what takes the record of a row that may have come before, as an operator has decided on it in quarantine; nil: it is
 // not published. aside says that give sets it aside.
-func (p *pump) decided(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give giver, aside bool) (giver, bool, error) {
+func (p *pump) applyDecisions(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, bool, error) {
 	publish, replaced, err := p.quarantine.decided(ctx, &p.record, aside)
 	switch {
 	case err != nil:

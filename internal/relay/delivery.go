@@ -27,7 +27,7 @@ func (r *Relay) acked(acks []sink.Ack) {
 			r.status.ignoreN("quarantined", a.N)
 			continue
 		}
-		if a.Replay {
+		if a.AlreadyInKafka {
 			lsn, _ := r.tracker.CommitLSN(a.Tx)
 			commit, m := r.tracker.Done(a.Tx, a.N)
 			r.recovery.compare.came(lsn, commit)

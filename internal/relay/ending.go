@@ -19,7 +19,7 @@ import (
 // tells: it lies inside of a record of the WAL. Records begin at multiples of eight, and so
 // does every position that the server gives.
 
-// ending is the position before end, where a record ends, that a relay confirms last.
+// ending is the last position that a relay confirms when it stops in good order. end is the end of a WAL record.
 func ending(end pglogrepl.LSN) pglogrepl.LSN { return end - 3 }
 
 // endedAt says whether a relay has confirmed it last.

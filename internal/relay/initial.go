@@ -232,7 +232,7 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 				return nil
 			}
 			delete(p.withoutRows, p.record.Topic)
-			give, aside, err = p.decided(waiting, &change, placed, give, aside)
+			give, aside, err = p.applyDecisions(waiting, &change, placed, give, aside)
 			delete(p.withoutRows, p.record.Topic) // an operator may have moved it
 			if err != nil || give == nil || p.onlyTopics != nil && !p.onlyTopics[p.record.Topic] {
 				return err
@@ -266,9 +266,6 @@ func (p *pump) forget(c *decoder.Change, plan route.Plan) {
 	clear(c.New)
 	p.record = sink.Record{Tag: p.record.Tag}
 }
-
-// giver takes a record.
-type giver = func(context.Context, *sink.Record) error
 
 // Fill gives a change the values of a row of its table.
 func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {

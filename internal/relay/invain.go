@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 )
 
-// What a start waits for, and can do without. Where it was not there, it will not be there
+// Optional things that the relay waits for when it starts. Where it was not there, it will not be there
 // at the next start either, which waits less.
 const (
 	noCoordinator = "transaction coordinator"

@@ -385,7 +385,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 		p.status.ignore("not_insert")
 		return nil
 	}
-	give, err := p.polled(waiting, c, placed, p.send, false)
+	give, err := p.applyDecisionsIfPolled(waiting, c, placed, p.send, false)
 	if err != nil || give == nil {
 		return err
 	}
@@ -412,7 +412,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 		}
 		return p.hold(waiting, c, why)
 	}
-	set, err := p.polled(waiting, c, placed, set, true)
+	set, err := p.applyDecisionsIfPolled(waiting, c, placed, set, true)
 	if err != nil || set == nil {
 		return err
 	}
@@ -425,7 +425,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 
 // setAside makes the record that stands for a change, and gives what takes it; or why the relay has to hold. placed
 // tells where it belongs, and may be nil.
-func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give giver, why error) {
+func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give submitFunc, why error) {
 	if !p.quarantine.on.Load() || isPassing(cause) {
 		return nil, cause
 	}
@@ -467,7 +467,7 @@ func (p *pump) submitted(commit pglogrepl.LSN, at place) bool {
 }
 
 // submit hands over the record at the next position of the stream.
-func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place, give giver) error {
+func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place, give submitFunc) error {
 	commit := t.CommitLSN
 	if p.last.tx == 0 {
 		tx := p.tracker.Begin(commit, t.CommitTime)
@@ -493,7 +493,7 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 }
 
 // handOver gives the record to the sink, as one of tx.
-func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, ordinal uint32, give giver) error {
+func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, ordinal uint32, give submitFunc) error {
 	p.tracker.Add(tx)
 	p.record.Tag.Tx, p.record.Tag.Ordinal, p.record.Tag.Commit = tx, ordinal, uint64(commit)
 	if err := give(ctx, &p.record); err != nil {

@@ -564,7 +564,7 @@ func (q *quarantine) acked(a *sink.Ack) bool {
 	if tx := q.releaseTx.Load(); tx == 0 || a.Tx != tx {
 		return false
 	}
-	if !a.Quarantined && !a.Replay {
+	if !a.Quarantined && !a.AlreadyInKafka {
 		q.status.published.Add(uint64(a.N))
 	}
 	if q.releaseLeft.Add(-int64(a.N)) == 0 {

@@ -13,7 +13,7 @@
 // the record's headers of these names. The application's propagator decides: with
 // the one for W3C headers, alone or among others, the columns are what it says;
 // one that only knows other headers, such as B3, has its span put into W3C form,
-// because the columns have; and without a propagator, which is OpenTelemetry's
+// because the columns use that form; and without a propagator, which is OpenTelemetry's
 // default, nothing is written. Baggage is not: it would be stored for as long as
 // the outbox is, and be sent to every consumer.
 //

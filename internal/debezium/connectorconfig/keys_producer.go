@@ -90,7 +90,7 @@ func decidePartitioner(_ *reading, s *setting) verdict {
 	return refused(does, "remove it, if the partition of a key may change; else go on with Debezium")
 }
 
-// decideInterceptors: some only count.
+// decideInterceptors accepts interceptors that only collect metrics.
 func decideInterceptors(_ *reading, s *setting) verdict {
 	for _, class := range splitList(s.value) {
 		if !strings.HasPrefix(class, "io.confluent.monitoring.") && !strings.HasPrefix(class, "io.opentelemetry.") && !strings.HasPrefix(class, "io.opentracing.") {

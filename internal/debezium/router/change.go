@@ -167,7 +167,7 @@ func (r *Router) sameRow(c *decoder.Change) bool {
 // next call, and no longer than c.
 func (c *Changes) Record(change *decoder.Change, number int, rec *sink.Record) (made bool, err error) {
 	r := c.plan.router
-	defer r.caught(&err, func(text, hint string) *event.Reject { return c.plan.reject(change, "", text, hint) })
+	defer r.rejectPanic(&err, func(text, hint string) *event.Reject { return c.plan.reject(change, "", text, hint) })
 	if number == 0 {
 		if err := c.begin(change); err != nil {
 			return false, err

@@ -85,7 +85,7 @@ func (r *Router) Message(c *decoder.Change, rec *sink.Record) (made bool, err er
 	if m == nil || c.Kind != decoder.KindMessage || !m.wants(c) {
 		return false, nil
 	}
-	defer r.caught(&err, func(text, hint string) *event.Reject { return m.reject(c, text, hint) })
+	defer r.rejectPanic(&err, func(text, hint string) *event.Reject { return m.reject(c, text, hint) })
 	now := r.opt.Now()
 	*rec = sink.Record{Topic: m.topic, Partition: sink.ByKey, Headers: rec.Headers[:0], Time: now, Tag: rec.Tag}
 	m.fill(c, now, r.transactions.ofMessage(c))

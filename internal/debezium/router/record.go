@@ -20,7 +20,7 @@ import (
 // for a row at which Debezium would fail; rec is then not to be used. Of rec's Tag
 // nothing is touched.
 func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
-	defer p.router.caught(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
+	defer p.router.rejectPanic(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
 	switch c.Kind {
 	case decoder.KindDelete:
 		return SkippedDelete, nil
@@ -43,7 +43,7 @@ func (p *Plan) Record(c *decoder.Change, rec *sink.Record) (outcome Outcome, err
 // SnapshotRow makes a record of a row that a snapshot read, and that is in c as an
 // insert.
 func (p *Plan) SnapshotRow(c *decoder.Change, rec *sink.Record) (outcome Outcome, err error) {
-	defer p.router.caught(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
+	defer p.router.rejectPanic(&err, func(text, hint string) *event.Reject { return p.reject(c, "", text, hint) })
 	if err := p.check(c); err != nil {
 		return 0, err
 	}

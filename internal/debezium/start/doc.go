@@ -3,8 +3,8 @@
 // the publication and, without a snapshot, the slot.
 //
 // It makes what is missing and adds tables that a publication lacks; it never
-// removes anything. Where Debezium would publish tables that are no outbox, it
-// refuses and names them: their rows would stop the router.
+// removes anything. It refuses a table that is no outbox if its rows would
+// reach the router: they would stop it.
 //
 // It does not read rows: slot.Snapshot does that, before the stream.
 package start

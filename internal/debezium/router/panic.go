@@ -8,9 +8,9 @@ import (
 	"github.com/walpost/walpost/internal/event"
 )
 
-// caught makes the error of one row of a panic: it would come again at every start, and no
+// rejectPanic turns a panic into an error of this row. Else it would come again at every start, and no
 // event would be published any more. Call it with defer.
-func (r *Router) caught(err *error, reject func(text, hint string) *event.Reject) {
+func (r *Router) rejectPanic(err *error, reject func(text, hint string) *event.Reject) {
 	fault := recover()
 	if fault == nil {
 		return

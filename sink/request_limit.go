@@ -72,7 +72,7 @@ func (s *sender) unsent(ctx context.Context, err error, size int) (v verdict, wi
 	return v, b.widest
 }
 
-// errLimitUntold is of a broker that answers.
+// errLimitUntold says that the broker has answered, and has not given its limit.
 var errLimitUntold = errors.New("the broker does not tell its socket.request.max.bytes")
 
 // widestRequest asks a broker for its setting.

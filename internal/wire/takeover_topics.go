@@ -22,7 +22,7 @@ const (
 
 // narrow implements relay.Options.Narrow. A connector's router may be able to name every topic of the cluster. Another
 // tool has published nothing from the slot that does not come again, or is in the tables. So only the topics of
-// those events are looked at. All that the router can name are, where that is not known.
+// those events are looked at. If these are not known, the relay looks at all topics that the router can name.
 func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
 	if w.translation.Delivered == nil || since.All && w.named == nil {
 		return since
