@@ -12,14 +12,15 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/judge"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
 )
 
-// committed are the ids in the outbox table.
-func (a *arena) committed(ctx context.Context) (map[uuid.UUID]bool, error) {
-	rows, err := a.conn.Query(ctx, "select event_id from "+a.table("outbox_events"))
+// committed numbers the ids in the outbox table from 1 on, in the order of their versions.
+func (a *arena) committed(ctx context.Context) (map[uuid.UUID]int, error) {
+	rows, err := a.conn.Query(ctx, "select event_id from "+a.table("outbox_events")+" order by aggregate_version")
 	if err != nil {
 		return nil, fmt.Errorf("read the outbox: %w", err)
 	}
@@ -27,11 +28,11 @@ func (a *arena) committed(ctx context.Context) (map[uuid.UUID]bool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the outbox: %w", err)
 	}
-	set := map[uuid.UUID]bool{}
-	for _, id := range ids {
-		set[id] = true
+	numbers := map[uuid.UUID]int{}
+	for i, id := range ids {
+		numbers[id] = i + 1
 	}
-	return set, nil
+	return numbers, nil
 }
 
 // delivered compares topic and table: the oracle of the relay.
@@ -58,33 +59,19 @@ func (a *arena) delivered(ctx context.Context, r *Report, undone map[uuid.UUID]b
 	if err != nil {
 		return err
 	}
-	seen, last := map[uuid.UUID]bool{}, map[string]int64{}
-	foreign, rolledBack, disorder, arrived := 0, 0, 0, 0
+	j, rolledBack := judge.New(len(want)), 0
 	for _, m := range got {
-		if seen[m.ID] {
-			continue
-		}
-		seen[m.ID] = true
-		if m.Version <= last[m.AggregateID] {
-			disorder++
-		}
-		last[m.AggregateID] = max(m.Version, last[m.AggregateID])
-		switch {
-		case want[m.ID]:
-			arrived++
-		case undone[m.ID]:
+		if j.Record(m.AggregateID, want[m.ID]) == judge.Stranger && undone[m.ID] {
 			rolledBack++
-		default:
-			foreign++
 		}
 	}
-	r.equal("every committed event is in the topic", len(want), arrived)
+	r.equal("every committed event is in the topic", len(want), len(want)-len(j.Missing()))
 	if undone != nil {
 		r.equal("no rolled-back event is in the topic", 0, rolledBack)
 	}
-	r.equal("nothing else is in the topic", 0, foreign)
-	r.equal("events out of their aggregate's order", 0, disorder)
-	r.observe("duplicates in the topic", len(got)-len(seen))
+	r.equal("nothing else is in the topic", 0, j.Count(judge.Stranger)-rolledBack)
+	r.equal("events out of their aggregate's order", 0, j.Count(judge.Late))
+	r.observe("duplicates in the topic", j.Count(judge.Repeat))
 	return nil
 }
 

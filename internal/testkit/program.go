@@ -85,7 +85,7 @@ var looked sync.Map // at these folders, by DependOn
 // the tests run is not remembered.
 func DependOn(t testing.TB, root string, more ...string) {
 	t.Helper()
-	for _, folder := range append([]string{"cmd", "checkpoint", "decoder", "internal", "sink", "slot"}, more...) {
+	for _, folder := range append([]string{"cmd", "checkpoint", "decoder", "internal", "outbox", "sink", "slot"}, more...) {
 		folder = filepath.Join(root, folder)
 		if _, done := looked.LoadOrStore(folder, true); done {
 			continue

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -244,13 +242,8 @@ func (i *instance) ready(ctx context.Context) readiness {
 
 // status is the exit code of "walpost status".
 func (b *bench) status(ctx context.Context) int {
-	cmd := exec.CommandContext(ctx, b.servers.binary, append([]string{"status", "--dsn", b.servers.primary().DSN(database),
+	ran, _ := runner.Command(ctx, b.servers.binary, nil, append([]string{"status", "--dsn", b.servers.primary().DSN(database),
 		"--admin-listen", fmt.Sprintf("127.0.0.1:%d", b.first.admin.Number)}, b.servers.flags()...)...)
-	cmd.Dir = os.TempDir()
-	out, err := cmd.CombinedOutput()
-	b.note("walpost status: %s", out)
-	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
-		return failed.ExitCode()
-	}
-	return 0
+	b.note("walpost status: %s%s", ran.Stdout, ran.Stderr)
+	return max(ran.Code, 0) // a command that did not run has shown no gap
 }

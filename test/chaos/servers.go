@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -164,12 +163,8 @@ func (s *servers) walpost(ctx context.Context, command string, flags ...string) 
 // command runs one for another server.
 func (s *servers) command(ctx context.Context, at *pgserver.Server, command string, flags ...string) error {
 	args := slices.Concat([]string{command, "--dsn", at.DSN(database)}, s.flags(), flags)
-	cmd := exec.CommandContext(ctx, s.binary, args...)
-	cmd.Dir = os.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("walpost %s: %w\n%s", command, err, out)
-	}
-	return nil
+	_, err := runner.Command(ctx, s.binary, nil, args...)
+	return err
 }
 
 // query runs f with a connection that nothing stands before, until it succeeds.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/testkit/judge"
+	"github.com/walpost/walpost/internal/judge"
 )
 
 // swapResult is what came of a swap.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -87,15 +86,13 @@ func (w *walpost) start() error {
 // plan runs "takeover --plan". It is an error when that refuses a configuration with which run has worked.
 func (w *walpost) plan(ctx context.Context) error {
 	const refuses = 2
-	cmd := exec.CommandContext(ctx, w.binary, slices.Concat([]string{
+	ran, err := runner.Command(ctx, w.binary, proc.Env(), slices.Concat([]string{
 		"debezium", "takeover", w.file("connector.json"), "--worker", w.file("worker.properties"), "--plan",
 	}, w.args)...)
-	cmd.Env = proc.Env()
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState != nil && cmd.ProcessState.ExitCode() != refuses {
+	if ran.Code >= 0 && ran.Code != refuses {
 		return nil
 	}
-	return fmt.Errorf("takeover --plan: %w: %s", err, out)
+	return err
 }
 
 func (w *walpost) file(name string) string { return filepath.Join(w.dir, name) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/runner"
 )
 
 // relay is what is tested. start runs it until kill or stop; if it ends by
@@ -38,7 +39,7 @@ type command struct {
 	log  string
 
 	mu      sync.Mutex
-	process *proc.Process
+	process *runner.Relay
 	wanted  bool
 	ended   int
 	why     string
@@ -54,10 +55,7 @@ func (c *command) start(context.Context) error {
 
 // launch starts a process; c.mu is held.
 func (c *command) launch() error {
-	process, err := proc.Start(proc.Spec{
-		Path: c.path, Args: c.args, Env: c.env, Log: c.log,
-		User: proc.Self(), DeathSignal: syscall.SIGKILL,
-	})
+	process, err := runner.Start(proc.Spec{Path: c.path, Args: c.args, Env: c.env, Log: c.log})
 	if err != nil {
 		return err
 	}
@@ -67,7 +65,7 @@ func (c *command) launch() error {
 }
 
 // watch starts the next process if this one ends by itself.
-func (c *command) watch(process *proc.Process) {
+func (c *command) watch(process *runner.Relay) {
 	<-process.Done()
 	c.mu.Lock()
 	own := c.wanted && c.process == process

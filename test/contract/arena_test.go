@@ -148,13 +148,13 @@ func (a *arena) publish(events int, flags ...string) {
 	a.t.Helper()
 	run := a.walpost(append([]string{"run", "--admin-listen", "127.0.0.1:0"}, flags...)...)
 	testkit.AwaitWithin(a.t, patience, fmt.Sprintf("%d published events", events), func() bool {
-		if !run.running() {
+		if !run.Running() {
 			a.t.Fatalf("walpost has ended:\n%s", run.output())
 		}
 		count, err := topic.Count(a.t.Context(), a.brokers, a.topic)
 		return err == nil && count >= int64(events)
 	})
-	must.OK(a.t, run.cmd.Process.Signal(syscall.SIGTERM))
+	must.OK(a.t, run.Signal(syscall.SIGTERM))
 	run.must(0)
 }
 

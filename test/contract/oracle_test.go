@@ -70,10 +70,10 @@ func (a *arena) writers() error {
 	whole := a.start("write", strconv.Itoa(wholeCount), strconv.Itoa(wholeStart))
 	killed := a.start("write", strconv.Itoa(killedCount), strconv.Itoa(killedStart))
 	testkit.AwaitWithin(a.t, patience, "events of the second writer", func() bool {
-		return !killed.running() ||
+		return !killed.Running() ||
 			a.number(`select count(*) from outbox_events where (payload->>'n')::bigint >= $1`, killedStart) >= killedAfter
 	})
-	if !killed.running() {
+	if !killed.Running() {
 		return fmt.Errorf("%s has ended:\n%s", killed.what, killed.output())
 	}
 	killed.kill()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/proc"
 )
 
 // patience is how long one command may take.
@@ -20,10 +20,9 @@ const patience = 4 * time.Minute // a Java program may need two to start on a bu
 
 // process is a running command, in a process group of its own.
 type process struct {
+	*proc.Process
 	t    *testing.T
 	what string
-	cmd  *exec.Cmd
-	done chan struct{}
 	out  testkit.Output
 }
 
@@ -32,34 +31,22 @@ func (p *process) output() string { return p.out.String() }
 // startProcess starts a command that is killed when the test ends.
 func startProcess(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
-	p := &process{t: t, what: strings.Join(args, " "), cmd: exec.Command(args[0], args[1:]...), done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), env...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.out
-	p.cmd.WaitDelay = 5 * time.Second
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must.OK(t, p.cmd.Start())
-	go func() {
-		_ = p.cmd.Wait() // the exit code says it
-		close(p.done)
-	}()
+	p := &process{t: t, what: strings.Join(args, " ")}
+	var err error
+	p.Process, err = proc.Start(proc.Spec{
+		Path: args[0], Args: args[1:], Env: append(os.Environ(), env...), Dir: ".", Stdout: &p.out, Line: func(line string) { fmt.Fprintln(&p.out, line) },
+		User: proc.Self(), DeathSignal: syscall.SIGKILL,
+	})
+	must.OK(t, err)
 	t.Cleanup(p.kill)
 	return p
 }
 
 // kill ends the whole group with SIGKILL: a launcher may have started the program.
 func (p *process) kill() {
-	if p.running() {
-		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
-		<-p.done
-	}
-}
-
-func (p *process) running() bool {
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
+	if p.Running() {
+		_ = syscall.Kill(-p.PID(), syscall.SIGKILL)
+		<-p.Done()
 	}
 }
 
@@ -69,12 +56,12 @@ func (p *process) exit(want ...int) error {
 	ctx, cancel := context.WithTimeout(testkit.Context(p.t), patience)
 	defer cancel()
 	select {
-	case <-p.done:
+	case <-p.Done():
 	case <-ctx.Done():
 		p.kill()
 		return fmt.Errorf("%s did not end within %v; it printed:\n%s", p.what, patience, p.output())
 	}
-	if code := p.cmd.ProcessState.ExitCode(); !slices.Contains(want, code) {
+	if code := p.State().ExitCode(); !slices.Contains(want, code) {
 		return fmt.Errorf("%s: exit code %d, want %v; it printed:\n%s", p.what, code, want, p.output())
 	}
 	return nil
@@ -86,7 +73,7 @@ func (p *process) await(what string, done func() bool) error {
 	p.t.Helper()
 	ended := false
 	testkit.AwaitWithin(p.t, patience, p.what+": "+what, func() bool {
-		ended = !p.running()
+		ended = !p.Running()
 		return ended || done()
 	})
 	if ended {
@@ -98,6 +85,6 @@ func (p *process) await(what string, done func() bool) error {
 // stop ends it as a service is ended.
 func (p *process) stop() error {
 	p.t.Helper()
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGTERM) // exit says if it has ended before
-	return p.exit(0, 128+int(syscall.SIGTERM))            // the latter is Java's, when everything is done
+	_ = syscall.Kill(-p.PID(), syscall.SIGTERM) // exit says if it has ended before
+	return p.exit(0, 128+int(syscall.SIGTERM))  // the latter is Java's, when everything is done
 }

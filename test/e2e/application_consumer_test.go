@@ -1,22 +1,18 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"os/signal"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	service "github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
@@ -68,54 +64,17 @@ func takeEffect(ctx context.Context, tx pgx.Tx, m service.Message) error {
 	return err
 }
 
-// consumer is a running consumer process.
-type consumer struct {
-	a    *application
-	cmd  *exec.Cmd
-	wait func() error
-}
-
-// consume starts one. It is killed when the test ends.
-func (a *application) consume() *consumer {
+// consume starts a consumer process. It is run and watched as a relay is, and killed when the test ends.
+func (a *application) consume() *relay {
 	a.t.Helper()
 	job, err := json.Marshal(consumerJob{DSN: a.dsn, Topic: a.topic("order"), Group: a.prefix, Brokers: a.brokers})
 	must.OK(a.t, err)
-	c := &consumer{a: a, cmd: exec.Command(os.Args[0])}
-	c.cmd.Env = append(os.Environ(), consumerVariable+"="+string(job))
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	var log bytes.Buffer // read when the process has ended
-	c.cmd.Stdout, c.cmd.Stderr = &log, &log
-	must.OK(a.t, c.cmd.Start())
-	c.wait = sync.OnceValue(c.cmd.Wait)
-	a.t.Cleanup(func() {
-		_ = c.cmd.Process.Kill()
-		_ = c.wait() // its code was looked at, if it mattered
-		if a.t.Failed() || bytes.Contains(log.Bytes(), []byte("DATA RACE")) {
-			a.t.Errorf("log of a consumer:\n%s", &log)
-		}
-	})
-	return c
+	return a.startCommand(os.Args[0], nil, []string{consumerVariable + "=" + string(job)})
 }
 
-// kill ends it with SIGKILL.
-func (c *consumer) kill() {
-	c.a.t.Helper()
-	must.OK(c.a.t, c.cmd.Process.Kill())
-	if err := c.wait(); err == nil {
-		c.a.t.Error("a consumer ended well before it was killed")
-	}
-}
-
-// stop ends it with SIGTERM and demands a clean end.
-func (c *consumer) stop() {
-	c.a.t.Helper()
-	must.OK(c.a.t, c.cmd.Process.Signal(syscall.SIGTERM))
-	ended := make(chan error, 1) // not closed: it has one value
-	go func() { ended <- c.wait() }()
-	select {
-	case err := <-ended:
-		must.OK(c.a.t, err)
-	case <-testkit.Context(c.a.t).Done():
-		c.a.t.Error("a consumer does not end")
+func (a *application) killConsumer(c *relay) {
+	a.t.Helper()
+	if c.kill(); c.Err() == nil {
+		a.t.Error("a consumer ended well before it was killed")
 	}
 }

@@ -120,7 +120,7 @@ func TestApplication(t *testing.T) {
 	go func() { written <- a.work(testkit.Context(t)) }()
 
 	a.awaitEffects(200)
-	first.kill()
+	a.killConsumer(first)
 	third := a.consume()
 	a.awaitEffects(600)
 	relay.kill()
@@ -128,7 +128,7 @@ func TestApplication(t *testing.T) {
 	must.OK(t, <-written)
 	total := a.events.Load()
 	a.awaitEffects(total / 2)
-	second.kill()
+	a.killConsumer(second)
 	relay.kill()
 	relay = a.start()
 	fourth := a.consume()

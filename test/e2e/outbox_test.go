@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -14,9 +13,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/judge"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/judge"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -92,13 +92,11 @@ func (o *outbox) run(args ...string) (stdout, stderr string, code int) {
 // runPlain runs a command of the binary, without the outbox's own flags.
 func (o *outbox) runPlain(args ...string) (stdout, stderr string, code int) {
 	o.t.Helper()
-	cmd := exec.CommandContext(testkit.Context(o.t), binary(o.t, false), args...)
-	var out, errOut strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
+	ran, err := runner.Command(testkit.Context(o.t), binary(o.t, false), nil, args...)
+	if ran.Code < 0 {
 		o.t.Fatal(err)
 	}
-	return plain(out.String(), cmd.Args), plain(errOut.String(), cmd.Args), cmd.ProcessState.ExitCode()
+	return plain(ran.Stdout, args), plain(ran.Stderr, args), ran.Code
 }
 
 // plain takes out of a text what walpost adds to the commands in its hints: those of the process's own flags that tell which relay

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -66,19 +65,14 @@ func (r *rig) flags() []string {
 
 // run runs a command to its end.
 func (r *rig) run(args ...string) (stdout, stderr string, err error) {
-	cmd := exec.CommandContext(testkit.Context(r.t), r.binary, append(args, r.flags()...)...)
-	var out, errOut strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	err = cmd.Run()
-	return out.String(), errOut.String(), err
+	ran, err := runner.Command(testkit.Context(r.t), r.binary, nil, append(args, r.flags()...)...)
+	return ran.Stdout, ran.Stderr, err
 }
 
 func (r *rig) must(args ...string) string {
 	r.t.Helper()
-	stdout, stderr, err := r.run(args...)
-	if err != nil {
-		r.t.Fatalf("walpost %s: %v\n%s%s", strings.Join(args, " "), err, stdout, stderr)
-	}
+	stdout, _, err := r.run(args...)
+	must.OK(r.t, err)
 	return stdout
 }
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/judge"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/judge"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"

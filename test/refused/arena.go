@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -152,13 +151,8 @@ func (a *arena) run(ctx context.Context, args ...string) (stdout, stderr string,
 }
 
 func (a *arena) runWith(ctx context.Context, file string, args ...string) (stdout, stderr string, err error) {
-	cmd := exec.CommandContext(ctx, a.binary, append(args, a.flags(file)...)...)
-	var out, errOut strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	if err = cmd.Run(); err != nil {
-		err = fmt.Errorf("walpost %s: %w\n%s%s", strings.Join(args, " "), err, out.String(), errOut.String())
-	}
-	return out.String(), errOut.String(), err
+	ran, err := runner.Command(ctx, a.binary, nil, append(args, a.flags(file)...)...)
+	return ran.Stdout, ran.Stderr, err
 }
 
 // start runs the relay, and kills it now and then.
