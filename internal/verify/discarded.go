@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -13,17 +14,23 @@ import (
 
 // Of an event that was refused more than once, the newest decision counts.
 const resolvedSQL = `
-select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, '') from (
+select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, ''), coalesce(committed_at, noted_at), source_table, reason from (
   select distinct on (source_table, event_id) * from walpost.quarantine where slot = $1 and event_id <> '' order by source_table, event_id, id desc) q
  where `
 
 // resolved is what was decided on an event in quarantine.
-type resolved struct{ ID, State, By, Reason string }
+type resolved struct {
+	ID, State, By, Reason string
+	Committed             time.Time
+	Table, Code           string
+}
+
+func (d resolved) waits() bool { return d.State != string(checkpoint.StateDiscarded) }
 
 // resolvedAndDeleted gives the decisions that where selects and whose events have no row, by their lines of the ledger.
-// Only the lines count that are wanted.
-func (r *comparison) resolvedAndDeleted(ctx context.Context, where string, wanted func(*balance) bool) (map[*balance][]resolved, error) {
-	if !slices.ContainsFunc(r.ledger, wanted) {
+// The line is nil where there is none.
+func (r *comparison) resolvedAndDeleted(ctx context.Context, where string) (map[*balance][]resolved, error) {
+	if r.Since != "" && len(r.ledger) == 0 { // only rows are asked for
 		return nil, nil
 	}
 	var list []resolved
@@ -47,7 +54,7 @@ func (r *comparison) resolvedAndDeleted(ctx context.Context, where string, wante
 	}
 	gone := make(map[*balance][]resolved)
 	for _, d := range list {
-		if b := r.slices[hour(retention.SliceOf([]byte(d.ID)))]; b != nil && wanted(b) && !there[d.ID] {
+		if b := r.slices[hour(retention.SliceOf([]byte(d.ID)))]; !there[d.ID] {
 			gone[b] = append(gone[b], d)
 		}
 	}
@@ -57,32 +64,44 @@ func (r *comparison) resolvedAndDeleted(ctx context.Context, where string, wante
 // nameDecided names events that an operator has had published from quarantine, and whose rows cleanup has deleted. Without
 // the row, nothing tells a replacement from a discard that was taken back.
 func (r *comparison) nameDecided(ctx context.Context) error {
-	gone, err := r.resolvedAndDeleted(ctx, `state = 'published' and resolved_by is not null and not is_row`, func(b *balance) bool { return b.part && b.whole })
+	gone, err := r.resolvedAndDeleted(ctx, `state = 'published' and resolved_by is not null and not is_row`)
 	for _, b := range r.ledger {
+		if !b.part || !b.whole {
+			continue
+		}
+		counted := *b // if cleanup had deleted the rows that were missing in quarantine
 		for _, d := range gone[b] {
 			r.report.settle("decided", d.By, d.Reason)
+			if d.Code == checkpoint.RowMissing {
+				count(&counted.line, &entry{id: retention.Hash([]byte(d.ID))})
+			}
+		}
+		if counted.even() {
+			b.line = counted.line
 		}
 	}
 	return err
 }
 
-// explainDiscarded is for events that an operator has discarded, or that wait in quarantine, as after a discard was taken back. No topic
-// has them, and the ledger counts their rows if cleanup has deleted them. Another program may have, so they count only where they
-// explain a line of the ledger.
+// explainDiscarded is for events without a row that an operator has discarded, or that wait in quarantine. No topic has them.
+// The ledger counts them if cleanup has deleted their rows. If another program has, only the quarantine tells of them.
 func (r *comparison) explainDiscarded(ctx context.Context) error {
-	gone, err := r.resolvedAndDeleted(ctx, `state <> 'published'`, (*balance).short)
+	gone, err := r.resolvedAndDeleted(ctx, `state <> 'published'`)
 	if err != nil {
 		return err
 	}
-	waits := func(d resolved) bool { return d.State != string(checkpoint.StateDiscarded) }
-	for b, of := range gone {
-		if !b.explainedBy(of) {
-			if of = slices.DeleteFunc(of, waits); !b.explainedBy(of) {
-				continue
+	for b, events := range gone {
+		inLedger := b.counted(events)
+		for _, d := range events {
+			if !inLedger(d) {
+				// A discard without an operator is of "init --copy": the event belongs to another database.
+				if r.Since != "" || !r.within(d.Committed) || !slices.Contains(r.Translator.Tables(), d.Table) || !d.waits() && d.By == "" {
+					continue
+				}
+				r.report.Events++
+				r.report.Fingerprint += retention.Hash([]byte(d.ID))
 			}
-		}
-		for _, d := range of {
-			if waits(d) {
+			if d.waits() {
 				r.report.settle("quarantined", "", "")
 			} else {
 				r.report.settle("discarded", d.By, d.Reason)
@@ -90,6 +109,20 @@ func (r *comparison) explainDiscarded(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// counted finds out which of the events a line of the ledger has: those that make it even. b may be nil.
+func (b *balance) counted(events []resolved) func(resolved) bool {
+	for _, has := range []func(resolved) bool{
+		func(resolved) bool { return true },
+		func(d resolved) bool { return !d.waits() },
+		func(d resolved) bool { return !d.waits() && d.Code != checkpoint.RowMissing },
+	} {
+		if b != nil && b.short() && b.explainedBy(slices.DeleteFunc(slices.Clone(events), func(d resolved) bool { return !has(d) })) {
+			return has
+		}
+	}
+	return func(resolved) bool { return false }
 }
 
 // explainedBy counts the events as found, if the line is even with them.
