@@ -257,12 +257,16 @@ func Discard(ctx context.Context, db Beginner, slot string, s Selection, because
 	return resolve(ctx, db, slot, discardSQL, append(s.args(slot), because)...)
 }
 
-// replaceSQL leaves what is NULL as it is, but for the parts of a row that makes a record now.
+// replaceSQL leaves what is NULL as it is, but for the parts of a row that makes a record now. An event with a new
+// payload only waits if an older one of its key is refused: a discard of the refused ones must not take it along.
 const replaceSQL = `
 update walpost.quarantine q set topic = g.topic, partition = g.partition, key = g.key, value = case when g.changed then g.value else q.value end,
        value_bytes = case when not g.changed then q.value_bytes end, value_sha256 = case when not g.changed then q.value_sha256 end,
-       record_time = g.record_time, is_row = false, state = 'refused',
-       retry_at = ` + atOnce + `, resolved_by = session_user, resolved_because = $10,
+       record_time = g.record_time, is_row = false, (state, detail, retry_at) = (
+         select case when waits then 'behind' else 'refused' end, case when waits then '' else q.detail end, case when not waits then ` + atOnce + `::timestamptz end
+           from (select g.changed and not q.is_row and exists (select from walpost.quarantine o where o.slot = q.slot and o.topic = g.topic and o.state = 'refused'
+                          and coalesce(sha256(o.key), '') = coalesce(sha256(g.key), '') and o.id < q.id)) w (waits)),
+       resolved_by = session_user, resolved_because = $10,
        headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
   from unnest($2::bigint[], $3::text[], $4::integer[], $5::bytea[], $6::bytea[], $7::boolean[], $8::text[], $9::timestamptz[])
        as g (id, topic, partition, key, value, changed, headers, record_time)
@@ -382,10 +386,11 @@ func OutcomeOf(ctx context.Context, db Executor, slot string, numbers []int64) (
 }
 
 // releasingSQL counts whole groups: those of which something is due, or the first event is held
-// behind nothing.
+// behind nothing. Between two steps of a topic's release nothing is due: there, an event was published a moment ago.
 const releasingSQL = `
 select coalesce(sum(n), 0)::bigint from (
-  select count(*) as n, bool_or(retry_at <= now() or ` + releasing + `) or min(id) = min(id) filter (where state = 'behind') as moves
+  select count(*) as n, bool_or(retry_at <= now() or ` + releasing + `) or min(id) = min(id) filter (where state = 'behind')
+         or state = 'topic' and topic in (select topic from walpost.quarantine where slot = $1 and state = 'published' and resolved_at > now() - interval '5 seconds') as moves
     from walpost.quarantine where slot = $1 and ` + openStates + `
    group by topic, state = 'topic', case when state <> 'topic' then coalesce(sha256(key), '') end) g
  where moves`

@@ -39,8 +39,8 @@ func (rowMissingError) Error() string {
 
 // Hint says what to do.
 func (rowMissingError) Hint() string {
-	return `if the row was deleted, give the payload from a backup with "walpost quarantine replace ID --payload FILE --reason WHY", or give up with "walpost quarantine discard --code row_missing --reason WHY"; ` +
-		`else take back what has changed (the row, the right to SELECT, how payloads are made), then "walpost quarantine retry --code row_missing"`
+	return `if the row is there, take back what has changed (the right to SELECT, the row, how payloads are made), then "walpost quarantine retry --code row_missing"; ` +
+		`if it is deleted, give the payload from a backup with "walpost quarantine replace ID --payload FILE --reason WHY", or give up with "walpost quarantine discard --code row_missing --reason WHY"`
 }
 
 // Values reads the outbox rows with these event ids, and gives the value of the record that each makes. The value is good until

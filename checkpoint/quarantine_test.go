@@ -231,3 +231,16 @@ func TestMessagesInQuarantine(t *testing.T) {
 		must.OK(q, err)
 	}
 }
+
+// TestReleasingBetweenTwoSteps: a command with --offline stops its relay when this count is zero.
+func TestReleasingBetweenTwoSteps(t *testing.T) {
+	t.Parallel()
+	q := newQuarantine(t, checkpoint.Quarantined{State: checkpoint.StateTopic, Commit: 1, Topic: "t"}, checkpoint.Quarantined{State: checkpoint.StateTopic, Commit: 2, Topic: "t"})
+	list, _ := q.release(topicT, 1)
+	tx, err := testkit.Connect(t, q.dsn).Begin(t.Context()) // its time stands still
+	must.OK(t, err)
+	must.OK(t, q.Published(t.Context(), idsOf(list), "published"))
+	left, err := checkpoint.Releasing(t.Context(), tx, "orders")
+	must.OK(t, err)
+	q.same("about to be published", int64(1), left)
+}

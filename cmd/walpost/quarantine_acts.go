@@ -67,6 +67,11 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 	}
 	if late > 0 {
 		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), checkpoint.LateHeader))
+		more, err := r.withoutPayload(ctx)
+		if err != nil {
+			return err
+		}
+		op.plan = append(op.plan, more...)
 	}
 	return r.act(op, func(ctx context.Context) (string, error) {
 		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
@@ -77,12 +82,47 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		if err != nil {
 			return "", err
 		}
+		if len(numbers) == 0 && events > 0 && r.flags.offline { // a relay has ended while it tried them
+			return r.finishTry(ctx, events)
+		}
 		outcome, err := r.await(ctx, numbers)
 		if err == nil && events > int64(len(numbers)) { // of a topic that took nothing, only the oldest event is tried
 			outcome += fmt.Sprintf(", with the rest of the %d events that were chosen", events)
 		}
 		return outcome, err
 	})
+}
+
+// finishTry runs a relay until it has ended the try of the selected events, which are so many.
+func (r *quarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
+	list, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, int(events))
+	if err != nil {
+		return "", err
+	}
+	if _, _, err := r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+		return "", err
+	}
+	numbers := make([]int64, len(list))
+	for i := range list {
+		numbers[i] = list[i].Number
+	}
+	return r.tried(ctx, numbers)
+}
+
+// withoutPayload plans what becomes of discarded events that were kept by reference, and whose rows are gone since.
+func (r *quarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
+	for _, number := range r.sel.Numbers {
+		q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, number)
+		if err == nil && q != nil && q.State == checkpoint.StateDiscarded {
+			_, err = r.valueOf(ctx, q)
+		}
+		if errors.Is(err, checkpoint.ErrRowMissing) {
+			plan = append(plan, fmt.Sprintf("but the outbox does not have the payload of event %d any more: its aggregate waits until you replace the payload, or discard the event again", number))
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return plan, nil
 }
 
 func (r *quarantineRun) discard(ctx context.Context) error {

@@ -139,3 +139,45 @@ func TestI2QuarantineOfAnOlderRelease(t *testing.T) {
 	o.must("init")
 	o.wantEachOnce("late", 20)
 }
+
+// TestRowsDeletedUnderTheQuarantine: verify names events of which only the quarantine tells. A discard of those without a payload
+// leaves the one that has got its payload back.
+func TestRowsDeletedUnderTheQuarantine(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.startWithMissingTopic(6, byReference...)
+	o.exec(`delete from outbox_events where aggregate_type = 'late'`)
+	says := func(want string, args ...string) {
+		t.Helper()
+		if stdout, stderr, _ := o.run(args...); !strings.Contains(stdout+stderr, want) {
+			t.Errorf("%s does not say %q:\n%s%s", args, want, stdout, stderr)
+		}
+	}
+	says("6 are in quarantine", "verify", "--settle", "0s")
+	o.createTopic("late")
+	o.awaitQuarantined("topic", 0)
+	o.must("quarantine", "discard", "1", "--reason", "gone")
+	o.awaitQuarantined("refused", 5) // the sixth has the key of the first
+	says("does not have the payload of event 1", "quarantine", "retry", "1", "--plan")
+	says("1 are refused again", "quarantine", "retry", "1")
+
+	file := filepath.Join(t.TempDir(), "payload.json")
+	must.OK(t, os.WriteFile(file, []byte(`{"n": 6}`), 0o600))
+	says("1 are held behind another event", "quarantine", "replace", "6", "--payload", file, "--reason", "from the backup")
+	o.must("quarantine", "discard", "--code", "row_missing", "--reason", "gone")
+	o.awaitQuarantined("published", 1)
+	says("5 were discarded", "verify", "--settle", "0s")
+}
+
+// TestOfflineRetryEndsATry: a relay was killed while it published a topic's events.
+func TestOfflineRetryEndsATry(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.startWithMissingTopic(600, byReference...).stop()
+	o.createTopic("late")
+	o.exec(`update walpost.checkpoint set releasing = array(select id from walpost.quarantine), written_by = pg_current_xact_id()`)
+	o.must("quarantine", "retry", "--all", "--offline")
+	if repeats := checkNumbers(t, o.read("late"), 600); repeats > 0 {
+		t.Errorf("%d repeats", repeats)
+	}
+}
