@@ -29,6 +29,9 @@ type verdict struct {
 	hint    string // hint for people
 }
 
+// NotRegistered is the Reason of a hold while the checkpoint cannot be written. Kafka is not at fault.
+const NotRegistered = "checkpoint"
+
 // codes classifies Kafka's error codes (Kafka documentation, "Error Codes").
 // What is not listed is unknown, and so treated like a permanent failure. The
 // library's own Error.Temporary is too coarse: it is true for a corrupt batch
@@ -121,7 +124,7 @@ var (
 	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", unknown: true, refresh: true, hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
 	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", hint: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
 	noSuchPartition = verdict{class: Poison, reason: "no_such_partition", hint: "correct the partition column, or add partitions to the topic"}
-	notRegistered   = verdict{class: Passing, reason: "checkpoint", hint: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
+	notRegistered   = verdict{class: Passing, reason: NotRegistered, hint: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
 	foreignCluster  = verdict{class: Passing, reason: "another_kafka", refresh: true, hint: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
 	movedAway       = verdict{class: Passing, reason: Moved, hint: "restart walpost to publish to the new cluster: it shows what is missing there; if you have not moved, make the addresses lead to the cluster of before"}
 	twoClusters     = verdict{class: Permanent, reason: "two_clusters", hint: "name the brokers of one cluster in kafka.brokers"}

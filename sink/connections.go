@@ -100,14 +100,16 @@ func (c *connections) only(addrs []string) {
 	c.replace(addrs)
 }
 
-// allow gives a broker that much time to answer while a connection is set up.
-func (c *connections) allow(answer time.Duration) {
+// allow gives a broker that much time to answer while a connection is set up. It says whether that is more than before.
+func (c *connections) allow(answer time.Duration) (more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	more = answer > c.answer
 	if answer != c.answer {
 		c.answer = answer
 		c.replace(c.now.Load().addrs)
 	}
+	return more
 }
 
 func (c *connections) replace(addrs []string) {
@@ -179,6 +181,9 @@ func (k *Kafka) askAnother(ctx context.Context) {
 	}
 }
 
+// ToSlowBrokers is the hint for brokers that answer late.
+const ToSlowBrokers = "if the brokers are slow, walpost gives them more time by itself; a higher kafka.request_timeout saves it the tries"
+
 // allowTime gives the slowest of the brokers as much time to set up a connection as its
 // answers need.
 func (k *Kafka) allowTime() {
@@ -188,7 +193,9 @@ func (k *Kafka) allowTime() {
 		limit = max(limit, b.responseTimeout.allowed())
 	}
 	k.mu.Unlock()
-	k.transport.allow(limit)
+	if k.transport.allow(limit) {
+		k.log.Warn("a broker has not answered in time, and gets more time", zap.Duration("timeout", limit), zap.String("hint", ToSlowBrokers))
+	}
 }
 
 // checkSameCluster ends the relay when the configured addresses lead to different clusters: whichever answers

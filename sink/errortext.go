@@ -21,6 +21,7 @@ var errorTexts = map[kafka.Error]string{
 	kafka.LeaderNotAvailable:                 "no broker leads the partition",
 	kafka.NotLeaderForPartition:              "another broker leads the partition",
 	kafka.RequestTimedOut:                    "the brokers that follow the partition did not copy it in time",
+	kafka.BrokerNotAvailable:                 "no connection to the broker could be made",
 	kafka.GroupLoadInProgress:                "the coordinator is starting",
 	kafka.GroupCoordinatorNotAvailable:       "the cluster has no coordinator for this",
 	kafka.NotCoordinatorForGroup:             "another broker is the coordinator",

@@ -21,6 +21,8 @@ type responseTimeout struct {
 const (
 	// timeoutGrowth is how much more than configured a broker may be given.
 	timeoutGrowth = 12
+	// quickShare: a response is quick within this share of the configured time.
+	quickShare = 12
 	// slowFor is how long a broker that was slow, or is gone, is given more time.
 	slowFor = 10 * time.Minute
 )
@@ -62,15 +64,18 @@ func (a *responseTimeout) noteTimeout() {
 }
 
 // noteResponse notes how long a response took. If none was slow lately, the missing ones were lost,
-// and the limit goes back to least.
+// and the limit goes back to least. Only a quick response shows that: a new connection with TLS and SASL needs
+// up to six responses within half of the limit. The limit only doubles, because each change makes all connections anew.
 func (a *responseTimeout) noteResponse(took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
 	case took > a.least:
 		a.slow = time.Now()
-		a.limit = min(max(a.limit, 2*took), a.most)
-	case time.Since(a.slow) > slowFor:
+		for a.limit < min(2*took, a.most) {
+			a.limit = min(2*a.limit, a.most)
+		}
+	case took < a.least/quickShare && time.Since(a.slow) > slowFor:
 		a.limit = a.least
 	}
 }

@@ -320,6 +320,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 			"nothing: after some seconds walpost goes on without it, and the log names it")
 	case recovering && t.locked != nil: // this session is likely to wait for the same lock
 		s.tell("table_locked", t.locked.Error(), hint(t.locked))
+	case recovering && now.Sub(s.Since) > silence:
+		s.tell("recovering", "the start takes long: Kafka answers slowly, or there is much to read of what the last instance delivered",
+			"look at the load of the brokers, and at the network; "+sink.ToSlowBrokers)
 	case recovering:
 		s.tell("recovering", "reading what the last instance delivered", "nothing; the log tells when it is done")
 	case !s.blocked && (!t.initial && s.LastServerMessage.IsZero() && now.Sub(s.Since) > silence ||
@@ -402,6 +405,8 @@ func holdReason(h *sink.Hold) string {
 		return "poison"
 	case h.Reason == sink.NotKept:
 		return "quarantine"
+	case h.Reason == sink.NotRegistered:
+		return postgresRefuses
 	case h.Reason == sink.Throttled:
 		return "kafka_throttled"
 	case h.Class == sink.Passing:

@@ -36,6 +36,7 @@ func TestReadiness(t *testing.T) {
 		"the start waits for a topic":   {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}, 6 * time.Second, 0, 0, true, "recovering"},
 		"the start waits for a leader":  {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.NoLeader}, 6 * time.Second, 0, 0, true, "partition_unavailable"},
 		"a full quarantine":             {&sink.Hold{Partition: -1, Class: sink.Permanent, Reason: sink.NotKept}, 0, 1, 0, false, "quarantine"},
+		"the checkpoint is not written": {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.NotRegistered}, 6 * time.Second, 0, 0, true, "postgres_refuses"},
 		"Kafka is away, nothing to do":  {&sink.Hold{Partition: -1, Class: sink.Passing}, 31 * time.Second, 0, 0, false, "kafka_unreachable"},
 		"a quota slows us, and we flow": {&sink.Hold{Partition: -1, Class: sink.Passing, Reason: sink.Throttled}, time.Hour, 1, 0, false, ""},
 	} {
