@@ -236,7 +236,11 @@ func (g Gap) hint() string {
 	if g.Reason == KafkaLost {
 		return `"walpost recover" publishes from the table what these topics lack; consumers may have seen those events before. --plan shows it first. If the topics are meant to begin without: "walpost recover --give-up REASON"`
 	}
-	return `"walpost recover" publishes what is missing from the table; --plan shows it first`
+	const fill = `"walpost recover" publishes what is missing from the table; --plan shows it first`
+	if g.Reason == SlotMoved {
+		return fill + `. If an operator has passed these events over, or deleted them in Kafka, on purpose: "walpost recover --give-up REASON"`
+	}
+	return fill
 }
 
 // Marks are in a column that has the time when a row was published. Without one, a row is published.

@@ -535,7 +535,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if !g.Requested && g.Problem != "" {
 			text, _, _ := strings.Cut(g.Problem, "; ")
 			_, hint, _ := strings.Cut(g.Hint(), "; ") // names the gap
-			return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(text), HintText: hint}
+			return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
 		}
 	}
 	if len(gaps) == 0 {

@@ -197,6 +197,9 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 		return r.refillFailed(intake, gaps, &slot.Error{Text: found + "; " + doubt.Text, HintText: doubt.HintText})
 	}
 	r.log.Info("gap refilled", zap.Int("rows", n), zap.Uint64("published", published), zap.String("complete", proof))
+	if only == nil && newTables == nil && gaps[0].Wanted.From.IsZero() {
+		r.refilledTo = rows.History().LSN
+	}
 	return r.refilled(intake, gaps, rows, found+": those that were missing, and later ones of their aggregates; "+proof)
 }
 

@@ -183,7 +183,9 @@ type Relay struct {
 	maybeAdvanced chan struct{} // a token when there is something to compare, see advanced
 
 	// Only the goroutine of Run uses the rest.
-	gapEnd       pglogrepl.LSN // where the slot was when a gap that had no end was to be filled; the checkpoint is older
+	gapEnd pglogrepl.LSN // where the slot was when a gap that had no end was to be filled; the checkpoint is older
+	// refilledTo is the position up to which this process has proven that Kafka has all rows.
+	refilledTo   pglogrepl.LSN
 	skipTo       pglogrepl.LSN // where the next session begins, in a gap or at its end; zero: see decideStart
 	streamed     bool          // the last session came to stream
 	initialFound bool          // rows that come before the stream were found
@@ -395,6 +397,8 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 		case hold, holdLong:
 			if wait = permanent.Next(); kind.action == holdLong {
 				wait = costly.Next()
+			} else if kind.setup && !r.streamed {
+				wait = min(wait, 10*time.Second) // such a try costs little, and no monitor sees the repair before the first stream
 			}
 			r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
 		default:

@@ -32,6 +32,7 @@ type priorState struct {
 	onlyClaim    bool          // no other has, between the start of the session and that claim
 	restored     bool          // the server went back in time, and no session has begun since
 	gapEnd       pglogrepl.LSN // see Relay.gapEnd
+	refilledTo   pglogrepl.LSN // see Relay.refilledTo
 
 	// Of all instances: what is in the database; nil: nothing.
 	stored *checkpoint.Checkpoint
@@ -237,6 +238,8 @@ func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error
 		return checkpoint.SlotMoved, "the slot is further than any relay has confirmed it", nil
 	case c.Ahead != nil && *c.Ahead == 0 && found.Slot > c.LSN:
 		return checkpoint.SlotMoved, "the slot was advanced or made anew while no relay was running", nil
+	case found.Slot <= b.refilledTo:
+		return "", "", nil // a refill writes the checkpoint, and does not read the slot: after a crash of the server, that looks unused
 	}
 	if unused, err := found.Unused(c.SavedAt); err != nil || !unused {
 		return "", "", err
@@ -359,7 +362,7 @@ func (r *Relay) skipGap(answer *sessionStart) (skips bool) {
 
 // priorState collects what is known from before this session.
 func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
-	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), gapEnd: r.gapEnd, stored: stored}
+	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), gapEnd: r.gapEnd, refilledTo: r.refilledTo, stored: stored}
 	b.restored = r.recovery.restored && !r.recovery.slotKnown && !r.opt.Polls // a cursor is restored with the rows
 	if r.recovery.claimed.Load() {
 		b.instance, b.onlyClaim, b.epoch = r.opt.Instance, r.recovery.onlyClaim.Load(), r.recovery.epoch
@@ -379,7 +382,7 @@ func (r *Relay) forgetPositions(cause error) {
 		zap.Stringer("published_up_to", r.tracker.Mark()), zap.Time("newest_event", r.status.newestEvent()))
 	r.refills.taken.Store(0)
 	r.gaps.requestRefillAt(time.Time{}) // the last request was for the gaps of the database before
-	r.skipTo = 0                        // it is a position of the WAL of before
+	r.skipTo, r.refilledTo = 0, 0       // they are positions of the WAL of before
 	r.publication.set(nil)              // it was restored, too
 	r.initialFound = true
 	r.resetPositions()

@@ -64,6 +64,8 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "the checkpoint is of another server", before: priorState{stored: stored(0xa000)}, found: found(0x100), want: sessionStart{from: 0x100}},
 		{name: "the slot is newer, and the one of before", before: priorState{stored: stored(0x100)}, found: found(0x200), want: sessionStart{from: 0x200, maybeAdvanced: true}},
 		{name: "the slot was never read from", before: priorState{stored: stored(0x100)}, found: with(found(0x200), unused), want: sessionStart{from: 0x200}, gap: checkpoint.SlotMoved},
+		{name: "it looks so after a crash, and a refill reaches up to it", before: priorState{stored: stored(0x100), refilledTo: 0x200}, found: with(found(0x200), unused), want: sessionStart{from: 0x200, maybeAdvanced: true}},
+		{name: "the slot was made after a refill", before: priorState{stored: stored(0x100), refilledTo: 0x1f8}, found: with(found(0x200), unused), want: sessionStart{from: 0x200}, gap: checkpoint.SlotMoved},
 		{name: "the last relay came to its end, and the slot is there", before: priorState{stored: ahead(0x200, 0)}, found: found(0x200), want: sessionStart{from: 0x200, delivered: true}},
 		{name: "the last relay came to its end, and the slot was moved", before: priorState{stored: ahead(0x200, 0)}, found: found(0x201), want: sessionStart{from: 0x201}, gap: checkpoint.SlotMoved},
 		{name: "the last relay came to its end, and left the slot behind its checkpoint", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), unused), want: sessionStart{from: 0x2fd}},
