@@ -133,7 +133,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "init without a table", args: []string{"init"},
 			want: result{2, "", "error: table public.outbox_events does not exist\n" +
-				"hint: add --create-table, or name the outbox table with --table; names are case sensitive\n"},
+				"hint: \"walpost init --create-table\" makes it, or name the outbox table with --table; names are case sensitive\n"},
 		},
 		{
 			name: "init", args: []string{"init", "--create-table", "--slot=walpost"},

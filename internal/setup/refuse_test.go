@@ -30,7 +30,7 @@ func TestRunRefuses(t *testing.T) {
 			"no_table": {
 				kind: slot.ErrTable,
 				want: "error: table public.outbox_events does not exist\n" +
-					"hint: add --create-table, or name the outbox table with --table; names are case sensitive",
+					"hint: \"walpost init --create-table\" makes it, or name the outbox table with --table; names are case sensitive",
 			},
 			"missing_column": {
 				prepare: []string{"create table outbox_events (id int)"}, kind: slot.ErrTable,

@@ -347,7 +347,7 @@ func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step,
 			return nil, nil, &slot.Error{
 				Kind:     slot.ErrTable,
 				Text:     "table " + t.String() + " does not exist",
-				HintText: "add --create-table, or name the outbox table with --table; names are case sensitive",
+				HintText: "\"walpost init --create-table\" makes it, or name the outbox table with --table; names are case sensitive",
 			}
 		default:
 			if err := checkCreated(opt, t); err != nil {

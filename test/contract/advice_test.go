@@ -116,7 +116,14 @@ func TestErrorEndsAConsumer(t *testing.T) {
 // TestBadEventIsParked: a payload that is JSON in a string stops its own aggregate, and not its partition.
 func TestBadEventIsParked(t *testing.T) {
 	t.Parallel()
-	a := newArena(t, named(t, "Python psycopg").prepare(t))
+	for _, name := range []string{"Python psycopg", "Python SQLAlchemy"} {
+		t.Run(name, func(t *testing.T) { badEventIsParked(t, name) })
+	}
+}
+
+func badEventIsParked(t *testing.T, example string) {
+	t.Parallel()
+	a := newArena(t, named(t, example).prepare(t))
 	a.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'account', 'bad', 'Deposited', to_jsonb('{"amount": 1}'::text), now()),
 		       (gen_random_uuid(), 'account', 'bad too', 'Deposited', '{"amount": 1e30}', now())`)

@@ -14,6 +14,7 @@ from uuid import UUID
 from confluent_kafka import Consumer, Message, TopicPartition
 from sqlalchemy import TIMESTAMP, create_engine, make_url, text
 from sqlalchemy.dialects.postgresql import JSONB
+from sqlalchemy.exc import DataError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 
@@ -103,6 +104,10 @@ class AccountView(Base):
     events: Mapped[int]
 
 
+class NeverWorks(Exception):
+    """No further try helps this event. The arguments are its id, and the reason."""
+
+
 def consume() -> None:
     stopping: list[int] = []
     for ending in signal.SIGTERM, signal.SIGINT:
@@ -124,8 +129,7 @@ def consume() -> None:
             logging.warning("Kafka: %s", record.error())
             continue
         try:
-            with Session(engine) as session, session.begin():
-                process(session, record)
+            handle(record)
             kafka.store_offsets(record)
         except Exception as error:
             logging.warning("%s/%s, offset %s is tried again: %s", record.topic(), record.partition(), record.offset(), error)
@@ -137,35 +141,52 @@ def consume() -> None:
 # from_beginning is right where the topic still has the first event of each aggregate. Where it has
 # lost old records, a new consumer says false. Else older aggregates wait for their version 1 for ever.
 RECEIVE = text("select * from receive_event(:consumer, :topic, :partition, :offset, :key, :value, :headers, from_beginning => true)")
+PARK = text("select park_event(:consumer, :event_id, :error, :topic, :partition, :offset, :key, :value, :headers)")
 
 
-def process(session: Session, record: Message) -> None:
-    events = session.execute(
-        RECEIVE,
-        {
-            "consumer": os.environ["CONSUMER"],
-            "topic": record.topic(),
-            "partition": record.partition(),
-            "offset": record.offset(),
-            "key": record.key(),
-            "value": record.value(),
-            "headers": [t.decode() if isinstance(t, bytes) else t for pair in record.headers() or [] for t in pair],
-        },
-    )
-    for event in events.all():
+def handle(record: Message) -> None:
+    parts = {
+        "consumer": os.environ["CONSUMER"],
+        "topic": record.topic(),
+        "partition": record.partition(),
+        "offset": record.offset(),
+        "key": record.key(),
+        "value": record.value(),
+        "headers": [t.decode() if isinstance(t, bytes) else t for pair in record.headers() or [] for t in pair],
+    }
+    while True:
+        try:
+            with Session(engine) as session, session.begin():
+                return process(session, parts)
+        except NeverWorks as error:  # the event is kept, and only its aggregate waits
+            with Session(engine) as session, session.begin():
+                session.execute(PARK, parts | {"event_id": error.args[0], "error": error.args[1]})
+            logging.error("event %s is parked: %s", *error.args)
+
+
+def process(session: Session, parts: dict[str, Any]) -> None:
+    for event in session.execute(RECEIVE, parts).all():
         if event.outcome == "apply":
-            apply(session, event)
+            try:
+                apply(session, event)
+                session.flush()
+            except DataError as error:  # such as a number that is out of range
+                raise NeverWorks(event.event_id, str(error.orig)) from error
         elif event.outcome != "duplicate":
             logging.warning("%s: %s %s version %s", event.outcome, event.aggregate_type, event.aggregate_id, event.aggregate_version)
 
 
 def apply(session: Session, event: Any) -> None:
     """The effect. Events of one account come one after the other, so nobody else makes its view."""
+    try:
+        amount = int(json.loads(event.payload)["amount"])
+    except (ValueError, TypeError, KeyError, OverflowError) as error:
+        raise NeverWorks(event.event_id, f"the payload has no amount: {error!r}") from error
     view = session.get(AccountView, event.aggregate_id)
     if view is None:
         view = AccountView(id=event.aggregate_id, balance=0, events=0)
         session.add(view)
-    view.balance += json.loads(event.payload)["amount"]
+    view.balance += amount
     view.events += 1
 
 
