@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ const addReference = `alter table walpost.quarantine
   add column if not exists value_bytes integer,
   add column if not exists value_sha256 bytea`
 
-// Of an event, in SQL. value_sha256 is NULL where the value is in the quarantine.
+// SQL for the length and the SHA-256 of an event's value. value_sha256 is NULL where the value is in the quarantine.
 const (
 	valueBytes = `coalesce(length(value), value_bytes, 0)`
 	valueSum   = `coalesce(sha256(value), value_sha256)`
@@ -43,15 +44,18 @@ func (rowMissingError) Hint() string {
 		`if it is deleted, give the payload from a backup with "walpost quarantine replace ID --payload FILE --reason WHY", or give up with "walpost quarantine discard --code row_missing --reason WHY"`
 }
 
-// Values reads the outbox rows with these event ids, and gives the value of the record that each makes. The value is good until
-// each returns. A transaction is open.
+// Values reads the outbox rows with these event ids, and gives the value of each row's record. The value is valid only during the
+// callback. A transaction is open.
 type Values func(ctx context.Context, conn *pgx.Conn, ids []string, each func(id string, value []byte)) error
+
+// ErrValuesLater is in an error of Values that passes by itself, and is none of PostgreSQL.
+var ErrValuesLater = errors.New("payloads cannot be made now")
 
 // references is what a Store needs for such events.
 type references struct {
 	values Values      // nil: no value is found
 	keep   bool        // new events are kept by reference
-	warn   func(error) // says why they are not
+	warn   func(error) // is told when the outbox cannot be read
 	paused time.Time   // until when they are not
 }
 
@@ -63,6 +67,8 @@ const (
 	referencePause = time.Minute
 	// missingAtOnce is how many events a release takes at least after one whose row is missing: many others may be missing, too.
 	missingAtOnce = 500
+	// missingRounds is after how many such lists it lets others use the Store.
+	missingRounds = 4
 )
 
 // UseOutbox says how values are read in the outbox, and whether new events are kept by reference. Call it before the first use of the Store.
@@ -78,7 +84,7 @@ func (r *references) refer(ctx context.Context, conn *pgx.Conn, list []Quarantin
 	waits := func(q *Quarantined) bool {
 		return q.State != StateRefused && !q.Row && q.Table != "" && len(q.Value) > smallValue && len(q.Value) <= valuePiece && storableID(conn, q.EventID) == q.EventID
 	}
-	err := r.values.of(ctx, conn, quickLook, list, waits, func(q *Quarantined, value []byte) {
+	err := r.values.read(ctx, conn, quickLook, list, waits, func(q *Quarantined, value []byte) {
 		if q.Reference == nil && bytes.Equal(q.Value, value) {
 			sum := sha256.Sum256(value)
 			q.Value, q.Bytes, q.Reference = nil, len(value), sum[:]
@@ -103,15 +109,15 @@ func (q *Quarantined) LacksValue() bool { return q.Reference != nil && q.Value =
 
 // Fill gives their values to events that are kept by reference, as far as the outbox has them.
 func (v Values) Fill(ctx context.Context, conn *pgx.Conn, list []Quarantined) error {
-	return v.of(ctx, conn, "", list, (*Quarantined).LacksValue, func(q *Quarantined, value []byte) {
+	return v.read(ctx, conn, "", list, (*Quarantined).LacksValue, func(q *Quarantined, value []byte) {
 		if sum := sha256.Sum256(value); bytes.Equal(q.Reference, sum[:]) {
 			q.Value = bytes.Clone(value)
 		}
 	})
 }
 
-// of gives the wanted events with the value of each row that has their id. It leaves no lock and no setting behind.
-func (v Values) of(ctx context.Context, conn *pgx.Conn, settings string, list []Quarantined, wanted func(*Quarantined) bool, each func(*Quarantined, []byte)) error {
+// read gives the wanted events with the value of each row that has their id. It leaves no lock and no setting behind.
+func (v Values) read(ctx context.Context, conn *pgx.Conn, settings string, list []Quarantined, wanted func(*Quarantined) bool, each func(*Quarantined, []byte)) error {
 	var ids []string
 	events := make(map[string][]*Quarantined)
 	for i := range list {
@@ -144,7 +150,10 @@ func (v Values) of(ctx context.Context, conn *pgx.Conn, settings string, list []
 // fill is Fill for the relay. An outbox that it cannot read for a lasting reason has no values: that must not stop the other events.
 func (r *references) fill(ctx context.Context, conn *pgx.Conn, list []Quarantined) error {
 	err := r.values.Fill(ctx, conn, list)
-	if err == nil || conn.IsClosed() || pg.IsPassing(err) || pg.IsLocked(err) {
+	if err == nil { // once more for those that are left: a row is not found while another session updates it
+		err = r.values.Fill(ctx, conn, list)
+	}
+	if err == nil || conn.IsClosed() || pg.IsPassing(err) || errors.Is(err, ErrValuesLater) {
 		return err
 	}
 	r.warn(err)

@@ -185,7 +185,10 @@ func (s *Store) Waiting(ctx context.Context, id int64) (was *Quarantined, err er
 	err = s.do(ctx, "read an event in quarantine", func(conn *pgx.Conn) error {
 		list, err := s.quarantined(ctx, conn, `id = $2 and `+openStates, id)
 		if err == nil {
-			was, err = first(list, s.references.fill(ctx, conn, list))
+			err = s.references.fill(ctx, conn, list)
+		}
+		if err == nil {
+			was, err = first(list, s.copyRefused(ctx, conn, list)) // the caller may find it in Kafka
 		}
 		return err
 	})
@@ -202,7 +205,7 @@ func (s *Store) PayloadSum(ctx context.Context, id int64) (sum []byte, err error
 
 const quarantinedColumns = `id, coalesce(number, id), state, commit_lsn::text, ordinal, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers,
        record_time, coalesce(committed_at, '0001-01-01'), noted_at, attempts, case when retry_at is null then '0001-01-01' else greatest(retry_at, noted_at) end,
-       ` + valueBytes + `, value_sha256`
+       ` + valueBytes + `, value_sha256, digest`
 
 // listedColumns leave out the values, each of which can have many megabytes. To tell their length, the server does not read them.
 var listedColumns = strings.Replace(quarantinedColumns, " value,", " null::bytea,", 1)
@@ -221,7 +224,7 @@ func readQuarantined(ctx context.Context, db Executor, sql string, args ...any) 
 		var ordinal int64
 		var headers []byte
 		if err = row.Scan(&q.ID, &q.Number, &q.State, &lsn, &ordinal, &q.Reason, &q.Detail, &q.EventID, &q.Table, &q.Topic, &q.Partition, &q.Key, &q.Value, &q.Row, &headers,
-			&q.Time, &q.Committed, &q.Since, &q.Attempts, &q.RetryAt, &q.Bytes, &q.Reference); err != nil {
+			&q.Time, &q.Committed, &q.Since, &q.Attempts, &q.RetryAt, &q.Bytes, &q.Reference, &q.Digest); err != nil {
 			return q, err
 		}
 		q.Ordinal = uint32(ordinal)
@@ -378,7 +381,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 	if whole {
 		sql, args = releaseSQL(oldestOfTopic), args[:5]
 	}
-	for {
+	for rounds := 0; ; {
 		var ids []int64
 		err = conn.QueryRow(ctx, sql, args...).Scan(&ids, &all)
 		switch {
@@ -409,6 +412,10 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 		if missing, err := s.refuseMissing(ctx, conn, list); err != nil {
 			return nil, false, false, err
 		} else if missing && whole {
+			if rounds++; rounds == missingRounds {
+				_, err = conn.Exec(ctx, strayedSQL, s.slot, s.epoch)
+				return nil, false, true, err
+			}
 			args[3] = max(limit, missingAtOnce)
 			continue // others take their places
 		}

@@ -23,7 +23,7 @@ type writer struct {
 
 	mu      sync.Mutex
 	lines   []*line
-	writing bool // a goroutine does, until there is no line left
+	writing bool // a goroutine is writing the queued lines
 	stuck   bool
 	dropped int64
 }

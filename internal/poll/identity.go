@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// A number does not tell a row: after "truncate … restart identity", or in a table that has taken the name, a new row has the number of an
+// A number does not identify a row: after "truncate … restart identity", or in a table that has taken the name, a new row has the number of an
 // old one. So the cursor keeps a digest with each number. Only a row with that digest gets the mark, and only that row is left out of a look.
 
 // taken is a row that the cursor names. A digest of zero fits no row.

@@ -110,7 +110,7 @@ func classify(err error) kind {
 		return kind{reconnect, Holding, Misnamed, false}
 	case errors.As(err, &decodeErr):
 		return kind{hold, Holding, "decode", false}
-	case isPassing(err):
+	case IsRegistryAway(err):
 		return kind{reconnect, Holding, "registry_unreachable", false}
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
 		return kind{hold, Holding, "mapping", false}
@@ -206,8 +206,8 @@ func (e *misfitError) Hint() string {
 		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, e.commit+1)
 }
 
-// isPassing says that an event waits for something outside, such as a schema registry.
-func isPassing(err error) bool {
+// IsRegistryAway says that an event waits for something outside, such as a schema registry.
+func IsRegistryAway(err error) bool {
 	reject, ok := errors.AsType[*event.Reject](err)
 	return ok && reject.Passing
 }

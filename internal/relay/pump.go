@@ -400,7 +400,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
-	if p.quarantine.on.Load() && !isPassing(cause) && isLarge(c) {
+	if p.quarantine.on.Load() && !IsRegistryAway(cause) && isLarge(c) {
 		if err := p.keepLarge(waiting, c); err != nil {
 			return err
 		}
@@ -426,7 +426,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 // setAside makes the record that stands for a change, and gives what takes it; or why the relay has to hold. placed
 // tells where it belongs, and may be nil.
 func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give submitFunc, why error) {
-	if !p.quarantine.on.Load() || isPassing(cause) {
+	if !p.quarantine.on.Load() || IsRegistryAway(cause) {
 		return nil, cause
 	}
 	describe := rowOf
@@ -444,7 +444,7 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 			p.record.Topic, p.record.Key = topic, key
 		} else if u, ok := placed.(route.UnsurePlan); ok {
 			switch why := u.Unsure(); { // later events of its aggregate would pass it
-			case isPassing(why):
+			case IsRegistryAway(why):
 				return nil, why
 			case why != nil:
 				return nil, cause
@@ -511,7 +511,7 @@ func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, or
 // to stop, and the next start sees the row again. A fault that passes ends the
 // session, and the next one brings the row again.
 func (p *pump) hold(ctx context.Context, c *decoder.Change, cause error) error {
-	if isPassing(cause) {
+	if IsRegistryAway(cause) {
 		return cause
 	}
 	poison := Poison{

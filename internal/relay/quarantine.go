@@ -342,6 +342,9 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 // delivered says whether Kafka has an event as the relay publishes it from quarantine. needed is false for a row that
 // makes no event any more: Kafka lacks nothing then, and the newer events of its key may be there.
 func (q *quarantine) delivered(ctx context.Context, was *checkpoint.Quarantined) (there, needed bool, err error) {
+	if was.LacksValue() {
+		return q.sink.DeliveredDigest(was.Digest), true, nil
+	}
 	r := q.recordOf(was)
 	if was.Row && q.opt.Quarantine.Remake != nil && !tooLarge(was) {
 		made, needed, err := q.opt.Quarantine.Remake(ctx, was)
@@ -350,7 +353,7 @@ func (q *quarantine) delivered(ctx context.Context, was *checkpoint.Quarantined)
 			return false, false, nil
 		case err == nil:
 			r = late(made, was)
-		case isPassing(err) || slot.IsPassing(err):
+		case IsRegistryAway(err) || slot.IsPassing(err):
 			return false, false, err
 		} // else no session could begin for this row: it counts as not delivered, and says at its release what is wrong
 	}

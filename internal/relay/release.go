@@ -40,7 +40,7 @@ const (
 func (q *quarantine) run(delivery, intake context.Context) {
 	tick := time.NewTicker(quarantineInterval)
 	defer tick.Stop()
-	broken := false // a release was
+	broken := false // the last release has failed
 	var forgotten time.Time
 	for {
 		select {

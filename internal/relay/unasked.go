@@ -20,7 +20,7 @@ func (p *pump) unasked() bool {
 
 // leaveOut passes over a message that cannot be published, and for which the configuration does not ask.
 func (p *pump) leaveOut(publish bool, err error) (bool, error) {
-	if err == nil || isPassing(err) {
+	if err == nil || IsRegistryAway(err) {
 		return publish, err
 	}
 	if !p.saidUnasked {

@@ -62,7 +62,8 @@ func (r *comparison) resolvedAndDeleted(ctx context.Context, where string) (map[
 }
 
 // nameDecided names events that an operator has had published from quarantine, and whose rows cleanup has deleted. Without
-// the row, nothing tells a replacement from a discard that was taken back.
+// the row, nothing tells a replacement from a discard that was taken back. It also adds events to their line of the ledger, in
+// memory, whose rows another program has deleted while they were kept by reference.
 func (r *comparison) nameDecided(ctx context.Context) error {
 	gone, err := r.resolvedAndDeleted(ctx, `state = 'published' and resolved_by is not null and not is_row`)
 	for _, b := range r.ledger {
@@ -91,7 +92,7 @@ func (r *comparison) explainDiscarded(ctx context.Context) error {
 		return err
 	}
 	for b, events := range gone {
-		inLedger := b.counted(events)
+		inLedger := b.reconcile(events)
 		for _, d := range events {
 			if !inLedger(d) {
 				// A discard without an operator is of "init --copy": the event belongs to another database.
@@ -111,8 +112,8 @@ func (r *comparison) explainDiscarded(ctx context.Context) error {
 	return nil
 }
 
-// counted finds out which of the events a line of the ledger has: those that make it even. b may be nil.
-func (b *balance) counted(events []resolved) func(resolved) bool {
+// reconcile counts those of the events as found that make a line of the ledger even, and tells which they are. b may be nil.
+func (b *balance) reconcile(events []resolved) func(resolved) bool {
 	for _, has := range []func(resolved) bool{
 		func(resolved) bool { return true },
 		func(d resolved) bool { return !d.waits() },

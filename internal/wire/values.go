@@ -1,7 +1,9 @@
 package wire
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -22,7 +24,7 @@ import (
 func (w *wiring) useOutbox() {
 	cfg := w.opt.Config
 	w.store.UseOutbox(Values(cfg.Postgres.Slot, w.translation), cfg.Quarantine.ByReference, func(err error) {
-		w.opt.Log.Warn("payloads of events in quarantine cannot be read in the outbox: the quarantine keeps copies of new ones", zap.Error(err),
+		w.opt.Log.Warn("payloads of events in quarantine cannot be read in the outbox", zap.Error(err),
 			zap.String("hint", "quarantine.by_reference needs SELECT on the outbox table, and an index on the event's id"))
 	})
 }
@@ -31,6 +33,11 @@ func (w *wiring) useOutbox() {
 func Values(slotName string, t *Translation) checkpoint.Values {
 	var translator route.Translator // the relay's own belongs to the stream
 	return func(ctx context.Context, conn *pgx.Conn, ids []string, each func(string, []byte)) (err error) {
+		defer func() {
+			if relay.IsRegistryAway(err) {
+				err = fmt.Errorf("%w: %w", checkpoint.ErrValuesLater, err)
+			}
+		}()
 		if translator == nil {
 			if translator, err = t.Again(ctx); err != nil {
 				return err
@@ -71,15 +78,19 @@ func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator
 		usable[i] = pg.QuoteLiteral(id)
 	}
 	where = strings.Replace(where, "$1", "array["+strings.Join(usable, ", ")+"]", 1)
-	return slot.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(id.Name)+")"), where, func(row [][]byte, long *slot.Long) error {
+	var away error // the callback does not return it: that would close the connection
+	err = slot.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(id.Name)+")"), where, func(row [][]byte, long *slot.Long) error {
 		var rec sink.Record
 		relay.Fill(&change, row[:len(def.Columns)], long)
-		if change.Long > 0 {
+		if change.Long > 0 || away != nil {
 			return nil
 		}
 		if publish, err := plan.Record(&change, &rec); err == nil && publish {
 			each(string(row[len(def.Columns)]), &rec)
+		} else if relay.IsRegistryAway(err) {
+			away = err
 		}
 		return nil
 	})
+	return cmp.Or(err, away)
 }

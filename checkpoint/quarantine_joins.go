@@ -26,7 +26,7 @@ func withoutNestedLoops(ctx context.Context, conn *pgx.Conn, f func() error) err
 	return cmp.Or(failed, err)
 }
 
-// doJoins is do for such statements.
+// doJoins calls do with nested loops off.
 func (s *Store) doJoins(ctx context.Context, doing string, f func(*pgx.Conn) error) error {
 	return s.do(ctx, doing, func(conn *pgx.Conn) error {
 		return withoutNestedLoops(ctx, conn, func() error { return f(conn) })
