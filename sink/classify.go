@@ -178,7 +178,7 @@ func undialed(reason string) bool { return reason == "dns" || reason == "connect
 // closedNowAndThen comes before the hint for a connection that a broker has closed, while the cluster answers.
 const closedNowAndThen = "nothing if it passes: a broker closes a connection that is idle, or whose login has expired (connections.max.reauth.ms), and walpost makes a new one. If it lasts: "
 
-const silentBroker = "look whether the broker hangs, or the network drops its packets"
+const silentBroker = "look whether the broker hangs, or the network drops its packets (if it is only slow, raise kafka.request_timeout)"
 
 // WithoutLeader ends a hint for a partition without a leader, where its brokers are not known. toLeader names them.
 const WithoutLeader = "kafka-topics.sh --describe --unavailable-partitions names the brokers of a partition without a leader. Only if their data is gone for good, " +

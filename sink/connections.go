@@ -30,16 +30,9 @@ type connections struct {
 	answer     time.Duration
 }
 
-// transport with the addresses at which it asks for the cluster.
-type transport struct {
-	*kafka.Transport
-	addrs []string
-	addr  net.Addr
-}
-
 func newConnections(addrs []string, answer time.Duration, make func(time.Duration) *kafka.Transport) *connections {
 	c := &connections{make: make, configured: addrs, answer: answer}
-	c.now.Store(&transport{make(answer), addrs, kafka.TCP(addrs...)})
+	c.now.Store(newTransport(make(answer), addrs))
 	return c
 }
 
@@ -100,12 +93,12 @@ func (c *connections) only(addrs []string) {
 	c.replace(addrs)
 }
 
-// allow gives a broker that much time to answer while a connection is set up. It says whether that is more than before.
+// allow gives a broker that much time to answer while a connection is set up. It says whether it has given more than before.
 func (c *connections) allow(answer time.Duration) (more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	more = answer > c.answer
-	if answer != c.answer {
+	more = answer > c.answer && !c.now.Load().suffices()
+	if more || answer < c.answer {
 		c.answer = answer
 		c.replace(c.now.Load().addrs)
 	}
@@ -113,7 +106,7 @@ func (c *connections) allow(answer time.Duration) (more bool) {
 }
 
 func (c *connections) replace(addrs []string) {
-	old := c.now.Swap(&transport{c.make(c.answer), addrs, kafka.TCP(addrs...)})
+	old := c.now.Swap(newTransport(c.make(c.answer), addrs))
 	old.CloseIdleConnections()
 }
 

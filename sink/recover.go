@@ -213,7 +213,7 @@ func (k *Kafka) Reach(ctx context.Context, within time.Duration) error {
 	if k.sessionHold != nil {
 		return k.sessionHold.Err
 	}
-	return err
+	return failure("", -1, classify(err), errorText(err))
 }
 
 // fence takes the transactional id over from the relay that had it.

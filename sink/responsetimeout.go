@@ -65,7 +65,7 @@ func (a *responseTimeout) noteTimeout() {
 
 // noteResponse notes how long a response took. If none was slow lately, the missing ones were lost,
 // and the limit goes back to least. Only a quick response shows that: a new connection with TLS and SASL needs
-// up to six responses within half of the limit. The limit only doubles, because each change makes all connections anew.
+// many responses within the limit. The limit only doubles, because a change can make all connections anew.
 func (a *responseTimeout) noteResponse(took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,9 +1,13 @@
 package sink
 
 import (
+	"context"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -43,5 +47,31 @@ func TestTimeForANewConnection(t *testing.T) {
 		if got := timeout.allowed(); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
+	}
+}
+
+// TestTransportStaysWhileBrokersAnswer: another one would end the logins that are under way.
+func TestTransportStaysWhileBrokersAnswer(t *testing.T) {
+	t.Parallel()
+	for delay, stays := range map[time.Duration]bool{3 * time.Second: true, 6 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			ours, broker := net.Pipe()
+			defer ours.Close()
+			c := newConnections([]string{"broker:9092"}, 10*time.Second, func(answer time.Duration) *kafka.Transport {
+				return &kafka.Transport{DialTimeout: answer / 2, MetadataTTL: answer / 2, Dial: func(context.Context, string, string) (net.Conn, error) { return ours, nil }}
+			})
+			first := c.now.Load()
+			conn, _ := first.Dial(t.Context(), "tcp", "broker:9092")
+			defer time.AfterFunc(delay, func() { _, _ = broker.Write([]byte{0}) }).Stop()
+			_ = conn.SetDeadline(time.Now().Add(first.DialTimeout))
+			_, _ = conn.Read(make([]byte, 1))
+			if c.allow(20 * time.Second); (c.now.Load() == first) != stays {
+				t.Errorf("a response after %s: the transport stays: %t", delay, !stays)
+			}
+			<-time.After(time.Minute)
+			if c.allow(40 * time.Second); c.now.Load() == first {
+				t.Error("the transport stays, and no broker has sent anything for a minute")
+			}
+		})
 	}
 }

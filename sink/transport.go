@@ -1,0 +1,77 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+)
+
+// transport with the addresses at which it asks for the cluster.
+//
+// Its own timeouts are for single responses. A request on a new connection needs up to ten, with TLS and SASL. When such a
+// request was late, the sink took a transport with longer timeouts. That ended all logins which were under way, and the
+// next request was late, too. So a transport watches its connections, and stays while its timeouts suffice.
+type transport struct {
+	*kafka.Transport
+	addrs []string
+	addr  net.Addr
+
+	began    time.Time
+	heard    atomic.Int64 // how long after began a broker has last sent something; zero: none has
+	tooShort atomic.Bool  // a connection has failed where more time might have helped
+}
+
+func newTransport(library *kafka.Transport, addrs []string) *transport {
+	t := &transport{Transport: library, addrs: addrs, addr: kafka.TCP(addrs...), began: time.Now()}
+	dial := library.Dial
+	library.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			t.tooShort.Store(true)
+			return nil, err
+		}
+		return &watchedConn{Conn: conn, of: t}, nil
+	}
+	return t
+}
+
+// suffices says that responses arrive, and that the transport's timeouts have ended none.
+func (t *transport) suffices() bool {
+	heard := time.Duration(t.heard.Load())
+	return heard > 0 && time.Since(t.began)-heard < t.DialTimeout && !t.tooShort.Load()
+}
+
+// watchedConn belongs to one goroutine at a time, as the connections of the library do.
+type watchedConn struct {
+	net.Conn
+	of       *transport
+	answered bool
+}
+
+func (c *watchedConn) Read(b []byte) (int, error) {
+	began := time.Since(c.of.began)
+	n, err := c.Conn.Read(b)
+	now := time.Since(c.of.began)
+	if n > 0 {
+		c.answered = true
+		c.of.heard.Store(int64(now))
+	}
+	// A shorter wait was ended by the deadline of a request that had needed other responses before.
+	if errors.Is(err, os.ErrDeadlineExceeded) && (!c.answered || now-began > c.of.MetadataTTL*9/10) {
+		c.of.tooShort.Store(true)
+	}
+	return n, err
+}
+
+func (c *watchedConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if err != nil && !c.answered { // the handshake of TLS is in the first write
+		c.of.tooShort.Store(true)
+	}
+	return n, err
+}
