@@ -16,7 +16,7 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
     go build -trimpath -tags nethttpomithttp2 \
     -gcflags=-l -gcflags=./internal/setup=-l -gcflags=./internal/config=-l -gcflags=./internal/drill=-l -gcflags=github.com/spf13/...=-l \
     -gcflags=./internal/cli=-l -gcflags=./internal/admin=-l -gcflags=./internal/retention=-l -gcflags=./internal/debezium/connectorconfig=-l \
-    -gcflags=./internal/debezium/takeover=-l -gcflags=go.yaml.in/...=-l \
+    -gcflags=./internal/debezium/takeover=-l -gcflags=go.yaml.in/...=-l -gcflags=net/http=-l \
     -ldflags "-s -w -funcalign=16 -X main.version=$VERSION -X main.revision=$REVISION" \
     -o /out/walpost ./cmd/walpost && .ci/licenses > /out/LICENSES && mkdir -p -m 1777 /out/root/tmp
 
