@@ -58,6 +58,6 @@ func heldError(text string) *Error {
 	return &Error{
 		Kind: ErrServer, SQLState: "55000",
 		Text:     "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
-		HintText: "start that standby; or take its slot out of synchronized_standby_slots, and reload the server",
+		HintText: "start that standby; or, unless it was promoted, take its slot out of synchronized_standby_slots, and reload the server",
 	}
 }

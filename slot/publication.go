@@ -211,7 +211,7 @@ func (p *Publication) check(ctx context.Context, conn *pgx.Conn, name string, ta
 	if p == nil {
 		hint := `run "walpost init", which makes it, also when it was dropped`
 		if len(tables) > 0 {
-			hint += "; rows written meanwhile come from the table"
+			hint += "; rows written meanwhile come from the table, so grant the relay SELECT on it first"
 		}
 		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", HintText: hint}
 	}

@@ -52,11 +52,11 @@ func TestCheckPublication(t *testing.T) {
 			"all, partitioned":  {"everything", Table{"public", "parts"}, nil, "", ""},
 			"missing": {
 				"nothing", publication, ErrPublication, `publication "nothing" does not exist`,
-				`run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table`,
+				`run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table, so grant the relay SELECT on it first`,
 			},
 			"wrong case": {
 				"pub-1", publication, ErrPublication, `publication "pub-1" does not exist`,
-				`run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table`,
+				`run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table, so grant the relay SELECT on it first`,
 			},
 			"no inserts": {
 				"updates", publication, ErrPublication, `publication "updates" does not publish inserts`,

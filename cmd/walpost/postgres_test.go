@@ -127,7 +127,7 @@ func TestInitAndStatus(t *testing.T) {
 				"error: slot \"walpost\" does not exist\n" +
 					`hint: if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew and publishes what is missing from the table` + "\n" +
 					"error: publication \"walpost\" does not exist\n" +
-					`hint: run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table` + "\n",
+					`hint: run "walpost init", which makes it, also when it was dropped; rows written meanwhile come from the table, so grant the relay SELECT on it first` + "\n",
 			},
 		},
 		{

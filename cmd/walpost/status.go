@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -378,7 +379,8 @@ func (s *statusView) problems() problems {
 	if s.older {
 		list = append(list, olderProblem("slot", checkpoint.OlderHint))
 	}
-	if s.live != nil && text(s.live.Reason) == relay.Misnamed {
+	refills := slices.ContainsFunc(s.gaps, func(g checkpoint.Gap) bool { return g.Requested }) && !s.info.Active
+	if s.live != nil && (text(s.live.Reason) == relay.Misnamed || text(s.live.Reason) == sink.NotKept && refills) {
 		list = s.live.addTo(list) // no other hint for these events helps
 	} else {
 		list = append(list, quarantineProblems(s.quarantine)...)

@@ -14,7 +14,8 @@ import (
 
 // Of an event that was refused more than once, the newest decision counts.
 const resolvedSQL = `
-select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, ''), coalesce(committed_at, noted_at), source_table, reason from (
+select event_id, state, coalesce(resolved_by, ''), coalesce(resolved_because, ''), coalesce(committed_at, noted_at), source_table, reason,
+       headers @> '[{"name": "` + checkpoint.LateHeader + `"}]' from (
   select distinct on (source_table, event_id) * from walpost.quarantine where slot = $1 and event_id <> '' order by source_table, event_id, id desc) q
  where `
 
@@ -23,6 +24,7 @@ type resolved struct {
 	ID, State, By, Reason string
 	Committed             time.Time
 	Table, Code           string
+	TakenBack             bool // it was discarded before, so cleanup may have deleted its row
 }
 
 func (d resolved) waits() bool { return d.State != string(checkpoint.StateDiscarded) }
@@ -117,6 +119,7 @@ func (b *balance) reconcile(events []resolved) func(resolved) bool {
 	for _, has := range []func(resolved) bool{
 		func(resolved) bool { return true },
 		func(d resolved) bool { return !d.waits() },
+		func(d resolved) bool { return d.TakenBack || !d.waits() && d.Code != checkpoint.RowMissing },
 		func(d resolved) bool { return !d.waits() && d.Code != checkpoint.RowMissing },
 	} {
 		if b != nil && b.short() && b.explainedBy(slices.DeleteFunc(slices.Clone(events), func(d resolved) bool { return !has(d) })) {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
@@ -163,4 +164,27 @@ func TestI2QuarantineRestoredUnderEventsInFlight(t *testing.T) {
 			r.stop()
 		})
 	}
+}
+
+// TestFullQuarantineStopsARefill: to create the topic does not help then. status gives the hint that does.
+func TestFullQuarantineStopsARefill(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.startWithMissingTopic(10, "--quarantine-topic-missing-after", "1s").stop()
+	o.insertMany("late", 11, 10, 5)
+	testkit.Await(t, "the slot is dropped", func() bool {
+		_, err := o.db.Exec(t.Context(), `select pg_drop_replication_slot($1)`, o.slot)
+		return err == nil
+	})
+	o.run("recover", "--wait", "1s")
+	r := o.start("--quarantine-max-events", "5")
+	r.awaitReason("quarantine")
+	o.createTopic("late")
+	if _, stderr, _ := o.run("status", "--admin-listen", r.Admin()); !strings.Contains(stderr, "raise quarantine.max_events") || strings.Contains(stderr, "create topic") {
+		t.Errorf("status:\n%s", stderr)
+	}
+	r.kill()
+	o.start()
+	o.awaitCount("late", 20)
+	checkNumbers(t, o.read("late"), 20)
 }
