@@ -86,9 +86,19 @@ func publishUncommitted(ctx context.Context, a *arena) error {
 	return a.broker.produce(ctx, []outbox.Message{outOfOrder(a.topic, 1)})
 }
 
-// reorder is a relay that publishes an aggregate's versions the wrong way round.
+// reorder is a relay that publishes two committed events of an aggregate the wrong way round.
 func reorder(ctx context.Context, a *arena) error {
-	return a.broker.produce(ctx, []outbox.Message{outOfOrder(a.topic, 2), outOfOrder(a.topic, 1)})
+	var swapped []outbox.Message
+	for _, version := range []int64{2, 1} {
+		var id [16]byte
+		if err := a.conn.QueryRow(ctx, "select event_id from "+a.table("outbox_events")+" where aggregate_id = 'a0' and aggregate_version = $1", version).Scan(&id); err != nil {
+			return err
+		}
+		m := outOfOrder(a.topic, version)
+		m.Headers = headers(id, version)
+		swapped = append(swapped, m)
+	}
+	return a.broker.produce(ctx, swapped)
 }
 
 // forgetHeld is a relay that loses what it has set aside.
