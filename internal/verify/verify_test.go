@@ -380,6 +380,7 @@ func TestOrderThatIsNotCompared(t *testing.T) {
 }
 
 // TestQuarantinedAndDeleted: cleanup has deleted the row of a discarded event. An operator takes the discard back, and Kafka refuses the event again.
+// The report names the event, and counts it once, whether the ledger has its row or another program has deleted it.
 func TestQuarantinedAndDeleted(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
@@ -387,13 +388,13 @@ func TestQuarantinedAndDeleted(t *testing.T) {
 		select $1, state, '0/0', n, gen_random_uuid(), '', '', n::text, 'public.outbox_events', 'order', 0, false, '[]', now() from unnest(array['discarded', 'refused']) with ordinality s (state, n)`, opt.Slot)
 	want := []verify.Settled{{What: "discarded", Events: 1}, {What: "quarantined", Events: 1}}
 	line := checkpoint.Cleaned{Oldest: time.Now(), Newest: time.Now()}
-	for i, id := range []string{"1", "2"} { // at first the ledger does not count the row of the refused one
+	for _, id := range []string{"1", "2"} { // at first the ledger does not count the row of the refused one
 		hash := int64(retention.Hash([]byte(id)))
 		line.Events, line.Sum, line.Xor = line.Events+1, line.Sum+hash, line.Xor^hash
 		must.OK(t, checkpoint.SaveCleaned(t.Context(), other, "public.outbox_events", []*checkpoint.Cleaned{&line}))
 		report := compare(t, opt)
-		if diff := cmp.Diff(want[:i+1], report.Settled); diff != "" || report.Wrong() {
-			t.Errorf("%d rows are deleted: %v (-want +got):\n%s", line.Events, report.Counts, diff)
+		if diff := cmp.Diff(want, report.Settled); diff != "" || report.Wrong() || report.Events != 2 {
+			t.Errorf("%d rows are deleted: %d events, %v (-want +got):\n%s", line.Events, report.Events, report.Counts, diff)
 		}
 	}
 }
