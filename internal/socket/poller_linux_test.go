@@ -38,7 +38,13 @@ func lowWater(t *testing.T, c net.Conn) (size int) {
 // flowing sends pieces until Read polls. No data is left unread.
 func flowing(t *testing.T, c, peer net.Conn) {
 	t.Helper()
-	p := c.(*conn).poller
+	flowUntil(t, c, peer, &c.(*conn).poller.raised)
+}
+
+// flowUntil sends pieces, and reads each, until the flag is set. It takes no fixed number of pieces: after a
+// pause of the process, the poller needs time to see a flow again.
+func flowUntil(t *testing.T, c, peer net.Conn, flag *bool) {
+	t.Helper()
 	b := make([]byte, 100)
 	for range 10_000 {
 		if _, err := peer.Write(b[:10]); err != nil {
@@ -47,7 +53,7 @@ func flowing(t *testing.T, c, peer net.Conn) {
 		if n, err := c.Read(b); err != nil || n != 10 {
 			t.Fatalf("read %d bytes, %v, want 10", n, err)
 		}
-		if p.raised {
+		if *flag {
 			return
 		}
 		time.Sleep(100 * time.Microsecond)
@@ -244,6 +250,7 @@ func TestMarkThatCannotBeSet(t *testing.T) { //nolint:paralleltest // of the pro
 		p := c.(*conn).poller
 		must.OK(t, p.setLowWater(1))
 		refuse(p)
+		flowUntil(t, c, peer, &p.off)
 		for range 100 {
 			send(t, peer)
 			if n, err := c.Read(b); n != 1 || err != nil {
