@@ -8,14 +8,14 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// SkippedWAL describes what an operator does to a slot: it is advanced or dropped. Then no
+// SkippedWAL describes that an operator or the guard advances or drops a slot. Then no
 // event that was committed before To comes from it any more.
 type SkippedWAL struct {
 	To pglogrepl.LSN
 	// Before is a transaction id: every older one has ended before To. Empty: not known.
 	Before string
-	// Reason and Detail are those of the gap that is given up; empty: everything was
-	// delivered.
+	// Reason and Detail describe the gap to note. Empty: no gap is noted, because all events were
+	// delivered, or because the caller has noted it already.
 	Reason, Detail string
 	Because        string
 	// Open says that the gap is to be filled, and not given up.
@@ -23,7 +23,7 @@ type SkippedWAL struct {
 	// Ahead is how far beyond To the slot will be moved without another note; zero: it will
 	// not.
 	Ahead int64
-	// Dropped says that the slot is, so that its name is free for another outbox.
+	// Dropped is true if the slot is dropped. Its name is then free for another outbox.
 	Dropped bool
 }
 
@@ -42,10 +42,10 @@ insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, published_befor
 select $1, $2::pg_lsn, $3::pg_lsn, $4, $5, published_before, coalesce(tables, '{}'), now(), session_user, $6
   from (select 1) one left join walpost.checkpoint on slot = $1`
 
-// SkipWAL notes that an operator skips a part of the WAL, and calls act, which advances or
-// drops the slot. The next relay finds the slot where the checkpoint says, so it sees no gap.
-// What was given up is kept as a closed gap (I9). When act fails, nothing is noted. When this
-// process is killed after act, the next relay shows a gap.
+// SkipWAL notes that a part of the WAL is skipped, and calls act, which advances or
+// drops the slot. The next relay finds the slot where the checkpoint says, so it notes no gap of its own.
+// What was given up is kept as a closed gap (I9). With p.Open, the gap stays open until it is refilled.
+// When act fails, nothing is noted. When this process is killed after act, the next relay shows a gap.
 func SkipWAL(ctx context.Context, conn *pgx.Conn, slot string, from pglogrepl.LSN, p SkippedWAL, act func() error) error {
 	tx, err := conn.Begin(ctx)
 	if err != nil {

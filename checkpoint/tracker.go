@@ -13,12 +13,12 @@ import (
 // stream order, others call Done in any order.
 //
 // It is a list of the transactions that have pending events. A settled one
-// leaves the list and gives its end position to its predecessor, which may then
-// be passed to that point at once; if it is the head, the mark moves there.
+// leaves the list and gives its end position to the entry before it. When that entry
+// is settled, the mark goes to this position at once. If there is no entry before it, the mark moves now.
 type Tracker struct {
 	mu      sync.Mutex
 	mark    pglogrepl.LSN
-	slots   []entry // entry 0 is the list's anchor; Tx values are indexes
+	entries []entry // entry 0 is the list's anchor; Tx values are indexes
 	free    []uint32
 	live    int
 	pending int
@@ -36,7 +36,7 @@ type entry struct {
 
 // NewTracker starts at mark.
 func NewTracker(mark pglogrepl.LSN) *Tracker {
-	return &Tracker{mark: mark, slots: make([]entry, 1, 64)}
+	return &Tracker{mark: mark, entries: make([]entry, 1, 64)}
 }
 
 // Begin adds a transaction, by its commit LSN and time, after all others and
@@ -49,13 +49,13 @@ func (t *Tracker) Begin(commit pglogrepl.LSN, commitTime time.Time) (tx uint32) 
 		tx = t.free[n-1]
 		t.free = t.free[:n-1]
 	} else {
-		tx = uint32(len(t.slots))
-		t.slots = append(t.slots, entry{})
+		tx = uint32(len(t.entries))
+		t.entries = append(t.entries, entry{})
 	}
-	last := t.slots[0].prev
-	t.slots[tx] = entry{prev: last, commit: commit, commitTime: commitTime, used: true}
-	t.slots[last].next = tx
-	t.slots[0].prev = tx
+	last := t.entries[0].prev
+	t.entries[tx] = entry{prev: last, commit: commit, commitTime: commitTime, used: true}
+	t.entries[last].next = tx
+	t.entries[0].prev = tx
 	t.live++
 	return tx
 }
@@ -100,13 +100,13 @@ func (t *Tracker) Done(tx uint32, n int) (commitTime time.Time, moved bool) {
 func (t *Tracker) Idle(lsn pglogrepl.LSN) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last := t.slots[0].prev
+	last := t.entries[0].prev
 	if last == 0 {
 		return t.advance(lsn)
 	}
 	// The last transaction was received before lsn: the mark may go to lsn once it
 	// and all older ones are settled.
-	if e := &t.slots[last]; e.sealed {
+	if e := &t.entries[last]; e.sealed {
 		e.end = max(e.end, lsn)
 	}
 	return false
@@ -118,8 +118,8 @@ func (t *Tracker) Rewind(lsn pglogrepl.LSN) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mark = min(t.mark, lsn)
-	for i := t.slots[0].next; i != 0; i = t.slots[i].next {
-		t.slots[i].end = min(t.slots[i].end, lsn)
+	for i := t.entries[0].next; i != 0; i = t.entries[i].next {
+		t.entries[i].end = min(t.entries[i].end, lsn)
 	}
 }
 
@@ -131,7 +131,7 @@ func (t *Tracker) Reset() {
 	if t.pending > 0 {
 		panic(fmt.Sprintf("checkpoint: reset with %d events pending", t.pending))
 	}
-	t.mark, t.live, t.free, t.slots = 0, 0, nil, make([]entry, 1, 64)
+	t.mark, t.live, t.free, t.entries = 0, 0, nil, make([]entry, 1, 64)
 }
 
 // Mark is the low-water mark: nothing is pending at or below it.
@@ -146,8 +146,8 @@ func (t *Tracker) Mark() pglogrepl.LSN {
 func (t *Tracker) Pending() (transactions, events int, oldest time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if head := t.slots[0].next; head != 0 {
-		oldest = t.slots[head].commitTime
+	if head := t.entries[0].next; head != 0 {
+		oldest = t.entries[head].commitTime
 	}
 	return t.live, t.pending, oldest
 }
@@ -156,32 +156,32 @@ func (t *Tracker) Pending() (transactions, events int, oldest time.Time) {
 func (t *Tracker) CommitLSN(tx uint32) (lsn pglogrepl.LSN, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if tx == 0 || tx >= uint32(len(t.slots)) || !t.slots[tx].used {
+	if tx == 0 || tx >= uint32(len(t.entries)) || !t.entries[tx].used {
 		return 0, false
 	}
-	return t.slots[tx].commit, true
+	return t.entries[tx].commit, true
 }
 
 // CommitTime of a transaction that has pending events; zero: there is none.
 func (t *Tracker) CommitTime(tx uint32) (at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if tx != 0 && tx < uint32(len(t.slots)) {
-		at = t.slots[tx].commitTime
+	if tx != 0 && tx < uint32(len(t.entries)) {
+		at = t.entries[tx].commitTime
 	}
 	return at
 }
 
 func (t *Tracker) at(tx uint32) *entry {
-	if tx == 0 || tx >= uint32(len(t.slots)) || !t.slots[tx].used {
+	if tx == 0 || tx >= uint32(len(t.entries)) || !t.entries[tx].used {
 		panic(fmt.Sprintf("checkpoint: unknown transaction %d", tx))
 	}
-	return &t.slots[tx]
+	return &t.entries[tx]
 }
 
 // settle takes tx out of the list if nothing of it is missing.
 func (t *Tracker) settle(tx uint32) (moved bool) {
-	e := &t.slots[tx]
+	e := &t.entries[tx]
 	if !e.sealed || e.pending > 0 {
 		return false
 	}
@@ -190,11 +190,11 @@ func (t *Tracker) settle(tx uint32) (moved bool) {
 	} else {
 		// The predecessor is pending, so the mark cannot pass e before it. Its
 		// end may only grow: positions grow with the stream.
-		p := &t.slots[e.prev]
+		p := &t.entries[e.prev]
 		p.end = max(p.end, e.end)
 	}
-	t.slots[e.prev].next = e.next
-	t.slots[e.next].prev = e.prev
+	t.entries[e.prev].next = e.next
+	t.entries[e.next].prev = e.prev
 	*e = entry{}
 	t.free = append(t.free, tx)
 	t.live--

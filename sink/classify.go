@@ -19,14 +19,14 @@ import (
 
 // verdict is what one failed attempt means for the batch.
 type verdict struct {
-	class   Class
-	reason  string // short and stable, for metrics and readiness
-	unknown bool   // the batch may have been stored: only the same records may go again
-	cut     bool   // the batch is too large: half of it may pass
-	lost    bool   // the broker's idea of our sequence differs: bump the epoch
-	refresh bool   // metadata is stale
-	trouble bool   // the partition's replicas are the problem: keep it out of others' requests
-	hint    string // hint for people
+	class       Class
+	reason      string // short and stable, for metrics and readiness
+	maybeStored bool   // the batch may have been stored: only the same records may go again
+	tooLarge    bool   // the batch is too large: half of it may pass
+	lost        bool   // the broker's idea of our sequence differs: bump the epoch
+	refresh     bool   // metadata is stale
+	trouble     bool   // the partition's replicas are the problem: keep it out of others' requests
+	hint        string // hint for people
 }
 
 // NotRegistered is the Reason of a hold while the checkpoint cannot be written. Kafka is not at fault.
@@ -43,21 +43,21 @@ const NotRegistered = "checkpoint"
 // followers (DelayedProduce.tryComplete), and the new leader may have it.
 var codes = map[int16]verdict{
 	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
-	3:   {class: Passing, reason: TopicMissing, unknown: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
+	3:   {class: Passing, reason: TopicMissing, maybeStored: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
 	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs. " + WithoutLeader},
-	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", unknown: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
-	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", unknown: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
+	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", maybeStored: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
+	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", maybeStored: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
 	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, hint: "start the broker, or wait until another one leads the partition"},
 	9:   {class: Passing, reason: "REPLICA_NOT_AVAILABLE", refresh: true, hint: "start the brokers that follow the partition"},
-	10:  {class: Poison, reason: "MESSAGE_TOO_LARGE", cut: true, hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
-	13:  {class: Passing, reason: "NETWORK_EXCEPTION", unknown: true, refresh: true, hint: "look at the log of the broker: it cannot reach another one"},
+	10:  {class: Poison, reason: "MESSAGE_TOO_LARGE", tooLarge: true, hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
+	13:  {class: Passing, reason: "NETWORK_EXCEPTION", maybeStored: true, refresh: true, hint: "look at the log of the broker: it cannot reach another one"},
 	14:  {class: Passing, reason: "COORDINATOR_LOAD_IN_PROGRESS", hint: "nothing: the coordinator is starting"},
 	15:  {class: Passing, reason: "COORDINATOR_NOT_AVAILABLE", hint: "look at the partitions of __transaction_state; one broker needs transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"},
 	16:  {class: Passing, reason: "NOT_COORDINATOR", hint: "nothing, unless it lasts: then look at the partitions of __transaction_state"},
 	17:  {class: Permanent, reason: "INVALID_TOPIC_EXCEPTION", hint: "change the topic template or the aggregate type"},
-	18:  {class: Poison, reason: "RECORD_LIST_TOO_LARGE", cut: true, hint: "raise segment.bytes of the topic"},
+	18:  {class: Poison, reason: "RECORD_LIST_TOO_LARGE", tooLarge: true, hint: "raise segment.bytes of the topic"},
 	19:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS", trouble: true, refresh: true, hint: toReplicas},
-	20:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", unknown: true, trouble: true, refresh: true, hint: toReplicas},
+	20:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", maybeStored: true, trouble: true, refresh: true, hint: toReplicas},
 	26:  {class: Permanent, reason: "INVALID_SESSION_TIMEOUT", hint: "set group.min.session.timeout.ms of the brokers to 10000 or less, and group.max.session.timeout.ms to 10000 or more, and restart them"},
 	29:  {class: Permanent, reason: "TOPIC_AUTHORIZATION_FAILED", hint: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
 	31:  {class: Permanent, reason: "CLUSTER_AUTHORIZATION_FAILED", hint: "grant WRITE on a topic, or IDEMPOTENT_WRITE on the cluster, to walpost's principal"},
@@ -83,7 +83,7 @@ var codes = map[int16]verdict{
 	53:  {class: Permanent, reason: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", hint: "grant WRITE on walpost's TransactionalId to its principal"},
 	54:  {class: Permanent, reason: "SECURITY_DISABLED", hint: "the broker has no authorizer: create the topic by hand"},
 	55:  {class: Permanent, reason: "OPERATION_NOT_ATTEMPTED", hint: "another request has to succeed first: see the broker's log"},
-	56:  {class: Passing, reason: "KAFKA_STORAGE_ERROR", unknown: true, refresh: true, hint: "look at the disk of the broker that leads the partition"},
+	56:  {class: Passing, reason: "KAFKA_STORAGE_ERROR", maybeStored: true, refresh: true, hint: "look at the disk of the broker that leads the partition"},
 	58:  {class: Permanent, reason: "SASL_AUTHENTICATION_FAILED", hint: "check kafka.sasl.username and the password, and that the user has a password for kafka.sasl.mechanism: each SCRAM mechanism has its own; a relay that runs reads a password file again within a minute, and needs a restart for any other change"},
 	59:  {class: Permanent, reason: "UNKNOWN_PRODUCER_ID", lost: true, hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
 	70:  {class: Passing, reason: "FETCH_SESSION_ID_NOT_FOUND", hint: "nothing: it is asked again"},
@@ -120,8 +120,8 @@ func Answered(reason string) bool {
 // What holds records without an error of the cluster.
 var (
 	noLeader        = verdictOf(kafka.LeaderNotAvailable)
-	noAnswer        = verdict{class: Passing, reason: "no_answer", unknown: true, refresh: true, hint: "look at the broker's log, and please report it"}
-	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", unknown: true, refresh: true, hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
+	noAnswer        = verdict{class: Passing, reason: "no_answer", maybeStored: true, refresh: true, hint: "look at the broker's log, and please report it"}
+	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", maybeStored: true, refresh: true, hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
 	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", hint: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
 	noSuchPartition = verdict{class: Poison, reason: "no_such_partition", hint: "correct the partition column, or add partitions to the topic"}
 	notRegistered   = verdict{class: Passing, reason: NotRegistered, hint: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
@@ -154,21 +154,21 @@ func classify(err error) verdict {
 		if v, ok := codes[int16(ke)]; ok {
 			return v
 		}
-		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), unknown: true,
+		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), maybeStored: true,
 			hint: "look at the broker's log for this answer, and please report it"}
 	case errors.As(err, &dates):
-		return verdict{class: Permanent, reason: "tls", unknown: true, hint: "put a valid certificate into kafka.tls.cert_file, and its key into key_file; a relay that runs reads these files again within a minute, and needs no restart"}
+		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "put a valid certificate into kafka.tls.cert_file, and its key into key_file; a relay that runs reads these files again within a minute, and needs no restart"}
 	case isTLS(err):
-		return verdict{class: Permanent, reason: "tls", unknown: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
+		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
 	case errors.As(err, &dns):
 		return verdict{class: Passing, reason: "dns", refresh: true, hint: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return verdict{class: Passing, reason: "connection_refused", refresh: true, hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true,
+		return verdict{class: Passing, reason: "connection", maybeStored: true, refresh: true,
 			hint: "if this lasts, " + silentBroker + "; if it has never answered, " + wrongListener}
 	default:
-		return verdict{class: Passing, reason: "connection", unknown: true, refresh: true, hint: "if this lasts, " + wrongListener + connectionLimit}
+		return verdict{class: Passing, reason: "connection", maybeStored: true, refresh: true, hint: "if this lasts, " + wrongListener + connectionLimit}
 	}
 }
 

@@ -60,7 +60,7 @@ func TestI2UnknownOutcomes(t *testing.T) {
 			continue
 		}
 		_, known := codes[int16(code)]
-		if got := classify(kafka.Error(code)).unknown; got != (want[code] || !known) {
+		if got := classify(kafka.Error(code)).maybeStored; got != (want[code] || !known) {
 			t.Errorf("code %d: outcome unknown = %v", code, got)
 		}
 	}
@@ -70,7 +70,7 @@ func TestI2UnknownOutcomes(t *testing.T) {
 		&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", IsNotFound: true}},
 	}
 	for _, err := range definite {
-		if classify(err).unknown {
+		if classify(err).maybeStored {
 			t.Errorf("%v: the request has not left, yet its outcome counts as unknown", err)
 		}
 	}
@@ -105,9 +105,9 @@ func TestClassifyTransport(t *testing.T) {
 	}
 	for _, c := range cases {
 		for _, err := range []error{c.err, fmt.Errorf("metadata: %w", c.err)} {
-			if v := classify(err); v.class != c.class || v.reason != c.reason || v.unknown != c.unknown {
+			if v := classify(err); v.class != c.class || v.reason != c.reason || v.maybeStored != c.unknown {
 				t.Errorf("classify(%v) = %v %s unknown=%v, want %v %s unknown=%v",
-					err, v.class, v.reason, v.unknown, c.class, c.reason, c.unknown)
+					err, v.class, v.reason, v.maybeStored, c.class, c.reason, c.unknown)
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import "fmt"
 // countRefusal counts a refusal, and says whether it is the fault of one record, and not of the configuration. The
 // configuration is at fault when InARow records were refused in a row for the same reason, and
 // they come from as many transactions. Without the second condition, one transaction with many
-// bad events would stop the events of all others.
+// bad events would stop the events of all others. The mutex is held.
 func (q *quarantine) countRefusal(name, commit uint64, reason string) bool {
 	if q.InARow == 0 {
 		return true
@@ -22,10 +22,10 @@ func (q *quarantine) countRefusal(name, commit uint64, reason string) bool {
 	return len(q.inARow) < q.InARow || len(q.inARowFrom) < q.InARow
 }
 
-// delivered ends a series of refusals.
+// delivered ends a series of refusals. The mutex is held.
 func (q *quarantine) delivered() { q.inARow = nil }
 
-// submitted ends a series of rows that made no record.
+// submitted ends a series of rows that made no record. The mutex is held.
 func (q *quarantine) submitted() {
 	if q.made {
 		q.inARow, q.made = nil, false

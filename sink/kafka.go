@@ -442,7 +442,7 @@ func (k *Kafka) Status() Status {
 	}
 	s.HoldCount = len(s.Holds)
 	if s.HoldCount == 0 && k.records > 0 && time.Since(k.lastAck) > time.Second {
-		s.Unsent = k.unsent()
+		s.Unsent = k.whyNotSent()
 	}
 	sort.Slice(s.Holds, func(i, j int) bool {
 		a, b := &s.Holds[i], &s.Holds[j]

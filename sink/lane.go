@@ -72,7 +72,7 @@ type broker struct {
 	mayTakeTroubled *sync.Cond
 	underWay        int       // requests with healthy lanes
 	started         time.Time // when the newest request with healthy lanes began
-	cut             bool      // the newest request with healthy lanes is large, or has left some out
+	lastLarge       bool      // the newest request with healthy lanes is large, or has left some out
 	throttled       time.Time // the broker reads nothing of ours until then, for a quota
 	throttledSince  time.Time
 	clock           clock
@@ -83,10 +83,10 @@ type broker struct {
 	doubtful        bool // a connection has ended, and another broker may have the address now
 }
 
-// open says whether another request with healthy lanes may start: one at a
-// time, and a second one when the first was cut for its size. Waiting for the
-// answer is what lets batches grow.
-func (b *broker) open() bool { return b.underWay == 0 || b.cut && b.underWay < 2 }
+// open says whether another request with healthy lanes may start. One is under way at a
+// time, and a second one when the first was large. Batches grow while a sender waits for the
+// answer. The mutex is held.
+func (b *broker) open() bool { return b.underWay == 0 || b.lastLarge && b.underWay < 2 }
 
 // offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
@@ -185,8 +185,8 @@ func (k *Kafka) retryLoop(ctx context.Context) error {
 	}
 }
 
-// settled takes an acked batch off the lane. The mutex is held.
-func (k *Kafka) settled(l *lane, b *batch, offset int64) {
+// onBatchAcked takes an acked batch off the lane. The mutex is held.
+func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	p := Partition{l.topic.name, l.partition}
 	if offset >= 0 {
 		end, known := k.registered[p]
@@ -231,8 +231,8 @@ func (k *Kafka) settled(l *lane, b *batch, offset int64) {
 	k.freed()
 }
 
-// failed decides what becomes of a batch that was not acked. The mutex is held.
-func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord int) {
+// onBatchFailed decides what becomes of a batch that was not acked. The mutex is held.
+func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRecord int) {
 	k.observer.BatchFailed(v.class, v.reason, b.n)
 	if v.refresh {
 		k.askMetadata()
@@ -241,7 +241,7 @@ func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord in
 	l.troubled = l.troubled || v.trouble
 	v.hint = l.replicas.named(v.hint)
 	switch {
-	case v.unknown:
+	case v.maybeStored:
 		l.maybeStored = b.n
 	case v.lost:
 		// The broker's idea of our sequence is not ours, for no reason we know.
@@ -264,13 +264,13 @@ func (k *Kafka) failed(l *lane, b *batch, v verdict, detail string, badRecord in
 			k.bumpEpoch(l)
 		}
 		largest := -1
-		if v.cut {
+		if v.tooLarge {
 			largest = l.largest(b)
 		}
 		switch {
 		case largest >= 0:
 			l.limit = max(largest, 1) // what is before it, or it alone
-		case v.cut:
+		case v.tooLarge:
 			l.topic.shrink(max(b.body/2, 1))
 			l.limit = b.n / 2
 		case badRecord >= 0 && badRecord < b.n:

@@ -87,9 +87,9 @@ func (k *Kafka) brokerObstacle(b *broker, troubled bool) obstacle {
 	return noObstacle
 }
 
-// unsent names a partition whose records are not sent, and says why; empty: there is none. Of several
+// whyNotSent names a partition whose records are not sent, and says why; empty: there is none. Of several
 // it takes the same one each time. It looks at all lanes. The mutex is held.
-func (k *Kafka) unsent() string {
+func (k *Kafka) whyNotSent() string {
 	var first *lane
 	var why obstacle
 	for _, t := range k.topics {

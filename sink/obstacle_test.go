@@ -28,8 +28,8 @@ func TestStatusNamesTheObstacle(t *testing.T) {
 		if want != noObstacle {
 			text = "partition 3 of topic t is not sent: " + want.String()
 		}
-		if got := k.obstacle(l); got != want || k.unsent() != text {
-			t.Errorf("obstacle %q, want %q; the status says %q", got, want, k.unsent())
+		if got := k.obstacle(l); got != want || k.whyNotSent() != text {
+			t.Errorf("obstacle %q, want %q; the status says %q", got, want, k.whyNotSent())
 		}
 	}
 }

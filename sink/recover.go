@@ -459,7 +459,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if _, answered := errors.AsType[kafka.Error](err); answered && f.id != "" {
 			v.hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect)
 		}
-		if v.class != Passing || attempt > youngBroker || v.unknown || v.refresh {
+		if v.class != Passing || attempt > youngBroker || v.maybeStored || v.refresh {
 			f.k.unreached(&f.k.sessionHold, v, err)
 		}
 		if v.refresh {

@@ -17,8 +17,8 @@ import (
 // setting when it closes some in a row, whatever their size. Only a batch that it certainly did not read is cut.
 
 var (
-	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", cut: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
-	closedOn = verdict{class: Passing, reason: "connection_closed", unknown: true, refresh: true,
+	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", tooLarge: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
+	closedOn = verdict{class: Passing, reason: "connection_closed", maybeStored: true, refresh: true,
 		hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
 )
 
@@ -42,9 +42,9 @@ func closedByBroker(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// unsent says what a request without an answer means, and how large a batch can be that the
+// classifyUnanswered says what a request without an answer means, and how large a batch can be that the
 // broker reads; zero: not known.
-func (s *sender) unsent(ctx context.Context, err error, size int) (v verdict, widest int) {
+func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v verdict, widest int) {
 	k, b := s.kafka, s.broker
 	v = classify(err)
 	if !closedByBroker(err) {

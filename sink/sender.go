@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/failpoint"
 )
 
-// Whose the memory is: a request refers to the encoder's buffer, through readers
+// Who owns the memory: a request refers to the encoder's buffer, through readers
 // that the library consumes. All of it belongs to the library from RoundTrip until
 // that returns without an error; then the next request overwrites it. After an
 // error a connection may still be reading what was given up, so the library keeps
@@ -131,7 +131,7 @@ func (s *sender) take(b *broker, troubled bool) bool {
 		}
 		if !troubled {
 			b.underWay++
-			b.cut = rest > 0 || s.size >= k.opt.MaxBatchBytes
+			b.lastLarge = rest > 0 || s.size >= k.opt.MaxBatchBytes
 			if rest > 0 && b.open() {
 				cond.Signal()
 			}
@@ -154,12 +154,12 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 	c := l.queue.first()
 	if m, body := c.next(); m.size > maxRecordBytes {
 		one := batch{n: 1, body: len(body)}
-		k.failed(l, &one, verdictOf(kafka.MessageSizeTooLarge), fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
+		k.onBatchFailed(l, &one, verdictOf(kafka.MessageSizeTooLarge), fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
 		return false
 	}
 	l.state = sending
 	if l.maybeStored == 0 && l.producer.id != k.producer.id {
-		// Ours is another now. What may have been stored goes on under the old one.
+		// Our producer id has changed. Only a batch that may have been stored keeps the old id.
 		l.producer, l.seq = producer{}, 0
 	}
 	if !l.producer.known {
@@ -170,7 +170,7 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 	return true
 }
 
-// estimate of the bytes that a lane adds to a request.
+// estimate says about how many bytes a lane adds to a request. The mutex is held.
 func (l *lane) estimate(maxBatch int) int {
 	n := min(l.queue.bytes+24*l.queue.count, maxBatch)
 	if l.queue.count > 0 {
@@ -233,7 +233,7 @@ func (s *sender) produce(ctx context.Context) error {
 	var v verdict
 	var widest int
 	if err != nil {
-		v, widest = s.unsent(ctx, err, size)
+		v, widest = s.classifyUnanswered(ctx, err, size)
 	}
 	k.mu.Lock()
 	if err != nil {
@@ -242,10 +242,10 @@ func (s *sender) produce(ctx context.Context) error {
 		for i, l := range s.lanes {
 			b := &s.batches[i]
 			if widest > 0 && b.to-b.from > widest {
-				k.failed(l, b, tooWide, fmt.Sprintf("the broker takes no request of %d bytes", b.to-b.from), -1)
+				k.onBatchFailed(l, b, tooWide, fmt.Sprintf("the broker takes no request of %d bytes", b.to-b.from), -1)
 				continue
 			}
-			k.failed(l, b, v, errorText(err), -1)
+			k.onBatchFailed(l, b, v, errorText(err), -1)
 		}
 		if v.class == Fenced {
 			fatal = failure("", -1, v, errorText(err))
@@ -370,7 +370,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 		p := s.answers[l]
 		switch {
 		case p == nil:
-			k.failed(l, b, noAnswer, errNoAnswer.Error(), -1)
+			k.onBatchFailed(l, b, noAnswer, errNoAnswer.Error(), -1)
 		case p.ErrorCode == 0:
 			if p.LogAppendTime > 0 && l.attempts > 0 {
 				// Only a repeat is answered with the time of the batch that is
@@ -379,7 +379,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			}
 			k.observer.BatchAcked(l.topic.name, b.n, b.body)
 			s.acks = append(s.acks, b.runs...)
-			k.settled(l, b, p.BaseOffset)
+			k.onBatchAcked(l, b, p.BaseOffset)
 		default:
 			code := kafka.Error(p.ErrorCode)
 			v := classify(code)
@@ -407,7 +407,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			if v.reason == verdictOf(kafka.InvalidTimestamp).reason && k.retime(s.broker, l, b, detail) {
 				v = wrongClock
 			}
-			k.failed(l, b, v, detail, bad)
+			k.onBatchFailed(l, b, v, detail, bad)
 			if v.class == Fenced {
 				k.log.Log(k.limitedLevel("fenced", zapcore.ErrorLevel), "fenced by another producer", zap.String("topic", l.topic.name), zap.Int32("partition", l.partition))
 				fatal = failure(l.topic.name, l.partition, v, detail)

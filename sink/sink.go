@@ -174,3 +174,11 @@ func (noObserver) BatchRetried(string)            {}
 func (noObserver) BrokerDuplicate()               {}
 func (noObserver) SequenceLost()                  {}
 func (noObserver) AlreadyThere(int)               {}
+
+// signal leaves a token in a channel that holds one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

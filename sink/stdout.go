@@ -106,14 +106,6 @@ func (s *Stdout) Submit(ctx context.Context, r *Record) error {
 	return nil
 }
 
-// signal leaves a token in a channel that holds one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Status implements Sink.
 func (s *Stdout) Status() Status {
 	s.mu.Lock()

@@ -600,3 +600,9 @@ func (m *Monitor) ask(ctx context.Context, do func(context.Context, *pgx.Conn) e
 		}
 	}
 }
+
+// The text and the hint for a server that takes the relay for a synchronous standby.
+const (
+	SyncStandbyText = "the server takes the relay for a synchronous standby: every commit in the cluster waits until Kafka has the events before it"
+	SyncStandbyHint = "name the standbys in synchronous_standby_names instead of using *, and reload the server"
+)

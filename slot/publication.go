@@ -277,7 +277,7 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 	return &Error{
 		Kind:     ErrPublication,
 		Text:     fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
-		HintText: "if that is the outbox, leave --source message away; if not, choose other names with --slot and --publication",
+		HintText: "if that is the outbox, omit --source message; if not, choose other names with --slot and --publication",
 	}
 }
 

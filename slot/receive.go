@@ -49,9 +49,9 @@ func (s *Stream) receive() (Message, error) {
 		case *pgproto3.NoticeResponse:
 			// PostgreSQL 18 does not fail when the publication is not there at this
 			// point of the WAL (pgoutput.c, LoadPublications); it warns, and leaves
-			// the rows out. The text is in the server's language. What else has this
-			// code is told by the routine; of one that is not known, a stop is the
-			// mistake that loses nothing.
+			// the rows out. The text is in the server's language. Other warnings have the
+			// same code, and the field Routine tells them apart. At an unknown one the
+			// stream stops, because a stop loses nothing.
 			if msg.Routine == standbyRoutine {
 				s.heldBack(msg.Message)
 				continue

@@ -153,7 +153,7 @@ func list(t *testing.T, args ...string) []pkg {
 // free packages may import what they like: programs and test code.
 func free(name string) bool {
 	return strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "test") || name == "deploy" || strings.HasPrefix(name, "internal/testkit") || name == "outbox/internal/testkit" ||
-		strings.HasPrefix(name, "internal/demo") || strings.HasPrefix(name, "docs/examples") || name == "sink/sinktest"
+		strings.HasPrefix(name, "internal/demo") || strings.HasPrefix(name, "docs/examples")
 }
 
 func TestImports(t *testing.T) {

@@ -109,7 +109,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if err != nil {
 		return opt, err
 	}
-	if err := needsTable(cfg, "a drill writes rows", "leave source away: a drill makes a table, a slot and a topic of its own"); err != nil {
+	if err := needsTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
 		return opt, err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {

@@ -100,7 +100,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
 	if cfg.Messages() && f.createTable {
-		return cli.UsageError("--create-table: with source message the services write events without a table", "leave it away")
+		return cli.UsageError("--create-table: with source message the services write events without a table", "omit it")
 	}
 	if err := a.fitsConnector(cfg, f); err != nil {
 		return err

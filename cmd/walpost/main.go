@@ -1,4 +1,7 @@
 // Command walpost posts a PostgreSQL outbox to Kafka, straight from the WAL.
+//
+// A command has a file of its name, such as replay.go. A large one has more files that begin with its name, such as
+// replay_plan.go. root.go lists the commands. app.go has what all of them share. Package wire makes a relay from the options.
 package main
 
 import (

@@ -90,7 +90,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 		return nil, err
 	}
 	if cfg.Sink != config.SinkKafka {
-		return nil, cli.UsageError(fmt.Sprintf("--sink %s publishes nothing", cfg.Sink), "leave it away")
+		return nil, cli.UsageError(fmt.Sprintf("--sink %s publishes nothing", cfg.Sink), "omit it")
 	}
 	if err := a.refuseNewKafka(ctx, conn, cfg); err != nil {
 		return nil, err

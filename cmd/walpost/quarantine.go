@@ -132,7 +132,7 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 	r := &quarantineRun{app: a, cfg: cfg, slot: cfg.Postgres.Slot, flags: f, cmd: cmd, sel: checkpoint.Selection{Reason: f.code}}
 	switch {
 	case f.noTopic && f.topic != "":
-		return cli.UsageError("--in-topic and --without-topic exclude each other", "leave one away")
+		return cli.UsageError("--in-topic and --without-topic exclude each other", "omit one")
 	case f.noTopic || f.topic != "":
 		r.sel.Topic = &f.topic
 	}

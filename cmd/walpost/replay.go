@@ -192,7 +192,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	if f.resume != "" {
-		err = r.resumed(ctx)
+		err = r.loadRun(ctx)
 	} else {
 		r.sel, err = f.selection(time.Now())
 	}
@@ -258,8 +258,8 @@ func (r *replaying) close(ctx context.Context) {
 	}
 }
 
-// resumed loads what an earlier run was to publish.
-func (r *replaying) resumed(ctx context.Context) (err error) {
+// loadRun loads what an earlier run was to publish.
+func (r *replaying) loadRun(ctx context.Context) (err error) {
 	for _, name := range []string{"from", "to", "in-topic", "aggregate", "event", "to-topic", "time-column"} {
 		if r.cmd.Flags().Changed(name) {
 			return cli.UsageError("--resume and --"+name+" exclude each other", "the run goes on with what it was to publish")
@@ -272,7 +272,7 @@ func (r *replaying) resumed(ctx context.Context) (err error) {
 	case r.before == nil:
 		return cli.UsageError(fmt.Sprintf("there is no run %q of this slot", r.flags.resume), "select run, started_at, events from walpost.replay where finished_at is null")
 	case r.before.Finished:
-		return cli.UsageError(fmt.Sprintf("run %s is finished: it has published %d events", r.before.Run, r.before.Events), "leave --resume away, and select what is to be published again")
+		return cli.UsageError(fmt.Sprintf("run %s is finished: it has published %d events", r.before.Run, r.before.Events), "omit --resume, and select what is to be published again")
 	}
 	r.sel = &replay.Selection{}
 	if err := json.Unmarshal(r.before.Selection, r.sel); err != nil {
@@ -283,7 +283,7 @@ func (r *replaying) resumed(ctx context.Context) (err error) {
 	}
 	if r.sel.Ordered != r.cfg.Postgres.SnapshotOrder {
 		return cli.UsageError(fmt.Sprintf("run %s has read the rows in another order than postgres.snapshot_order says now", r.before.Run),
-			"give --snapshot-order as it was when you began the run; or leave --resume away, and select again what is to be published")
+			"give --snapshot-order as it was when you began the run; or omit --resume, and select again what is to be published")
 	}
 	return nil
 }
@@ -307,7 +307,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {
 		r.sel.Ordered = r.sel.Order
-		if err = r.published(ctx); err != nil {
+		if err = r.findPublishedPoint(ctx); err != nil {
 			return err
 		}
 	}
@@ -316,7 +316,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
-	r.source.Changed = r.changed
+	r.source.Changed = r.readReplacement
 	if r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.conn, slotName); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
@@ -327,8 +327,8 @@ func (r *replaying) prepare(ctx context.Context) error {
 	return nil
 }
 
-// changed gives what an operator has published in the place of an event.
-func (r *replaying) changed(ctx context.Context, e checkpoint.EventName) (*sink.Record, error) {
+// readReplacement gives what an operator has published in the place of an event.
+func (r *replaying) readReplacement(ctx context.Context, e checkpoint.EventName) (*sink.Record, error) {
 	was, err := checkpoint.ReadChanged(ctx, r.conn, r.cfg.Postgres.Slot, e)
 	if err != nil || was == nil {
 		return nil, err
@@ -342,8 +342,8 @@ func (r *replaying) changed(ctx context.Context, e checkpoint.EventName) (*sink.
 // briefly is how long replay waits for open transactions. Most end soon, and then nothing is left out because of them.
 const briefly = time.Second
 
-// published finds the point before which everything is published, or was set aside.
-func (r *replaying) published(ctx context.Context) error {
+// findPublishedPoint finds the point before which everything is published, or was set aside.
+func (r *replaying) findPublishedPoint(ctx context.Context) error {
 	var next uint64
 	for deadline := time.Now().Add(briefly); ; {
 		var oldest, newest uint64
@@ -392,10 +392,8 @@ func publishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wa
 		if !publishing || time.Now().After(deadline) {
 			return cursor.Published, publishing || !cursor.Held, nil // where no relay runs, what was committed since is not published
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return "", false, context.Cause(ctx)
+		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
+			return "", false, err
 		}
 	}
 	point, err = whileActive(ctx, conn, name, wait, slot.ConfirmedBefore)

@@ -221,7 +221,7 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 			return cli.UsageError(fmt.Sprintf("--to: %q is not a position in the WAL", r.flags.to), `write it as PostgreSQL does: 0/5A3F2B8`)
 		}
 		if before = ""; r.to > end {
-			return cli.UsageError(fmt.Sprintf("--to: the WAL ends at %s", end), "name a position before that, or leave --to away")
+			return cli.UsageError(fmt.Sprintf("--to: the WAL ends at %s", end), "name a position before that, or omit --to")
 		}
 	}
 	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)

@@ -165,7 +165,7 @@ func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
 			"make the table that the connector expects, and run init without it")
 	case f.print && a.namedTables(cfg) == nil && cfg.Origin("postgres.tables") == "default":
 		return cli.UsageError("--print: which tables the connector selects is known only by looking at the database",
-			"leave --print away, or name the tables in table.include.list as they are")
+			"omit --print, or name the tables in table.include.list as they are")
 	}
 	return nil
 }

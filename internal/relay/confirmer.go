@@ -28,7 +28,7 @@ type confirmer struct {
 	standbys       standbys
 }
 
-// confirm passes the mark on to PostgreSQL.
+// confirm gives the mark to the stream, if that is safe. The stream sends it to PostgreSQL with its next status update.
 func (c *confirmer) confirm() {
 	failpoint.Hit("relay.before-confirm")
 	c.mu.Lock()

@@ -78,9 +78,13 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 	return nil
 }
 
-// lookLast looks at the publication once more. The next relay takes what was made after the last look for something
-// that this one has not passed over. It also looks at Kafka: only this relay knows its last batches, and where others write
-// to a topic that was made again, nothing else tells of the loss.
+// lookLast looks at the publication and at Kafka once more, before the relay ends.
+//
+// The publication: the checkpoint says which transactions had ended at the last look. If a table was made after
+// that look, the next relay assumes that this one has passed over none of its rows. So the look must be as late as possible.
+//
+// Kafka: only this relay knows its last batches. If a topic was made again, and other producers write to it,
+// nothing else tells of the loss.
 func (r *recovery) lookLast(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()

@@ -159,10 +159,10 @@ func (p *pump) initial(intake, delivery context.Context, rows Initial) (n int, e
 	waiting, cancel := context.WithCancelCause(intake)
 	defer cancel(nil)
 	defer context.AfterFunc(delivery, func() { cancel(context.Cause(delivery)) })()
-	p.receiving.Store(false)
+	p.waitsForServer.Store(false)
 	p.blocked.Store(true)
 	defer func() {
-		p.receiving.Store(true)
+		p.waitsForServer.Store(true)
 		p.blocked.Store(false)
 	}()
 	left, err := p.recovery.load(waiting)

@@ -24,7 +24,7 @@ type pulse struct {
 func (r *Relay) Live() error {
 	now := r.now()
 	turns := r.pump.turns.Load()
-	waiting := r.pump.receiving.Load() || r.pump.blocked.Load()
+	waiting := r.pump.waitsForServer.Load() || r.pump.blocked.Load()
 	r.pulse.mu.Lock()
 	if turns != r.pulse.turns || waiting || r.pulse.at.IsZero() {
 		r.pulse.turns, r.pulse.at = turns, now

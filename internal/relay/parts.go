@@ -62,6 +62,6 @@ func assemble(e *env) (*Relay, error) {
 	if extras, ok := e.opt.Translator.(route.Extras); ok && extras.HasExtras() {
 		r.pump.extras = extras
 	}
-	r.pump.receiving.Store(true)
+	r.pump.waitsForServer.Store(true)
 	return r, nil
 }

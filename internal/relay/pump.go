@@ -52,7 +52,7 @@ type pump struct {
 	nextHeartbeat  time.Time
 	blocked        atomic.Bool // in Submit or holding: the stream is not read
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
-	receiving      atomic.Bool // in Receive
+	waitsForServer atomic.Bool // in Receive, or outside of a session; live.go reads it
 	turns          atomic.Uint64
 	whole          []byte          // the message under way, if it was read as a whole
 	rowKept        bool            // all of the long row under way is beside the quarantine
@@ -137,7 +137,7 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 // ever confirmed, it comes again at the next start.
 func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkpoint.Checkpoint) error {
 	defer func() {
-		p.receiving.Store(true)
+		p.waitsForServer.Store(true)
 		p.setInTransaction(false)
 	}()
 	// Whatever waits for something else than room in the sink ends with either of the two contexts.
@@ -157,9 +157,9 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 	}
 	discard := err != nil
 	for {
-		p.receiving.Store(true)
+		p.waitsForServer.Store(true)
 		msg, err := stream.Receive()
-		p.receiving.Store(false)
+		p.waitsForServer.Store(false)
 		p.turns.Add(1)
 		if err != nil {
 			if !errors.Is(err, slot.ErrUnsendable) {

@@ -91,7 +91,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 		if err := w.dropIn(ctx, tx); err != nil {
 			return err
 		}
-		if reads, err := w.read(ctx, w.result, w.gaps); err != nil || !reads {
+		if reads, err := w.rowsInUse(ctx, w.result, w.gaps); err != nil || !reads {
 			return err
 		}
 		return errStays
@@ -153,7 +153,7 @@ select (f + step * ($3 - 1))::text, (f + step * $3)::text, to_char(f + step * ($
 const isPartitionSQL = `select exists (select from pg_inherits where inhrelid = to_regclass($1) and inhparent = $2::bigint::oid)`
 
 // MakePartitions makes partitions for times to come: where one is missing, the application cannot write. So it
-// waits for no deletion, and what is wrong with one table keeps it from none of the others.
+// waits for no deletion. An error in one table does not stop the work on the others.
 func (s *Sweeper) MakePartitions(ctx context.Context, tables []*slot.Definition) (made []string, err error) {
 	if err := s.begin(ctx); err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil // partitioned by something else
 	}
-	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), HintText: "make the partitions as an owner of the table who is no administrator, or leave retention.partitions_ahead away"}
+	work := pg.Work{Table: pg.QuoteQualified(def.Schema, def.Name), HintText: "make the partitions as an owner of the table who is no administrator, or omit retention.partitions_ahead"}
 	for n := 1; err == nil; n++ {
 		var first, last, label string
 		var enough bool
@@ -227,7 +227,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		return made, &slot.Error{
 			Kind: slot.ErrDenied, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: "42501", Err: err,
 			HintText: "the role needs the ownership of the table, and CREATE in its schema: alter table " + pg.QuoteQualified(def.Schema, def.Name) + " owner to " + pg.QuoteIdent(s.Conn.Config().User) +
-				"; grant create on schema " + pg.QuoteIdent(def.Schema) + " to " + pg.QuoteIdent(s.Conn.Config().User) + "; or leave retention.partitions_ahead away",
+				"; grant create on schema " + pg.QuoteIdent(def.Schema) + " to " + pg.QuoteIdent(s.Conn.Config().User) + "; or omit retention.partitions_ahead",
 		}
 	}
 	return made, err

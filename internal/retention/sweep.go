@@ -216,8 +216,8 @@ func (s *Sweeper) begin(ctx context.Context) error {
 	return nil
 }
 
-// Sweep makes partitions, and goes once through the tables. What is wrong with one of them keeps it from
-// none of the others.
+// Sweep makes partitions, and goes once through the tables. An error in one table does not stop
+// the work on the others.
 func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result, err error) {
 	if err := s.begin(ctx); err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	if err != nil {
 		return r, err
 	}
-	if reads, err := s.read(ctx, r, gaps); err != nil || reads {
+	if reads, err := s.rowsInUse(ctx, r, gaps); err != nil || reads {
 		return r, err
 	}
 	rule, err := s.look(ctx, t)
@@ -328,10 +328,10 @@ select coalesce((select run from walpost.replay where finished_at is null and ex
        coalesce((select min(pid) from pg_locks where locktype = 'advisory' and not granted and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
             and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
 
-// read says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
+// rowsInUse says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
 // for a Pause. A gap that is not among those that the rule knows needs them, too.
 // So do a topic that was deleted, and a relay that cannot tell yet.
-func (s *Sweeper) read(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
+func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
 	var live Live
 	if s.Ask != nil { // first: a gap that the relay writes meanwhile is in the database then
 		live = s.Ask()
@@ -419,7 +419,7 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 	}
 	for block, blocks := int64(0), w.step.blocks; block < l.Blocks; {
 		if !w.Plan {
-			if reads, err := w.read(ctx, w.result, w.gaps); err != nil || reads {
+			if reads, err := w.rowsInUse(ctx, w.result, w.gaps); err != nil || reads {
 				return err
 			}
 		}

@@ -33,7 +33,7 @@ type Plan interface {
 	Record(c *decoder.Change, rec *sink.Record) (bool, error)
 }
 
-// PlacedPlan is a Plan that tells where the record of a row belongs that makes none.
+// PlacedPlan is a Plan that gives topic and key also for a row that cannot become a record.
 type PlacedPlan interface {
 	// Place gives the topic and the key of the records that have to keep their order
 	// with it. ok is false when there are none.

@@ -55,7 +55,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		return nil, err
 	}
 	if opt.Marks != "" && missing != nil {
-		return nil, &slot.Error{Kind: slot.ErrTable, Text: "the table that --create-table makes needs no marks", HintText: "leave --mark-column away"}
+		return nil, &slot.Error{Kind: slot.ErrTable, Text: "the table that --create-table makes needs no marks", HintText: "omit --mark-column"}
 	}
 	polled := make([]bool, len(opt.Tables)) // they have the column tx
 	for i, t := range opt.Tables {

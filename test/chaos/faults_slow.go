@@ -21,7 +21,7 @@ func slowFaults() []fault {
 }
 
 // kafkaSlow demands that events are delivered all the same. The relay is not started
-// meanwhile: it would do without what only protects.
+// meanwhile: a new relay would turn its protections against duplicates off.
 func kafkaSlow(ctx context.Context, b *bench, r *rand.Rand) error {
 	const timeout = time.Second
 	all, before := b.first.configure(b.first.brokers, timeout)

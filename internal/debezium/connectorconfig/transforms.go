@@ -130,7 +130,7 @@ func (r *reading) front() {
 		}
 		return
 	}
-	front, err := router.NewFront(&r.spec.Router)
+	front, err := router.NewPreRouter(&r.spec.Router)
 	if err != nil {
 		return // said already
 	}

@@ -88,7 +88,7 @@ func TestTopicsWithoutSchema(t *testing.T) {
 	o.Predicate = &transform.Predicate{
 		Class: "org.apache.kafka.connect.transforms.predicates.TopicNameMatches", Options: map[string]string{"pattern": `app\.outbox`},
 	}
-	front, err := router.NewFront(&o)
+	front, err := router.NewPreRouter(&o)
 	if err != nil {
 		t.Fatal(err)
 	}

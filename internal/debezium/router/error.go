@@ -26,7 +26,7 @@ func (e *OptionError) Error() string {
 // Hint says in one line what to do.
 func (e *OptionError) Hint() string { return e.hint }
 
-// passing says whether the same record may do later.
+// passing says whether a retry with the same record can succeed.
 func passing(err error) bool {
 	e, ok := errors.AsType[*kafkaconnect.Error](err)
 	return ok && e.Passing

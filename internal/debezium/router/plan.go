@@ -41,7 +41,7 @@ type Plan struct {
 	list, oldValues           []kafkaconnect.Value
 	eventID                   []byte
 	expansionWarned, snapshot bool
-	fronts                    [2]front // of a row, and of one with another key
+	fronts                    [2]headerPrefix // of a row, and of one with another key
 	work                      transform.Record
 	unsure                    error // see Unsure
 }

@@ -225,7 +225,7 @@ func (p *Plan) time(c *decoder.Change, rec *sink.Record) error {
 }
 
 // place adds the headers and sets the partition.
-func (p *Plan) place(c *decoder.Change, front *front, old []decoder.Value, rec *sink.Record) error {
+func (p *Plan) place(c *decoder.Change, front *headerPrefix, old []decoder.Value, rec *sink.Record) error {
 	rec.Headers = append(rec.Headers, front.headers...)
 	if front.oldKey >= 0 {
 		var err error

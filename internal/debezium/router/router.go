@@ -39,7 +39,7 @@ type Router struct {
 	messages     *messages
 	transactions *transactions // nil: there are no records of them
 	heartbeat    *heartbeat
-	front        *Front
+	front        *PreRouter
 	after        *transform.Chain
 	stamps       bool            // it writes the time into the record
 	valid        map[string]bool // topics, where transforms name them
@@ -98,7 +98,7 @@ func New(o Options) (*Router, error) {
 	if r.context, err = contextHeaders(&o); err != nil {
 		return nil, err
 	}
-	if r.front, err = NewFront(&o); err != nil {
+	if r.front, err = NewPreRouter(&o); err != nil {
 		return nil, err
 	}
 	if r.after, err = transform.New(o.After, o.transforms()); err != nil {

@@ -37,7 +37,7 @@ select n.nspname, c.relname, c.relispartition,
 // Selection is the connector's lists and what stands in front of its router, compiled.
 type Selection struct {
 	schemaInclude, schemaExclude, tableInclude, tableExclude []*javaregex.Regexp
-	front                                                    *router.Front
+	front                                                    *router.PreRouter
 	signals                                                  []string // tables with them
 	columns, snapshot                                        []*javaregex.Regexp
 	onlyColumns                                              bool
@@ -47,7 +47,7 @@ type Selection struct {
 func Compile(spec *connectorconfig.Spec) (*Selection, error) {
 	s := &Selection{signals: spec.SignalTables, onlyColumns: spec.Router.OnlyColumns}
 	var err error
-	if s.front, err = router.NewFront(&spec.Router); err != nil {
+	if s.front, err = router.NewPreRouter(&spec.Router); err != nil {
 		return nil, err
 	}
 	for _, list := range []struct {

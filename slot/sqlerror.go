@@ -30,9 +30,3 @@ func protocolError(text string) *Error {
 }
 
 func quote(s string) string { return strconv.Quote(s) }
-
-// What a synchronous standby that is none means, and what to do.
-const (
-	SyncStandbyText = "the server takes the relay for a synchronous standby: every commit in the cluster waits until Kafka has the events before it"
-	SyncStandbyHint = "name the standbys in synchronous_standby_names instead of using *, and reload the server"
-)

@@ -19,17 +19,17 @@ const (
 	Spoiled             // a transform changes them, so that the router does not know them
 )
 
-// Front is what stands in front of the router: transforms, and its predicate. For the
+// PreRouter is what stands in front of the router: transforms, and its predicate. For the
 // rows of a table its outcome is always the same.
-type Front struct {
+type PreRouter struct {
 	topic  func(schema, table string) string
 	before *transform.Chain
 	sees   func(*transform.Record) bool
 }
 
-// NewFront makes the Front of the router's options.
-func NewFront(o *Options) (*Front, error) {
-	f := &Front{topic: o.TableTopic, sees: func(*transform.Record) bool { return true }}
+// NewPreRouter makes the PreRouter of the router's options.
+func NewPreRouter(o *Options) (*PreRouter, error) {
+	f := &PreRouter{topic: o.TableTopic, sees: func(*transform.Record) bool { return true }}
 	var err error
 	if f.before, err = transform.NewEarly(o.Before, o.transforms()); err != nil {
 		return nil, chainError(err)
@@ -69,7 +69,7 @@ func DropsOwn(o *Options, topic string) bool {
 
 // Look says what becomes of a table's changes. headers are those of the record,
 // changed by the transforms.
-func (f *Front) Look(schema, table string, headers []transform.Header) (Fate, []transform.Header) {
+func (f *PreRouter) Look(schema, table string, headers []transform.Header) (Fate, []transform.Header) {
 	r := transform.Record{
 		Topic: f.topic(schema, table), Partition: transform.NoPartition, Headers: headers,
 		Value: transform.Datum{Schema: textSchema, Value: kafkaconnect.Value{Valid: true, Text: true}},
@@ -86,9 +86,9 @@ func (f *Front) Look(schema, table string, headers []transform.Header) (Fate, []
 	return Routed, r.Headers
 }
 
-// front is how the headers of a routed record begin: with those that are the same for
+// headerPrefix is how the headers of a routed record begin: with those that are the same for
 // all rows of a table, and among them the old key of a row that got another one.
-type front struct {
+type headerPrefix struct {
 	fate    Fate
 	headers []sink.Header
 	oldKey  int // place among them; -1: none
