@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -95,7 +96,7 @@ func ReadCursor(ctx context.Context, conn *pgx.Conn, source string) (*Cursor, er
 	c := &Cursor{}
 	var lease *time.Time
 	err := conn.QueryRow(ctx, readCursor, source).Scan(&c.Outbox, &c.Owner, &c.Held, &lease, &c.Windows, &c.Epoch, &c.Published)
-	if errors.Is(err, pgx.ErrNoRows) || pg.SQLState(err) == "42P01" || pg.SQLState(err) == "3F000" {
+	if errors.Is(err, pgx.ErrNoRows) || pg.SQLState(err) == pgerrcode.UndefinedTable || pg.SQLState(err) == pgerrcode.InvalidSchemaName {
 		return nil, nil
 	}
 	if err != nil {
@@ -115,9 +116,9 @@ func Cursors(ctx context.Context, db Executor) (names []string, err error) {
 		if rows, err = db.Query(ctx, sql); err == nil {
 			names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		}
-		if state := pg.SQLState(err); state == "42P01" || state == "3F000" {
+		if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName {
 			return nil, nil // no relay has ever polled
-		} else if state != "42501" {
+		} else if state != pgerrcode.InsufficientPrivilege {
 			break
 		}
 	}
@@ -131,7 +132,7 @@ func IdleCursors(ctx context.Context, db Executor) (names []string, err error) {
 	if err == nil {
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}
-	if state := pg.SQLState(err); state == "42P01" || state == "3F000" || state == "42501" {
+	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName || state == pgerrcode.InsufficientPrivilege {
 		return nil, nil
 	}
 	return names, err
@@ -158,7 +159,7 @@ func PollersOf(ctx context.Context, conn *pgx.Conn, table string) ([]Polled, err
 	if err == nil {
 		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Polled])
 	}
-	if state := pg.SQLState(err); state == "42P01" || state == "3F000" {
+	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName {
 		return nil, nil // no relay has ever polled
 	}
 	if err != nil {

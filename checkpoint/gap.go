@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -678,7 +679,7 @@ func noStore(err error) error {
 		return err
 	}
 	switch pg.SQLState(err) {
-	case "42P01", "3F000", "42501", "42703", "25006": // no table, no schema, no right, no column, a standby
+	case pgerrcode.UndefinedTable, pgerrcode.InvalidSchemaName, pgerrcode.InsufficientPrivilege, pgerrcode.UndefinedColumn, pgerrcode.ReadOnlySQLTransaction:
 		return fmt.Errorf("%w: %w", ErrNoStore, pg.Describe(err))
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -45,7 +46,7 @@ func NumbersBehind() string { return ofNumbered(behind, "\n    or ") }
 func numbered(ctx context.Context, db Executor, statement func() error) error {
 	err := statement()
 	taken, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || taken.Code != "23505" || !slices.Contains(numberedTables, taken.TableName) {
+	if !ok || taken.Code != pgerrcode.UniqueViolation || !slices.Contains(numberedTables, taken.TableName) {
 		return err
 	}
 	// Only that sequence: the relay's role may not set the one of the log.

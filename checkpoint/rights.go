@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -25,12 +26,12 @@ func (e *unusableError) Hint() string { return e.hint }
 func usableHint(err error, conn *pgx.Conn) string {
 	grants := Grants(pg.QuoteIdent(conn.Config().User))
 	switch state := pg.SQLState(err); {
-	case state == "42501":
+	case state == pgerrcode.InsufficientPrivilege:
 		if strings.Contains(err.Error(), "row-level security") {
 			return "alter table " + strings.Join(Tables, " disable row level security; alter table ") + " disable row level security"
 		}
 		return strings.Join(grants, "; ")
-	case state == "25006", conn.PgConn().ParameterStatus("in_hot_standby") == "on":
+	case state == pgerrcode.ReadOnlySQLTransaction, conn.PgConn().ParameterStatus("in_hot_standby") == "on":
 		return "name the primary in postgres.dsn as well: a standby cannot be written"
 	}
 	return `run "walpost init", which makes the tables and upgrades old ones`
@@ -53,11 +54,11 @@ func (s *Store) Usable(ctx context.Context) error {
 		case err != nil:
 			return err
 		case standby: // as the server would say it
-			return &pgconn.PgError{Severity: "ERROR", Code: "25006", Message: "the server is a standby"}
+			return &pgconn.PgError{Severity: "ERROR", Code: pgerrcode.ReadOnlySQLTransaction, Message: "the server is a standby"}
 		case hidden:
-			return &pgconn.PgError{Severity: "ERROR", Code: "42501", Message: "row-level security hides walpost's tables"}
+			return &pgconn.PgError{Severity: "ERROR", Code: pgerrcode.InsufficientPrivilege, Message: "row-level security hides walpost's tables"}
 		case denied != "": // as the server would say it
-			return &pgconn.PgError{Severity: "ERROR", Code: "42501", Message: "permission denied for table " + denied}
+			return &pgconn.PgError{Severity: "ERROR", Code: pgerrcode.InsufficientPrivilege, Message: "permission denied for table " + denied}
 		case !current:
 			return ErrNoStore
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -166,7 +167,7 @@ const walFile = `pg_walfile_name(pg_current_wal_insert_lsn())`
 // refusesWALFile says that the server is such a one.
 func refusesWALFile(ctx context.Context, conn *pgx.Conn) bool {
 	_, err := conn.Exec(ctx, "select "+walFile)
-	return slices.Contains([]string{"42501", "42883", "0A000"}, pg.SQLState(err)) // no right, no such function, not supported
+	return slices.Contains([]string{pgerrcode.InsufficientPrivilege, pgerrcode.UndefinedFunction, pgerrcode.FeatureNotSupported}, pg.SQLState(err))
 }
 
 // permitted is a statement that the server takes: where it refuses walFile, that is null.
@@ -419,7 +420,7 @@ func (s *Store) load(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 	})
 	// Only the tables of an older release lack a column. Without the right to read the gaps, a checkpoint without
 	// history would look like that of an older release, and no gap would be noticed.
-	if err != nil && pg.SQLState(err) != "42703" {
+	if err != nil && pg.SQLState(err) != pgerrcode.UndefinedColumn {
 		return nil, err
 	}
 	if c.Began, err = pglogrepl.ParseLSN(began); err != nil {

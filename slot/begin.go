@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -91,7 +92,7 @@ const counterAge = 600 * time.Millisecond
 func unused(ctx context.Context, conn *pgx.Conn, info *Info, since time.Time) (is bool, err error) {
 	for range 2 {
 		err = conn.QueryRow(ctx, unusedSQL, info.Name, since).Scan(&is)
-		if pg.SQLState(err) == "42501" {
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			return false, nil // it cannot be told
 		}
 		if err != nil {

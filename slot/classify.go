@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -23,18 +24,18 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	}
 	slot := s.opt.Slot
 	switch {
-	case pe.Code == "55006":
+	case pe.Code == pgerrcode.ObjectInUse:
 		return s.inUse(ctx, pe)
-	case pe.Code == "42704" && pe.Routine == "ReplicationSlotAcquire":
+	case pe.Code == pgerrcode.UndefinedObject && pe.Routine == "ReplicationSlotAcquire":
 		return notFound(slot, pe)
-	case pe.Code == "58P01":
+	case pe.Code == pgerrcode.UndefinedFile:
 		// The slot came from a copy of the data directory that is older than the WAL.
 		return &Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
 			Text:     fmt.Sprintf("slot %s needs WAL that is gone: %s", quote(slot), pe.Message),
 			HintText: `"walpost recover" makes the slot anew and publishes what is missing from the table; --plan shows it first`,
 		}
-	case pe.Code == "42704":
+	case pe.Code == pgerrcode.UndefinedObject:
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
 		what, end := unsent(pe)
@@ -57,7 +58,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`
 		}
 		return fmt.Errorf("replication stream: %w", e)
-	case pe.Code == "55000":
+	case pe.Code == pgerrcode.ObjectNotInPrerequisiteState:
 		// One code and one routine (CreateDecodingContext) for all that can be wrong
 		// with a slot, and the text is in the server's language: the slot tells.
 		info, lookErr := s.look(ctx)
@@ -97,7 +98,7 @@ func failsOnRow(err error) bool {
 func unreadable(err error) bool {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (strings.HasPrefix(pe.Code, "XX") || strings.HasPrefix(pe.Code, "58") ||
-		pe.Code == "42501" && (strings.Contains(pe.Message, "pg_replslot/") || strings.Contains(pe.Message, "pg_wal/")))
+		pe.Code == pgerrcode.InsufficientPrivilege && (strings.Contains(pe.Message, "pg_replslot/") || strings.Contains(pe.Message, "pg_wal/")))
 }
 
 // IsPassing says whether an error of this package goes away by itself. What it
@@ -133,7 +134,7 @@ func OnlyPrinted(info *Info) *Error {
 		at = "PostgreSQL's own machine"
 	}
 	return &Error{
-		Kind: ErrOnlyPrinted, SQLState: "55006",
+		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
 		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout has slot %q and only prints the events. It is on %s, PID %d in PostgreSQL", info.Name, at, *info.ActivePID),
 		HintText: "stop that relay. The one that publishes takes the slot then, and gets all events: what is printed is not confirmed",
 	}
@@ -145,7 +146,7 @@ func Stranger(info *Info) *Error {
 		return nil
 	}
 	return &Error{
-		Kind: ErrStranger, SQLState: "55006",
+		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
 		Text:     "walpost publishes nothing: another program has slot " + quote(info.Name) + ". It is active" + holder(info),
 		HintText: "stop that program: walpost never gets the events that it confirms. If it is the Debezium connector that walpost replaces, this is in order until you stop it",
 	}
@@ -161,7 +162,7 @@ func heldBy(info *Info) *Error {
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
 		e := &Error{
-			Kind: ErrInUse, SQLState: "55006", Text: "nothing is published yet: slot " + quote(info.Name) + " is being made" + holder(info),
+			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + quote(info.Name) + " is being made" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it makes a slot; the relay goes on when they have ended",
 		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
@@ -169,7 +170,7 @@ func heldBy(info *Info) *Error {
 		}
 		return e
 	}
-	return &Error{Kind: ErrInUse, SQLState: "55006", Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
+	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 
 // holder names the session that has the slot.
@@ -199,7 +200,7 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 
 func notFound(slot string, cause error) *Error {
 	return &Error{
-		Kind: ErrNotFound, SQLState: "42704", Err: cause,
+		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
 		Text:     fmt.Sprintf("slot %q does not exist", slot),
 		HintText: `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew and publishes what is missing from the table`,
 	}

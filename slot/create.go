@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -206,14 +207,14 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	}
 	e := &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err}
 	switch pe.Code {
-	case "42501":
+	case pgerrcode.InsufficientPrivilege:
 		e.Kind = ErrDenied
 		e.HintText = "alter role " + pg.QuoteIdent(conn.Config().User) + " replication (on a managed service grant its replication role), " +
 			`or let an administrator run what "walpost init --print" shows`
-	case "42710":
+	case pgerrcode.DuplicateObject:
 		e.Kind = ErrInUse
 		e.HintText = "somebody else made it at this moment; run it again"
-	case "53400":
+	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
 			return e
@@ -221,13 +222,13 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		full := noFreeSlot(used, limit, nil)
 		full.SQLState = pe.Code
 		return full
-	case "55000":
+	case pgerrcode.ObjectNotInPrerequisiteState:
 		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
 			e.Err = nil
 			e.Text = doing + `: a standby decodes only if wal_level is "logical" on its primary, too`
 			e.HintText = "on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up"
 		}
-	case "55P03", "57014":
+	case pgerrcode.LockNotAvailable, pgerrcode.QueryCanceled:
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
 		e.HintText = "end them, or let them end, and run it again"
@@ -303,7 +304,7 @@ func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
 		}
 		if open != nil {
 			pg.TellWait(ctx, open.waitError(OnPrimary))
-		} else if pg.SQLState(err) == "42501" && time.Since(began) > pg.LongWait {
+		} else if pg.SQLState(err) == pgerrcode.InsufficientPrivilege && time.Since(began) > pg.LongWait {
 			pg.TellWait(ctx, &pg.Error{
 				Text: "the standby makes a slot or a snapshot only when the primary has logged its running transactions, and this role may not make it do that",
 				HintText: "it goes on by itself, mostly within 30 seconds. To end the wait, on the primary: grant execute on function pg_log_standby_snapshot() to " +

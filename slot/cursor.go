@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -194,12 +195,12 @@ func (c *Cursor) refused(sel *Selection, err error) error {
 	doing := "select rows of " + c.def.String()
 	state := pg.SQLState(err)
 	switch {
-	case state == "42501":
+	case state == pgerrcode.InsufficientPrivilege:
 		return &Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
 			HintText: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
 		}
-	case state == "53400": // temp_file_limit
+	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
 		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer of them at once, or raise temp_file_limit"}
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
 		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table has " + c.def.names()}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -65,8 +66,8 @@ func (e *Error) Unwrap() []error {
 
 // describeOnSlot is describe for a statement that needs the slot for itself.
 func describeOnSlot(name, doing string, err error) error {
-	if pg.SQLState(err) == "55006" { // object_in_use
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: "55006", Err: err,
+	if pg.SQLState(err) == pgerrcode.ObjectInUse {
+		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
 			HintText: "stop the program that streams from it"}
 	}
 	return describe(doing, err)

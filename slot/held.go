@@ -3,6 +3,7 @@ package slot
 import (
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"go.uber.org/zap"
 )
 
@@ -56,7 +57,7 @@ func (s *Stream) HeldBack() error {
 
 func heldError(text string) *Error {
 	return &Error{
-		Kind: ErrServer, SQLState: "55000",
+		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
 		Text:     "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
 		HintText: "start that standby; or, unless it was promoted, take its slot out of synchronized_standby_slots, and reload the server",
 	}

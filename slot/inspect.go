@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -105,7 +106,7 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	}
 	// Every role may call the function, unless an administrator has revoked that.
 	// The replication connection tells the same.
-	if err := conn.QueryRow(ctx, systemIDSQL).Scan(&info.SystemID); err != nil && pg.SQLState(err) != "42501" {
+	if err := conn.QueryRow(ctx, systemIDSQL).Scan(&info.SystemID); err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, describe("read the system identifier", err)
 	}
 	if err := info.FindOpenTransaction(ctx, conn); err != nil {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -205,7 +206,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 // ended looks the same.
 func isShutdown(err error) bool {
 	switch pg.SQLState(err) {
-	case "57P01", "57P02", "57P03":
+	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
 		return true
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -86,7 +87,7 @@ func Ended(ctx context.Context, conn *pgx.Conn) (at pglogrepl.LSN, xid string, e
 		return err
 	}
 	err = read(insertedSQL, &xid)
-	if pg.SQLState(err) == "55000" { // recovery is in progress
+	if pg.SQLState(err) == pgerrcode.ObjectNotInPrerequisiteState { // recovery is in progress
 		if err = read(`select coalesce(pg_last_wal_replay_lsn(), '0/0')::text`); err == nil {
 			return at, "", nil
 		}

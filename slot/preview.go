@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -46,7 +47,7 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 	}
 	var gone error // PostgreSQL 18 only warns that it leaves rows out
 	conf.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if n.Code == "55000" && n.Routine != standbyRoutine {
+		if n.Code == pgerrcode.ObjectNotInPrerequisiteState && n.Routine != standbyRoutine {
 			gone = publicationGone(opt.Publication, n.Code, errors.New(n.Message))
 		}
 	}
@@ -116,9 +117,9 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string) (name strin
 	_, err = repl.Exec(ctx, statement).ReadAll()
 	switch pg.SQLState(err) {
 	case "":
-	case "53400": // no slot is free
+	case pgerrcode.ConfigurationLimitExceeded: // no slot is free
 		return slot, nil
-	case "42704":
+	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
 	if err != nil {
@@ -147,12 +148,12 @@ func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Messag
 
 func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
-	case "55006":
+	case pgerrcode.ObjectInUse:
 		return &Error{
 			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + quote(opt.Slot) + " is in use, and no other is free to look at a copy of it",
 			HintText: "drop a slot that nobody needs, or raise max_replication_slots and restart the server",
 		}
-	case "42704":
+	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)
 	}
 	return describe("look at what slot "+quote(opt.Slot)+" will send", err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -56,7 +57,7 @@ func (s *Stream) receive() (Message, error) {
 				s.heldBack(msg.Message)
 				continue
 			}
-			if msg.Code == "55000" {
+			if msg.Code == pgerrcode.ObjectNotInPrerequisiteState {
 				return Message{}, publicationGoneAt(s.opt.Publication, msg.Code, errors.New(msg.Message), msg.Where)
 			}
 		case *pgproto3.ParameterStatus, *pgproto3.NotificationResponse:

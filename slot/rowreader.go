@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -243,9 +244,9 @@ func (p *rowReader) query(ctx context.Context, statement string, columns int, ea
 // encoding than UTF-8, and the value has a character that UTF-8 lacks.
 func Unprintable(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (tooLong(e) || e.Code == "22P05")
+	return ok && (tooLong(e) || e.Code == pgerrcode.UntranslatableCharacter)
 }
 
 func tooLong(e *pgconn.PgError) bool {
-	return e.Code == "54000" || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size")
+	return e.Code == pgerrcode.ProgramLimitExceeded || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size")
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -335,7 +336,7 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	doing := "create slot " + quote(s.opt.Slot)
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
-		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42710" {
+		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.DuplicateObject {
 			return &Error{
 				Kind: ErrInUse, Text: doing, SQLState: e.Code, Err: err,
 				HintText: "another instance made it; this one waits for the slot",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -100,7 +101,7 @@ func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (w
 			err = pg.WithTimeout(ctx, s.conn, within, func() error { return s.conn.QueryRow(ctx, find+")", since...).Scan(&written) })
 		}
 	}
-	if state := pg.SQLState(err); state == "42501" || state == "57014" {
+	if state := pg.SQLState(err); state == pgerrcode.InsufficientPrivilege || state == pgerrcode.QueryCanceled {
 		return false, false, nil
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -15,7 +16,7 @@ import (
 // passes says of a wait for open transactions that was given up that it can be
 // begun again: they end some time.
 func passes(err error) error {
-	if e, ok := errors.AsType[*Error](err); ok && (e.SQLState == "55P03" || e.SQLState == "57014") {
+	if e, ok := errors.AsType[*Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
 		e.Kind = ErrInUse
 	}
 	return err
@@ -31,7 +32,7 @@ const readingSettings = "set idle_in_transaction_session_timeout = 0; set row_se
 // refused says which right is lacking, or that there is nothing to sort by.
 func (s *Snapshot) refused(def *Definition, err error) error {
 	state := pg.SQLState(err)
-	if s.opt.Order != "" && state != "42501" && strings.HasPrefix(state, "42") {
+	if s.opt.Order != "" && state != pgerrcode.InsufficientPrivilege && strings.HasPrefix(state, "42") {
 		return &Error{
 			Kind: ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
 			HintText: "name a column of the table, or an expression, in postgres.snapshot_order",

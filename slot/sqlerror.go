@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -13,7 +14,7 @@ import (
 // *Error is a definite answer; a *pg.Error says that there is none now.
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if pe.Code == "42501" {
+		if pe.Code == pgerrcode.InsufficientPrivilege {
 			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint}
 		}
 		return &pg.Error{Text: doing + ": " + err.Error(), HintText: pg.Describe(err).HintText, SQLState: pe.Code, Err: err}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -46,7 +47,7 @@ select case when kind = 'M' then '0' else left(head, 8) end, count(*) from seen
 // unpublished says that the publication did not exist at some point of that WAL.
 func unpublished(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Code == "42704" && e.Routine != "ReplicationSlotAcquire"
+	return ok && e.Code == pgerrcode.UndefinedObject && e.Routine != "ReplicationSlotAcquire"
 }
 
 // PeekChanges counts what a slot would send, without moving it. The slot must not be in
@@ -75,7 +76,7 @@ func PeekChanges(ctx context.Context, conn *pgx.Conn, opt ChangesOptions) (list 
 		})
 		return err
 	})
-	if pg.SQLState(err) == "57014" || Unprintable(err) || failsOnRow(err) || unpublished(err) || unreadable(err) { // query_canceled
+	if pg.SQLState(err) == pgerrcode.QueryCanceled || Unprintable(err) || failsOnRow(err) || unpublished(err) || unreadable(err) {
 		return nil, false, nil
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
@@ -78,7 +79,7 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
 	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
 		hint := `"walpost init" makes the table; "walpost init --print" shows the grants`
-		if pg.SQLState(err) == "42501" {
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --print", and: ` +
 				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(conn.Config().User)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
@@ -385,12 +386,12 @@ func setupExit(err error) error {
 		state = e.SQLState
 	}
 	switch {
-	case typed && (errors.Is(e.Kind, slot.ErrInUse) || state == "55P03" || state == "57014"):
+	case typed && (errors.Is(e.Kind, slot.ErrInUse) || state == pgerrcode.LockNotAvailable || state == pgerrcode.QueryCanceled):
 	case typed && (e.Kind == slot.ErrTable || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied):
 		code = cli.Usage
 	case typed:
 		code = cli.Decision
-	case strings.HasPrefix(state, "28"), state == "3D000", state == "42501": // role, password, pg_hba, database
+	case strings.HasPrefix(state, "28"), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege: // role, password, pg_hba, database
 		code = cli.Usage
 	}
 	return &cli.Exit{Code: code, Err: err}

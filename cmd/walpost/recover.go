@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
@@ -229,7 +230,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 		r.slotErr = slot.WithoutTable(err)
 	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
-	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == "42501" {
+	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `grant this role the rights in schema walpost that "walpost init --print" shows, and run it again; a restore may have left them out`}
 	}
 	if errors.Is(err, checkpoint.ErrNoStore) {

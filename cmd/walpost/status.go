@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
@@ -289,7 +290,7 @@ func openGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	if !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, nil, pg.Describe(err)
 	}
-	if pg.SQLState(err) != "42501" {
+	if pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, nil, nil
 	}
 	role := pg.QuoteIdent(conn.Config().User)

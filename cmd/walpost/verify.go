@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -259,10 +260,10 @@ func verifyExit(err error, conn *pgx.Conn) error {
 	_, typed := errors.AsType[*slot.Error](err)
 	switch state := pg.SQLState(err); {
 	case typed: // it says what to do
-	case state == "42501":
+	case state == pgerrcode.InsufficientPrivilege:
 		role := pg.QuoteIdent(conn.Config().User)
 		hint = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
-	case state == "42P01" || state == "3F000" || state == "42703" || errors.Is(err, checkpoint.ErrNoStore):
+	case state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
 		hint = `"walpost init" makes the tables, and upgrades old ones`
 	}
 	if hint == "" {

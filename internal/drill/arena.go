@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -82,7 +83,7 @@ func (a *arena) make(ctx context.Context) error {
 
 func (a *arena) denied(doing string, err error) error {
 	hint := "look at the server's log"
-	if pg.SQLState(err) == "42501" {
+	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		hint = fmt.Sprintf("the role needs CREATE on the database: grant create on database %s to %s; and the attribute REPLICATION",
 			pg.QuoteIdent(a.opt.Conn.Database), pg.QuoteIdent(a.opt.Conn.User))
 	}
@@ -127,7 +128,7 @@ func dropDatabase(ctx context.Context, cfg *pgx.ConnConfig, name string) error {
 	var errs []error
 	for {
 		_, err := conn.Exec(ctx, "select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1", name)
-		if pg.SQLState(err) != "55006" { // in use: the walsender of a killed child needs a moment
+		if pg.SQLState(err) != pgerrcode.ObjectInUse { // in use: the walsender of a killed child needs a moment
 			errs = append(errs, err)
 			break
 		}

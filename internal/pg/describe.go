@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 )
@@ -105,13 +106,13 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 		user, database = QuoteIdent(cfg.User), QuoteIdent(cfg.Database)
 	}
 	switch pe.Code {
-	case "28P01":
+	case pgerrcode.InvalidPassword:
 		hint = "check the password of role " + user + " in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file"
-	case "28000":
+	case pgerrcode.InvalidAuthorizationSpecification:
 		hint = describeRefusal(pe.Message, user, database)
-	case "3D000":
+	case pgerrcode.InvalidCatalogName:
 		hint = "name an existing database in --dsn, or create it: create database " + database
-	case "42501":
+	case pgerrcode.InsufficientPrivilege:
 		switch {
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
 			hint = "alter role " + user + " replication; on a managed service grant the provider's replication role instead"
@@ -122,23 +123,23 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 		default:
 			hint = "grant connect on database " + database + " to " + user
 		}
-	case "53300":
+	case pgerrcode.TooManyConnections:
 		if strings.Contains(pe.Message, "max_wal_senders") || strings.Contains(pe.Message, "standby connections") {
 			hint = "raise max_wal_senders and restart the server, or end a replication client that is not needed"
 		} else {
 			hint = "raise max_connections, or the connection limit of the role or database, or close connections that are not needed"
 		}
-	case "2200H":
+	case pgerrcode.SequenceGeneratorLimitExceeded:
 		if m := ownSequence.FindStringSubmatch(pe.Message); m != nil {
 			hint = "a role has set the sequence to its end. Set it back as the owner of the schema walpost: select setval('walpost." + m[0] + "', coalesce(max(id), 1)) from walpost." + m[1]
 		}
-	case lockNotAvailable:
+	case pgerrcode.LockNotAvailable:
 		hint = cmp.Or(pe.Hint, "wait until the other session has ended its transaction; to find it: select pid, relation::regclass, mode, granted from pg_locks where mode <> 'AccessShareLock'")
-	case "57P03":
+	case pgerrcode.CannotConnectNow:
 		hint = "wait until the server has started, or until it accepts connections again"
-	case "57P01", "57P02":
+	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown:
 		hint = "the server stopped or an administrator ended the connection; it can be opened again once the server is up"
-	case "42704", "22023":
+	case pgerrcode.UndefinedObject, pgerrcode.InvalidParameterValue:
 		if strings.Contains(pe.Message, "parameter") {
 			hint = "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'"
 		}

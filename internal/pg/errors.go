@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -68,19 +69,19 @@ func SQLState(err error) string {
 
 // passingStates are errors that pass by themselves. IsPassing adds class 08.
 var passingStates = map[string]bool{
-	"40001": true, // serialization_failure
-	"40P01": true, // deadlock_detected
-	"53000": true, // insufficient_resources
-	"53100": true, // disk_full
-	"53200": true, // out_of_memory
-	"53300": true, // too_many_connections
-	"55006": true, // object_in_use: the slot is active
-	"55P03": true, // lock_not_available
-	"57014": true, // query_canceled: statement_timeout
-	"57P01": true, // admin_shutdown
-	"57P02": true, // crash_shutdown
-	"57P03": true, // cannot_connect_now
-	"57P05": true, // idle_session_timeout
+	pgerrcode.SerializationFailure:  true,
+	pgerrcode.DeadlockDetected:      true,
+	pgerrcode.InsufficientResources: true,
+	pgerrcode.DiskFull:              true,
+	pgerrcode.OutOfMemory:           true,
+	pgerrcode.TooManyConnections:    true,
+	pgerrcode.ObjectInUse:           true, // the slot is active
+	pgerrcode.LockNotAvailable:      true,
+	pgerrcode.QueryCanceled:         true, // statement_timeout
+	pgerrcode.AdminShutdown:         true,
+	pgerrcode.CrashShutdown:         true,
+	pgerrcode.CannotConnectNow:      true,
+	pgerrcode.IdleSessionTimeout:    true,
 }
 
 // IsPassing says whether err goes away by itself: trying again is right, and

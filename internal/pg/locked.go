@@ -7,15 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// lockNotAvailable is what a statement ends with that has waited for a lock for lock_timeout.
-const lockNotAvailable = "55P03"
-
 // IsLocked says that err is about a table that another session has locked.
-func IsLocked(err error) bool { return SQLState(err) == lockNotAvailable }
+func IsLocked(err error) bool { return SQLState(err) == pgerrcode.LockNotAvailable }
 
 // lockedSQL finds the sessions that keep all others from reading a table, because they have a lock on it or on an index,
 // or wait for one. It also finds those that have held a table of walpost, or rows of it, for more than a second.
@@ -45,7 +43,7 @@ func (locks) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.Trace
 func (locks) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
 	unwatch(ctx)
 	pe, ok := errors.AsType[*pgconn.PgError](data.Err)
-	if !ok || pe.Code != lockNotAvailable {
+	if !ok || pe.Code != pgerrcode.LockNotAvailable {
 		return
 	}
 	if who, hint := locked(ctx, &conn.Config().Config); who != "" {

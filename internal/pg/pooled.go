@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 )
 
@@ -66,7 +67,7 @@ const Writing = ReadCommitted + ", read write"
 // InTransaction runs f in one transaction with LocalSettings. On a standby f can read.
 func InTransaction(ctx context.Context, conn *pgx.Conn, f func() error) error {
 	_, err := conn.Exec(ctx, "begin; "+Writing+"; "+LocalSettings)
-	if SQLState(err) == "0A000" {
+	if SQLState(err) == pgerrcode.FeatureNotSupported {
 		_, err = conn.Exec(ctx, "rollback; begin; "+ReadCommitted+"; "+LocalSettings)
 	}
 	if err != nil {

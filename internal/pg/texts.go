@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 )
 
@@ -19,7 +20,7 @@ func Holdable(ctx context.Context, conn *pgx.Conn, texts []string) ([]string, er
 			continue
 		}
 		if converts && utf8.RuneCountInString(text) < len(text) { // only the server knows which characters it has
-			if _, err := conn.Exec(ctx, "select $1::text is null", text); SQLState(err) == "22P05" || SQLState(err) == "22021" {
+			if _, err := conn.Exec(ctx, "select $1::text is null", text); SQLState(err) == pgerrcode.UntranslatableCharacter || SQLState(err) == pgerrcode.CharacterNotInRepertoire {
 				continue
 			} else if err != nil {
 				return nil, Describe(err)

@@ -7,6 +7,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -53,7 +55,7 @@ func (s *Stream) askFor(query question, values string, behind int64, most int) e
 	err = s.answered(func() error {
 		return s.page.query(s.reader.PgConn().Exec(context.Background(), s.outbox.settings(within)+"; "+sql), behind, most)
 	})
-	if pg.SQLState(err) == "42703" { // a migration has dropped or renamed a column that the query names
+	if pg.SQLState(err) == pgerrcode.UndefinedColumn { // a migration has dropped or renamed a column that the query names
 		s.page.replaced = true
 	}
 	if err != nil && !s.page.replaced { // else the query may name a column that is gone

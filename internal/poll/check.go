@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -53,7 +54,7 @@ func find(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, ma
 	var at time.Time
 	err = conn.QueryRow(ctx, findSQL, name).Scan(&outbox, &madeWith, &madeIn, &same, &c.owner, &c.leased, &at, &strange)
 	switch state := pg.SQLState(err); {
-	case errors.Is(err, pgx.ErrNoRows), state == "42P01", state == "3F000":
+	case errors.Is(err, pgx.ErrNoRows), state == pgerrcode.UndefinedTable, state == pgerrcode.InvalidSchemaName:
 		return c, Missing(ctx, conn, name)
 	case err != nil:
 		return c, pg.Describe(err)
@@ -99,7 +100,7 @@ func find(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, ma
 
 // needsPrimary explains an error of a server that takes no writes. Other errors stay as they are.
 func needsPrimary(err error) error {
-	if pg.SQLState(err) != "25006" {
+	if pg.SQLState(err) != pgerrcode.ReadOnlySQLTransaction {
 		return err
 	}
 	return &pg.Error{

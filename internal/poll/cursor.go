@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -99,7 +100,7 @@ select ` + serverSQL + `, epoch, case when epoch = 0 and $2 then $3 else done_sn
 // SystemID names the database cluster. Where the role may not ask, it is unknown.
 func SystemID(ctx context.Context, conn *pgx.Conn) (id string, err error) {
 	err = conn.QueryRow(ctx, systemIDSQL).Scan(&id)
-	if pg.SQLState(err) == "42501" {
+	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		return "unknown", nil
 	}
 	return id, err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -216,7 +217,7 @@ func (p *page) read() error {
 		return nil
 	}
 	_, err := p.rows.Close()
-	if slot.Unprintable(err) || p.hurried && pg.SQLState(err) == "57014" { // what came before it counts
+	if slot.Unprintable(err) || p.hurried && pg.SQLState(err) == pgerrcode.QueryCanceled { // what came before it counts
 		_ = p.end()
 		p.refused, p.unread, p.limit = true, true, max(p.count, 1)
 		return nil

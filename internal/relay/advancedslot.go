@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
@@ -153,7 +154,7 @@ func comesLater(err error) bool {
 
 // noRight says that this relay may not compare: it runs without, as without other rights that protect.
 func noRight(err error) bool {
-	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == "42501" || sink.IsDenied(err)
+	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || sink.IsDenied(err)
 }
 
 // checkAdvancedSlot is true when the comparison is over. It keeps the rows meanwhile: those that were

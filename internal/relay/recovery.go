@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
@@ -218,7 +219,7 @@ func (r *recovery) beginWithout(ctx context.Context, read *checkpoint.Checkpoint
 		if hidden.Quarantine && r.opt.Quarantine.Store != nil {
 			return &hiddenError{why}
 		}
-		r.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == "42501")
+		r.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == pgerrcode.InsufficientPrivilege)
 	}
 	r.disable(why)
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -204,7 +205,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 				})
 			})
 		}
-		if pg.SQLState(err) == "42P07" {
+		if pg.SQLState(err) == pgerrcode.DuplicateTable {
 			// Two processes may do this at the same time: the server lets one of them make it. A lock of our
 			// own could be held by any role that may connect, and then no partition would be made.
 			var there bool
@@ -218,14 +219,14 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 		}
 	}
 	switch pg.SQLState(err) {
-	case "55P03":
+	case pgerrcode.LockNotAvailable:
 		return made, &slot.Error{
-			Kind: slot.ErrTable, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: "55P03", Err: err,
+			Kind: slot.ErrTable, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: pgerrcode.LockNotAvailable, Err: err,
 			HintText: "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(pg.QuoteQualified(def.Schema, def.Name)) + "::regclass",
 		}
-	case "42501":
+	case pgerrcode.InsufficientPrivilege:
 		return made, &slot.Error{
-			Kind: slot.ErrDenied, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: "42501", Err: err,
+			Kind: slot.ErrDenied, Text: "make partitions of " + def.Table.String() + " for times to come", SQLState: pgerrcode.InsufficientPrivilege, Err: err,
 			HintText: "the role needs the ownership of the table, and CREATE in its schema: alter table " + pg.QuoteQualified(def.Schema, def.Name) + " owner to " + pg.QuoteIdent(s.Conn.Config().User) +
 				"; grant create on schema " + pg.QuoteIdent(def.Schema) + " to " + pg.QuoteIdent(s.Conn.Config().User) + "; or omit retention.partitions_ahead",
 		}

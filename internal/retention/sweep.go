@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -373,7 +374,7 @@ select quote_ident(current_user),
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.Table.String(), SQLState: pg.SQLState(err), Err: err}
 	switch {
-	case e.SQLState == "42501" && !errors.Is(err, checkpoint.ErrNoStore):
+	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
 		var role, schema, tables string
 		if failed := s.Conn.QueryRow(ctx, lackingSQL, int64(t.Def.OID)).Scan(&role, &schema, &tables); failed != nil {
 			return errors.Join(err, failed)
@@ -392,7 +393,7 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 			ways = checkpoint.Grants(role) // its own tables are read in the same statement
 		}
 		e.HintText = strings.Join(ways, "; ")
-	case e.SQLState == "55000":
+	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:
 		e.Kind, e.HintText = slot.ErrPublication, "a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')"
 	default:
 		return err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -231,7 +232,7 @@ func mayReplicate(ctx context.Context, cfg *pgx.ConnConfig, application string) 
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if pg.SQLState(err) != "42501" {
+	if pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil
 	}
 	d := pg.Describe(err)
@@ -614,10 +615,10 @@ func failed(doing string, err error) error {
 	}
 	e := &slot.Error{Kind: slot.ErrServer, Text: doing, SQLState: pe.Code, Err: err, HintText: pe.Hint}
 	switch pe.Code {
-	case "42501":
+	case pgerrcode.InsufficientPrivilege:
 		e.Kind = slot.ErrDenied
 		e.HintText = `nothing was changed; let the owner of the tables, with the right to create in the database, run what "walpost init --print" shows`
-	case "55P03":
+	case pgerrcode.LockNotAvailable:
 		e.HintText = "nothing was changed; another session holds a lock on the table: run it again when that has ended"
 		if pe.Hint != "" { // the hint names that session
 			e.HintText = "nothing was changed; " + pe.Hint

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -72,7 +73,7 @@ func pause(ctx context.Context) bool {
 
 // readOnly is the refusal of a standby to make anything but a slot.
 func readOnly(err error, steps []step) error {
-	if pg.SQLState(err) != "25006" {
+	if pg.SQLState(err) != pgerrcode.ReadOnlySQLTransaction {
 		return err
 	}
 	var missing []string
@@ -86,7 +87,7 @@ func readOnly(err error, steps []step) error {
 
 func onlyPrimary(why string, cause error) error {
 	return &slot.Error{
-		Kind: slot.ErrServer, SQLState: "25006", Err: cause,
+		Kind: slot.ErrServer, SQLState: pgerrcode.ReadOnlySQLTransaction, Err: cause,
 		Text:     "the server is a standby, and " + why,
 		HintText: "name the primary in --dsn, beside the standby",
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -71,7 +72,7 @@ func about(list []decision, source uint32) decision {
 
 func noTable(err error) bool {
 	state := pg.SQLState(err)
-	return state == "42P01" || state == "3F000"
+	return state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName
 }
 
 // examineRows looks at rows again that have no record, or another one than they make: an operator

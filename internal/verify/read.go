@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
@@ -162,9 +163,9 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 	if _, err := rows.Close(); slot.Unprintable(err) {
 		return err
 	} else if err != nil {
-		if pg.SQLState(err) == "42501" {
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			return &slot.Error{
-				Kind: slot.ErrDenied, Text: "read " + t.def.String(), SQLState: "42501", Err: err,
+				Kind: slot.ErrDenied, Text: "read " + t.def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
 				HintText: "grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls",
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -72,7 +73,7 @@ func (w *wiring) made(ctx context.Context, conn *pgx.Conn, known map[string]bool
 		err = pg.InTransaction(ctx, conn, func() error {
 			return eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
 		})
-		if err != nil && pg.SQLState(err) != "42501" {
+		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return nil, err
 		}
 	}
@@ -150,7 +151,7 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 			continue
 		}
 		older, _, err := Renamed(ctx, conn, slotName, []*slot.Definition{def}, func(*decoder.Relation) string { return c.Name })
-		if err != nil && pg.SQLState(err) != "42501" {
+		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return err
 		}
 		for _, o := range older {
@@ -206,7 +207,7 @@ func Rows(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Ta
 		_, err = pgx.ForEachRow(rows, []any{&id}, func() error { known[id] = true; return nil })
 		return err
 	}
-	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != "42P01" && pg.SQLState(err) != "42501" {
+	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != pgerrcode.UndefinedTable && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, false, pg.Describe(err)
 	}
 	for _, t := range tables {
@@ -225,7 +226,7 @@ func Rows(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Ta
 			err = conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(def.Schema, def.Name)+")").Scan(&any)
 			certain = certain && any
 		}
-		if pg.SQLState(err) == "42501" {
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			certain = false
 			continue
 		}

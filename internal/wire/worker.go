@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
@@ -191,11 +192,11 @@ func (w *worker) attend(ctx context.Context) {
 		if !w.warned {
 			hint := "nothing is to be done here: the relay of each share says what it needs"
 			switch pg.SQLState(err) {
-			case "42501":
+			case pgerrcode.InsufficientPrivilege:
 				hint = checkpoint.GrantWorkers(pg.QuoteIdent(w.at.User))
-			case "42P01", "3F000":
+			case pgerrcode.UndefinedTable, pgerrcode.InvalidSchemaName:
 				hint = `run "walpost init", which makes walpost.poll_worker`
-			case "42703":
+			case pgerrcode.UndefinedColumn:
 				hint = `columns are missing: drop table walpost.poll_worker, run "walpost init", and grant the rights on it again`
 			}
 			w.opt.Log.Warn("the other instances are not known: this one takes each share that is free", zap.Error(pg.Describe(err)), zap.String("hint", hint))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
@@ -82,12 +83,12 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	for _, s := range steps {
 		if _, err := conn.Exec(ctx, s.Statement); err != nil {
 			d := pg.Describe(err)
-			if d.SQLState == "42710" || d.SQLState == "23505" {
+			if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
 				// Another instance did it at this moment: look again.
 				return nil, &slot.Error{Kind: slot.ErrInUse, Text: s.Text + ": " + d.Text, SQLState: d.SQLState, Err: err}
 			}
 			kind := slot.ErrServer
-			if d.SQLState == "42501" {
+			if d.SQLState == pgerrcode.InsufficientPrivilege {
 				kind = slot.ErrDenied
 			}
 			return nil, &slot.Error{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -28,7 +29,7 @@ func Drop(ctx context.Context, config *pgx.ConnConfig, application, name string)
 	for try := 1; ; try++ {
 		_, err := conn.Exec(ctx, "select pg_drop_replication_slot($1)", name)
 		switch {
-		case err == nil, pg.SQLState(err) == "42704":
+		case err == nil, pg.SQLState(err) == pgerrcode.UndefinedObject:
 			return nil
 		case try == dropTries:
 			return pg.Describe(err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -268,7 +269,7 @@ func (p *Plan) lookAtBacklog(ctx context.Context, conn *pgx.Conn, opt *Options) 
 	switch {
 	case err == nil:
 		p.FirstUnconfirmed = first
-	case pg.SQLState(err) == "57014":
+	case pg.SQLState(err) == pgerrcode.QueryCanceled:
 		p.Unknown = "to find it takes longer than a look should take"
 	case errors.Is(err, slot.ErrInUse):
 		p.Unknown = "the slot is in use"

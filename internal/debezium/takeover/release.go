@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
@@ -184,7 +185,7 @@ select pg_terminate_backend(active_pid) from pg_replication_slots where slot_nam
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil // it has gone
-	case pg.SQLState(err) == "42501":
+	case pg.SQLState(err) == pgerrcode.InsufficientPrivilege:
 		d := pg.Describe(err)
 		return &slot.Error{
 			Kind: slot.ErrDenied, SQLState: d.SQLState, Err: d,
