@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // Begin decides where a session begins. The server does not help: it accepts any
@@ -77,10 +78,8 @@ func Used(ctx context.Context, conn *pgx.Conn, name string) (is bool, err error)
 		if !is || version >= 150000 {
 			break
 		}
-		select { // the counters may be those of an older slot with the same name
-		case <-time.After(counterAge):
-		case <-ctx.Done():
-			return false, context.Cause(ctx)
+		if err := retry.Wait(ctx, counterAge); err != nil { // the counters may be those of an older slot with the same name
+			return false, err
 		}
 	}
 	return is, nil
@@ -101,10 +100,8 @@ func unused(ctx context.Context, conn *pgx.Conn, info *Info, since time.Time) (i
 		if is || info.ServerVersion >= 150000 {
 			break
 		}
-		select {
-		case <-time.After(counterAge):
-		case <-ctx.Done():
-			return false, context.Cause(ctx)
+		if err := retry.Wait(ctx, counterAge); err != nil {
+			return false, err
 		}
 	}
 	return is, nil

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // ConfirmedBefore gives a transaction id: the slot has confirmed everything that older
@@ -42,10 +44,8 @@ func confirmed(ctx context.Context, conn *pgx.Conn, bound, name string, wait tim
 		if time.Now().After(deadline) {
 			return "", nil
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return "", context.Cause(ctx)
+		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
+			return "", err
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // numbers are those that a sequence gives to the rows of a table, one by one.
@@ -81,10 +82,8 @@ func (s *Snapshot) replayed(ctx context.Context, end pglogrepl.LSN) error {
 				HintText: "it is tried again; the log of the standby says why it does not go on",
 			}
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Wait(ctx, 20*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

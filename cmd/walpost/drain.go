@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -111,10 +112,8 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			}
 		}
 		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return "", context.Cause(ctx)
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return "", err
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -289,10 +290,8 @@ func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 				HintText: `the request stays: a relay that runs or starts does it; without one, add --offline; "walpost status" tells`,
 			}
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

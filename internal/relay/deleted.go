@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
 )
@@ -393,10 +394,8 @@ func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []
 		if err != nil || enough && !d.Lately || r.now().Sub(began) > checkpoint.CountedWithin {
 			return n, err
 		}
-		select {
-		case <-time.After(500 * time.Millisecond):
-		case <-ctx.Done():
-			return n, context.Cause(ctx)
+		if err := retry.Wait(ctx, 500*time.Millisecond); err != nil {
+			return n, err
 		}
 	}
 }
