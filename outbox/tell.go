@@ -16,7 +16,8 @@ func (c *Consumer) tell(r *Result) {
 		log.Info("parked event applied")
 	case r.Outcome == Stale && c.byID(m):
 		log.Warn("event passed over: its aggregate has had another event of this version, or a later one", "aggregate_at", r.Position,
-			"hint", "the writer gives each event of an aggregate a version of its own, or none")
+			"hint", "the writer gives each event of an aggregate a version of its own, or none; "+
+				"if two databases have aggregates with the same id, each needs its own topic, group and consumer name")
 	case r.Outcome == Parked || r.Outcome == Held || r.Outcome == TooOld:
 		if r.Reason == Gap {
 			log = log.With("awaits_version", r.Position+1)

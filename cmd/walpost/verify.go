@@ -464,7 +464,7 @@ func verified(r *verify.Report, gap bool) string {
 	case r.Events > 0:
 		some := "every one"
 		if len(r.Settled) > 0 {
-			some = "each of the others"
+			some = "with the exceptions that follow, each"
 		}
 		b.WriteString("; " + some + " is in its topic exactly once, under its key, and in order per aggregate")
 		if late > 0 {

@@ -454,7 +454,8 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if reject, known := errors.AsType[*event.Reject](cause); known && reject.EventID != "" {
 		p.record.Headers = append(p.record.Headers, sink.Header{Name: "id", Value: []byte(reject.EventID)})
 	}
-	p.log.Warn("event cannot be made, and is set aside", zap.Error(cause), zap.String("hint", `"walpost quarantine list" shows it`))
+	p.log.Warn("event cannot be made, and will be set aside", zap.Error(cause), zap.String("hint",
+		`"walpost quarantine list" shows it then. While older events wait for its topic, it waits with them, and "walpost peek" shows it`))
 	return func(ctx context.Context, r *sink.Record) error {
 		return p.quarantine.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
 	}, nil

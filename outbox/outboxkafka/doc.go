@@ -61,8 +61,9 @@
 // Records of transactions that were aborted are read, too: an event is committed
 // in PostgreSQL before it is published, whatever becomes of the publisher.
 //
-// All members of a group use this package, or kafka-go. With a member that has another client
-// no member gets partitions, because kafka-go and the others do not read each other's subscriptions. To
+// All members of a group use this package, or kafka-go: it cannot read the subscriptions of other
+// clients. With such a member, the result depends on which member leads the group. Either no member gets
+// partitions, or the other client gets them, and this package never sees the events that it reads. To
 // change the client of a group, stop all its members, and then start the new ones: they go on at the
 // group's offsets.
 //
