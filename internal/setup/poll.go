@@ -117,7 +117,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 					statement = in13(statement)
 				}
 				if _, err := conn.Exec(ctx, statement); err != nil {
-					return failed(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
+					return rolledBack(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
 				}
 			}
 		}
@@ -126,7 +126,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		}
 		for _, cursor := range steps[first:] {
 			if err := checkpoint.NoteGap(ctx, conn, cursor.Object, *lost); err != nil {
-				return failed("note the gap", err)
+				return rolledBack("note the gap", err)
 			}
 		}
 		return nil

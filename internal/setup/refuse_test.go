@@ -2,8 +2,12 @@ package setup
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/slot"
 )
@@ -133,6 +137,25 @@ func TestRunRefuses(t *testing.T) {
 			if after := s.contents(t, name); after != before {
 				t.Errorf("%s: something was changed: %s", name, after)
 			}
+		}
+	})
+}
+
+// TestRunFailsAfterAChange: the publication is made before the statement that fails, so the hint must not say that nothing was changed.
+func TestRunFailsAfterAChange(t *testing.T) {
+	t.Parallel()
+	onServers(t, nil, func(t *testing.T, s setup) {
+		s.database(t, "late", outboxTable, "create schema walpost")
+		s.exec(t, "late", checkpoint.Statements()...)
+		testkit.ExecOn(t, testkit.Connect(t, s.srv.DSN("late")), "begin; lock table walpost.checkpoint in share mode")
+		before, opt := s.contents(t, "late"), options("late")
+		opt.CreateTables, opt.Original = false, true
+		_, err := Run(t.Context(), s.config(t, "late", pgserver.Superuser), opt)
+		if !pg.IsLocked(err) || s.contents(t, "late") == before {
+			t.Fatalf("want a new publication, and then the end of a wait for a lock: %v", err)
+		}
+		if hint := pg.Hint(err, ""); hint == "" || strings.Contains(hint, "nothing was changed") {
+			t.Errorf("hint %q", hint)
 		}
 	})
 }

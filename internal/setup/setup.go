@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ const (
 
 // Step is one object that the relay needs.
 type Step struct {
-	Name   string `json:"name"`   // table, publication or slot
+	Name   string `json:"name"`   // table, publication, checkpoint, slot or cursor
 	Object string `json:"object"` // its own name
 	State  State  `json:"state"`
 	Note   string `json:"note,omitempty"`
@@ -150,7 +151,7 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 			defer func() { _ = owner.Close(context.WithoutCancel(ctx)) }()
 		}
 	}
-	replace, err := unread(ctx, owner, conn, opt, info)
+	replace, err := slotNeverRead(ctx, owner, conn, opt, info)
 	if err != nil {
 		return nil, err
 	}
@@ -200,13 +201,13 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 	if err := markDatabase(ctx, owner, opt); err != nil {
 		return nil, err
 	}
-	return finish(ctx, owner, conn, opt, info, steps, lost, replace)
+	return ensureSlot(ctx, owner, conn, opt, info, steps, lost, replace)
 }
 
-// unread says that a slot is there, and that no relay has read from it: walpost knows nothing of it,
+// slotNeverRead says that a slot is there, and that no relay has read from it: walpost knows nothing of it,
 // there is no publication, and the server has counted nothing. Patroni makes such slots from its
 // configuration. Whether a connector had the slot is not told by a publication that is missing.
-func unread(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot.Info) (bool, error) {
+func slotNeverRead(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot.Info) (bool, error) {
 	if !info.Exists || info.Active || opt.Wider {
 		return false, nil
 	}
@@ -451,11 +452,11 @@ func apply(ctx context.Context, conn *pgx.Conn, steps []step, slotName string, g
 		return nil
 	}
 	if _, err := conn.Exec(ctx, lockTimeoutSQL); err != nil {
-		return failed("set lock_timeout", err)
+		return rolledBack("set lock_timeout", err)
 	}
 	tx, err := conn.Begin(ctx)
 	if err != nil {
-		return failed("begin", err)
+		return rolledBack("begin", err)
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
 	// Also after the statements: another session may make the schema at the same moment.
@@ -465,7 +466,7 @@ func apply(ctx context.Context, conn *pgx.Conn, steps []step, slotName string, g
 	for _, s := range steps {
 		for _, statement := range s.statements {
 			if _, err := tx.Exec(ctx, statement); err != nil {
-				return failed(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
+				return rolledBack(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
 			}
 		}
 	}
@@ -474,11 +475,11 @@ func apply(ctx context.Context, conn *pgx.Conn, steps []step, slotName string, g
 	}
 	if gap != nil {
 		if err := checkpoint.NoteGap(ctx, tx, slotName, *gap); err != nil {
-			return failed("note the gap", err)
+			return rolledBack("note the gap", err)
 		}
 	}
 	if err := tx.Commit(ctx); err != nil {
-		return failed("commit", err)
+		return rolledBack("commit", err)
 	}
 	return nil
 }
@@ -514,8 +515,8 @@ func countOlder(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (all i
 	return min(all, MostOlder+1)
 }
 
-// finish makes the slot on a server, which may be another one than conn's.
-func finish(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot.Info, steps []step, lost *checkpoint.Gap, replace bool) (*Result, error) {
+// ensureSlot makes the slot on a server, which may be another one than conn's.
+func ensureSlot(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot.Info, steps []step, lost *checkpoint.Gap, replace bool) (*Result, error) {
 	result := &Result{}
 	for _, s := range steps {
 		result.Steps = append(result.Steps, s.Step)
@@ -617,12 +618,20 @@ func failed(doing string, err error) error {
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = slot.ErrDenied
-		e.HintText = `nothing was changed; let the owner of the tables, with the right to create in the database, run what "walpost init --print" shows`
+		e.HintText = `let the owner of the tables, with the right to create in the database, run what "walpost init --print" shows`
 	case pgerrcode.LockNotAvailable:
-		e.HintText = "nothing was changed; another session holds a lock on the table: run it again when that has ended"
-		if pe.Hint != "" { // the hint names that session
-			e.HintText = "nothing was changed; " + pe.Hint
-		}
+		// The server's hint names that session.
+		e.HintText = cmp.Or(pe.Hint, "another session holds a lock on the table: run it again when that has ended")
 	}
 	return e
+}
+
+// rolledBack is failed for the transaction in which init makes its first changes. Only there is it true that nothing
+// was changed: after it, the publication and the slot stay.
+func rolledBack(doing string, err error) error {
+	err = failed(doing, err)
+	if e, ok := errors.AsType[*slot.Error](err); ok && (e.Kind == slot.ErrDenied || e.SQLState == pgerrcode.LockNotAvailable) {
+		e.HintText = "nothing was changed; " + e.HintText
+	}
+	return err
 }
