@@ -96,7 +96,7 @@ func ReadCursor(ctx context.Context, conn *pgx.Conn, source string) (*Cursor, er
 	c := &Cursor{}
 	var lease *time.Time
 	err := conn.QueryRow(ctx, readCursor, source).Scan(&c.Outbox, &c.Owner, &c.Held, &lease, &c.Windows, &c.Epoch, &c.Published)
-	if errors.Is(err, pgx.ErrNoRows) || pg.SQLState(err) == pgerrcode.UndefinedTable || pg.SQLState(err) == pgerrcode.InvalidSchemaName {
+	if errors.Is(err, pgx.ErrNoRows) || pg.IsMissingTable(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -116,9 +116,9 @@ func Cursors(ctx context.Context, db Executor) (names []string, err error) {
 		if rows, err = db.Query(ctx, sql); err == nil {
 			names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		}
-		if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName {
+		if pg.IsMissingTable(err) {
 			return nil, nil // no relay has ever polled
-		} else if state != pgerrcode.InsufficientPrivilege {
+		} else if pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			break
 		}
 	}
@@ -132,7 +132,7 @@ func IdleCursors(ctx context.Context, db Executor) (names []string, err error) {
 	if err == nil {
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}
-	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName || state == pgerrcode.InsufficientPrivilege {
+	if pg.IsMissingTable(err) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		return nil, nil
 	}
 	return names, err
@@ -159,7 +159,7 @@ func PollersOf(ctx context.Context, conn *pgx.Conn, table string) ([]Polled, err
 	if err == nil {
 		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Polled])
 	}
-	if state := pg.SQLState(err); state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName {
+	if pg.IsMissingTable(err) {
 		return nil, nil // no relay has ever polled
 	}
 	if err != nil {

@@ -58,8 +58,7 @@ const compareTo = `
 with mine as (update walpost.checkpoint set compare_to = $3::pg_lsn, ` + setWrittenBy + ` where slot = $1 and epoch = $2 returning slot)
 select count(*) from mine`
 
-const noteKafkaOnly = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const noteKafkaOnly = withMine + `
 noted as (
   insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain, version)
   select mine.slot, g.* from mine, unnest($3::text[], $4::integer[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::timestamptz[], $10::boolean[], $11::bigint[]) as g

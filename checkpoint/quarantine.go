@@ -19,8 +19,8 @@ type Quarantined struct {
 	Number int64 // by which people know it: it stays when the event gets another place
 	There  int64 // of one that is kept: the ID of the same event, if it is there already
 	Again  bool  // of one that is kept: newer ones of its key may be there
-	// Unplaced is of one that is kept, also on another server than that of the session. There its position can
-	// become that of another event. So it is kept without.
+	// Unplaced tells Keep to store the event without its position. The store may be on another server than the
+	// session was, and there this position can become that of another event.
 	Unplaced bool
 	State    State
 	// Commit and Ordinal are its position in the stream; zero for a row that came from
@@ -150,8 +150,7 @@ const (
 
 // keepSQL is one statement, so that an instance that is frozen in the middle of it holds
 // no lock. One that has a successor keeps nothing that the successor has not seen.
-const keepSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const keepSQL = withMine + `
 kept as (
   insert into walpost.quarantine (slot, ` + givenColumns + `)
   select slot, ` + givenColumns + ` from mine, (` + givenSQL + `) g
@@ -166,8 +165,7 @@ select count(*) from mine`
 // what is there goes after what is older and was missing. So does what is newer than an event
 // that the stream brings again. What is moved gets another id, and keeps its number. An event of the table
 // that an operator has discarded meanwhile stays discarded.
-const keepAmongSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const keepAmongSQL = withMine + `
 given as (` + givenSQL + `),
 placed as (
   update walpost.quarantine q set commit_lsn = g.commit_lsn, ordinal = g.ordinal, committed_at = g.committed_at,
@@ -373,6 +371,11 @@ func column[E, T any](list []E, of func(*E) T) []T {
 	}
 	return values
 }
+
+// withMine begins a statement that only the relay which has claimed the checkpoint may run. $1 is the slot and $2 that relay's epoch.
+// mine is empty for a relay that was replaced. Its lock keeps a successor from claiming before the statement has committed.
+const withMine = `
+with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),`
 
 // guarded runs a statement that does nothing when the checkpoint is not ours any more,
 // and counts whether it is.

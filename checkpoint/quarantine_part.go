@@ -24,22 +24,20 @@ const createParts = `create table if not exists walpost.quarantine_part (
   primary key (slot, commit_lsn, ordinal, number)
 )`
 
-const keepPartSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const keepPartSQL = withMine + `
 kept as (
   insert into walpost.quarantine_part (slot, commit_lsn, ordinal, number, data)
   select slot, $3::pg_lsn, $4, $5, $6 from mine
   on conflict (slot, commit_lsn, ordinal, number) do update set data = excluded.data)
 select count(*) from mine`
 
-const movePartsSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const movePartsSQL = withMine + `
 moved as (
   update walpost.quarantine_part p set commit_lsn = '0/0', ordinal = $5 from mine where p.slot = mine.slot and p.commit_lsn = $3::pg_lsn and p.ordinal = $4)
 select count(*) from mine`
 
-// unplace takes its position from an event that is to be kept without. Its ordinal still tells it apart from others that say the
-// same, and is none that an event in quarantine gets from its ID. Its row moves with it.
+// unplace removes the position of an event that has Unplaced set. The new ordinal still tells the event apart from others with the
+// same content. No event in quarantine gets that ordinal from its ID. The parts of the event's row move with it.
 func (s *Store) unplace(ctx context.Context, conn *pgx.Conn, q *Quarantined) error {
 	if !q.Unplaced || q.Commit == 0 {
 		return nil
@@ -53,7 +51,7 @@ func (s *Store) unplace(ctx context.Context, conn *pgx.Conn, q *Quarantined) err
 		return s.guarded(ctx, conn, movePartsSQL, was.Commit.String(), int64(was.Ordinal), int64(q.Ordinal))
 	})
 	if errors.Is(noStore(err), ErrNoStore) {
-		return nil // tables of an older release
+		return nil // tables of an older release, a missing right, or a standby
 	}
 	return err
 }
@@ -113,9 +111,9 @@ const valuePiecesSQL = `
 with whole as materialized (select value || ''::bytea as value from walpost.quarantine where slot = $1 and id = $2)
 select substring(value from start for $3), length(value) from whole, generate_series(1, length(value), $3::integer) start order by start`
 
-// marked reads events that are being released. Large values come in pieces: the client library would keep another copy.
+// readReleasing reads events that are being released. Large values come in pieces: the client library would keep another copy.
 // That takes several statements, and no operator changes such an event between them.
-func (s *Store) marked(ctx context.Context, conn *pgx.Conn, ids []int64) ([]Quarantined, error) {
+func (s *Store) readReleasing(ctx context.Context, conn *pgx.Conn, ids []int64) ([]Quarantined, error) {
 	columns := strings.Replace(quarantinedColumns, " value,", fmt.Sprintf(" case when length(value) <= %d then value end,", valuePiece), 1)
 	list, err := readQuarantined(ctx, conn, `select `+columns+` from walpost.quarantine where slot = $1 and id = any ($2) and `+openStates+` order by id`, s.slot, ids)
 	if err != nil {
@@ -149,9 +147,8 @@ const (
 	givenPieces = joinedValue + ` as value, is_row, headers::jsonb`
 )
 
-// forgetValuesSQL deletes the pieces. One that has a successor must not delete those of that.
-const forgetValuesSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+// forgetValuesSQL deletes the pieces. A relay that was replaced must not delete its successor's pieces.
+const forgetValuesSQL = withMine + `
 gone as (delete from walpost.quarantine_part p using mine where p.slot = mine.slot and p.commit_lsn = '0/0' and p.ordinal < 0)
 select count(*) from mine`
 
@@ -165,7 +162,7 @@ func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantin
 		}
 		if !pieces {
 			if err := s.guarded(ctx, conn, forgetValuesSQL); errors.Is(noStore(err), ErrNoStore) {
-				return false, nil // tables of an older release
+				return false, nil // tables of an older release, a missing right, or a standby
 			} else if err != nil {
 				return false, err
 			}
@@ -191,7 +188,8 @@ const mayComeBack = `q.state = 'discarded' and q.is_row and q.reason <> 'row_too
 
 // forgetPartsSQL deletes the rows of events that are dealt with. One without an event was
 // left by a relay that ended before it could note that; once the slot has passed it, it does
-// not come again. An instance that has a successor deletes nothing: the successor may be storing a row.
+// not come again. With polling there is no slot: the row comes again at the same position, and the pieces stay only
+// if the application has deleted that row meanwhile. An instance that has a successor deletes nothing: the successor may be storing a row.
 const forgetPartsSQL = `
 delete from walpost.quarantine_part p
  where slot = $1 and exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $2) and not exists (
@@ -203,7 +201,7 @@ delete from walpost.quarantine_part p
 func (s *Store) forgetParts(ctx context.Context, conn *pgx.Conn) error {
 	_, err := conn.Exec(ctx, forgetPartsSQL, s.slot, s.epoch)
 	if errors.Is(noStore(err), ErrNoStore) {
-		return nil // tables of an older release
+		return nil // tables of an older release, a missing right, or a standby
 	}
 	return err
 }

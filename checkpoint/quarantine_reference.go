@@ -161,14 +161,12 @@ func (r *references) fill(ctx context.Context, conn *pgx.Conn, list []Quarantine
 }
 
 const (
-	copyValuesSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+	copyValuesSQL = withMine + `
 copied as (
   update walpost.quarantine q set value = g.value, value_bytes = null, value_sha256 = null from mine, unnest($3::bigint[], $4::bytea[]) g (id, value)
    where q.slot = mine.slot and q.id = any ($3) and q.id = g.id)
 select count(*) from mine`
-	rowsMissingSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+	rowsMissingSQL = withMine + `
 refused as (
   update walpost.quarantine q set state = 'refused', reason = '` + RowMissing + `', detail = $4, retry_at = null from mine where q.slot = mine.slot and q.id = any ($3))
 select count(*) from mine`

@@ -172,7 +172,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		if err = conn.QueryRow(ctx, `select (select releasing from walpost.checkpoint where slot = $1)`, s.slot).Scan(&ids); err != nil {
 			return err
 		}
-		if q.Releasing, err = s.marked(ctx, conn, ids); err != nil {
+		if q.Releasing, err = s.readReleasing(ctx, conn, ids); err != nil {
 			return err
 		}
 		return s.forgetParts(ctx, conn)
@@ -405,7 +405,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 				continue // others take their places
 			}
 		}
-		list, err = s.marked(ctx, conn, ids)
+		list, err = s.readReleasing(ctx, conn, ids)
 		if err != nil {
 			return nil, false, false, err
 		}

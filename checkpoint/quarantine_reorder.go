@@ -8,8 +8,7 @@ import (
 
 // reorderSQL gives new ids to the events of a key, from the first one that is not in the order of the positions. An event
 // without a position stays behind the newest one that was before it.
-const reorderSQL = `
-with mine as (select slot from walpost.checkpoint where slot = $1 and epoch = $2 for share),
+const reorderSQL = withMine + `
 events as (
   select id, topic, key, row_number() over by_id as is_at,
          case when commit_lsn <> '0/0' then place else max(place) over by_id end as place

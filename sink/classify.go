@@ -32,6 +32,18 @@ type verdict struct {
 // NotRegistered is the Reason of a hold while the checkpoint cannot be written. Kafka is not at fault.
 const NotRegistered = "checkpoint"
 
+// Reasons for which a record is refused, and on which other packages act. The quarantine stores them, so they never change.
+const (
+	MessageTooLarge        = "MESSAGE_TOO_LARGE"
+	RecordListTooLarge     = "RECORD_LIST_TOO_LARGE"
+	RequestTooLarge        = "REQUEST_TOO_LARGE"
+	InvalidTimestamp       = "INVALID_TIMESTAMP"
+	InvalidRecord          = "INVALID_RECORD"
+	TopicDenied            = "TOPIC_AUTHORIZATION_FAILED"
+	UnsupportedCompression = "UNSUPPORTED_COMPRESSION_TYPE"
+	NoSuchPartition        = "no_such_partition"
+)
+
 // codes classifies Kafka's error codes (Kafka documentation, "Error Codes").
 // What is not listed is unknown, and so treated like a permanent failure. The
 // library's own Error.Temporary is too coarse: it is true for a corrupt batch
@@ -49,19 +61,19 @@ var codes = map[int16]verdict{
 	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", maybeStored: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
 	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, hint: "start the broker, or wait until another one leads the partition"},
 	9:   {class: Passing, reason: "REPLICA_NOT_AVAILABLE", refresh: true, hint: "start the brokers that follow the partition"},
-	10:  {class: Poison, reason: "MESSAGE_TOO_LARGE", tooLarge: true, hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
+	10:  {class: Poison, reason: MessageTooLarge, tooLarge: true, hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
 	13:  {class: Passing, reason: "NETWORK_EXCEPTION", maybeStored: true, refresh: true, hint: "look at the log of the broker: it cannot reach another one"},
 	14:  {class: Passing, reason: "COORDINATOR_LOAD_IN_PROGRESS", hint: "nothing: the coordinator is starting"},
 	15:  {class: Passing, reason: "COORDINATOR_NOT_AVAILABLE", hint: "look at the partitions of __transaction_state; one broker needs transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"},
 	16:  {class: Passing, reason: "NOT_COORDINATOR", hint: "nothing, unless it lasts: then look at the partitions of __transaction_state"},
 	17:  {class: Permanent, reason: "INVALID_TOPIC_EXCEPTION", hint: "change the topic template or the aggregate type"},
-	18:  {class: Poison, reason: "RECORD_LIST_TOO_LARGE", tooLarge: true, hint: "raise segment.bytes of the topic"},
+	18:  {class: Poison, reason: RecordListTooLarge, tooLarge: true, hint: "raise segment.bytes of the topic"},
 	19:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS", trouble: true, refresh: true, hint: toReplicas},
 	20:  {class: Passing, reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", maybeStored: true, trouble: true, refresh: true, hint: toReplicas},
 	26:  {class: Permanent, reason: "INVALID_SESSION_TIMEOUT", hint: "set group.min.session.timeout.ms of the brokers to 10000 or less, and group.max.session.timeout.ms to 10000 or more, and restart them"},
-	29:  {class: Permanent, reason: "TOPIC_AUTHORIZATION_FAILED", hint: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
+	29:  {class: Permanent, reason: TopicDenied, hint: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
 	31:  {class: Permanent, reason: "CLUSTER_AUTHORIZATION_FAILED", hint: "grant WRITE on a topic, or IDEMPOTENT_WRITE on the cluster, to walpost's principal"},
-	32:  {class: Poison, reason: "INVALID_TIMESTAMP", hint: "the record is too old or too new for the topic: raise its message.timestamp.before.max.ms or message.timestamp.after.max.ms; brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead"},
+	32:  {class: Poison, reason: InvalidTimestamp, hint: "the record is too old or too new for the topic: raise its message.timestamp.before.max.ms or message.timestamp.after.max.ms; brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead"},
 	33:  {class: Permanent, reason: "UNSUPPORTED_SASL_MECHANISM", hint: "set kafka.sasl.mechanism to one that the broker enables"},
 	34:  {class: Permanent, reason: "ILLEGAL_SASL_STATE", hint: "this listener does not use SASL: use the SASL listener's port, or remove kafka.sasl"},
 	35:  {class: Permanent, reason: "UNSUPPORTED_VERSION", hint: "where the brokers are Kafka 2.8 or later, raise their inter.broker.protocol.version to 2.8 or later, and restart them; else upgrade them"},
@@ -91,12 +103,12 @@ var codes = map[int16]verdict{
 	72:  {class: Passing, reason: "LISTENER_NOT_FOUND", refresh: true, hint: "give the broker that leads the partition a listener of the name that this one has"},
 	74:  {class: Passing, reason: "FENCED_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
 	75:  {class: Passing, reason: "UNKNOWN_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
-	76:  {class: Permanent, reason: "UNSUPPORTED_COMPRESSION_TYPE", hint: "set kafka.compression to one that the topic accepts"},
+	76:  {class: Permanent, reason: UnsupportedCompression, hint: "set kafka.compression to one that the topic accepts"},
 	77:  {class: Passing, reason: "STALE_BROKER_EPOCH", refresh: true, hint: "nothing: a broker is starting"},
 	78:  {class: Passing, reason: NoEnd, hint: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
 	80:  {class: Passing, reason: "PREFERRED_LEADER_NOT_AVAILABLE", refresh: true, hint: "start the broker that leads the partition"},
 	83:  {class: Passing, reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", refresh: true, hint: "start the brokers that have the partition"},
-	87:  {class: Poison, reason: "INVALID_RECORD", hint: "a compacted topic refuses records without a key: give each event an aggregate id"},
+	87:  {class: Poison, reason: InvalidRecord, hint: "a compacted topic refuses records without a key: give each event an aggregate id"},
 	89:  {class: Passing, reason: "THROTTLING_QUOTA_EXCEEDED", hint: "raise the quota controller_mutation_rate, or wait"},
 	90:  {class: Fenced, reason: "PRODUCER_FENCED", hint: "another relay of the same slot has taken over"},
 	100: {class: Passing, reason: "UNKNOWN_TOPIC_ID", refresh: true, hint: "nothing: the topic was made anew"},
@@ -123,7 +135,7 @@ var (
 	noAnswer        = verdict{class: Passing, reason: "no_answer", maybeStored: true, refresh: true, hint: "look at the broker's log, and please report it"}
 	wrongAnswer     = verdict{class: Passing, reason: "wrong_answer", maybeStored: true, refresh: true, hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
 	noProducers     = verdict{class: Permanent, reason: "no_idempotent_producers", hint: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
-	noSuchPartition = verdict{class: Poison, reason: "no_such_partition", hint: "correct the partition column, or add partitions to the topic"}
+	noSuchPartition = verdict{class: Poison, reason: NoSuchPartition, hint: "correct the partition column, or add partitions to the topic"}
 	notRegistered   = verdict{class: Passing, reason: NotRegistered, hint: "let walpost write the tables walpost.checkpoint and walpost.checkpoint_offset: something locks them, or the disk is full"}
 	foreignCluster  = verdict{class: Passing, reason: "another_kafka", refresh: true, hint: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
 	movedAway       = verdict{class: Passing, reason: Moved, hint: "restart walpost to publish to the new cluster: it shows what is missing there; if you have not moved, make the addresses lead to the cluster of before"}

@@ -17,7 +17,7 @@ import (
 // setting when it closes some in a row, whatever their size. Only a batch that it certainly did not read is cut.
 
 var (
-	tooWide  = verdict{class: Poison, reason: "REQUEST_TOO_LARGE", tooLarge: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
+	tooWide  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
 	closedOn = verdict{class: Passing, reason: "connection_closed", maybeStored: true, refresh: true,
 		hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
 )

@@ -576,7 +576,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			}
 		case v.reason == verdictOf(kafka.TopicAlreadyExists).reason:
 			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.hint
-		case v.reason == "TOPIC_AUTHORIZATION_FAILED", v.reason == "CLUSTER_AUTHORIZATION_FAILED":
+		case v.reason == TopicDenied, v.reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
 		case v.reason == verdictOf(kafka.InvalidTopic).reason:
 			by = v.hint // Kafka refuses the name to an operator, too

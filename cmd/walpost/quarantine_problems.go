@@ -63,16 +63,16 @@ func nextTry(reason string, at time.Time, wholeTopic bool) string {
 
 // meanings are the reasons in words.
 var meanings = map[string]string{
-	sink.TopicMissing:            "the topic does not exist",
-	"MESSAGE_TOO_LARGE":          "they are larger than the topic allows",
-	"RECORD_LIST_TOO_LARGE":      "they are larger than a segment of the topic",
-	"REQUEST_TOO_LARGE":          "they are larger than a broker reads",
-	"INVALID_TIMESTAMP":          "their time is outside of what the topic allows",
-	"INVALID_RECORD":             "a compacted topic refuses events without a key",
-	"TOPIC_AUTHORIZATION_FAILED": "walpost's principal may not write the topic",
-	"no_such_partition":          "their partition does not exist",
-	checkpoint.RowMissing:        "their payloads were left in the outbox table, and walpost does not find them there",
-	"not_mappable":               "their rows make no events",
+	sink.TopicMissing:       "the topic does not exist",
+	sink.MessageTooLarge:    "they are larger than the topic allows",
+	sink.RecordListTooLarge: "they are larger than a segment of the topic",
+	sink.RequestTooLarge:    "they are larger than a broker reads",
+	sink.InvalidTimestamp:   "their time is outside of what the topic allows",
+	sink.InvalidRecord:      "a compacted topic refuses events without a key",
+	sink.TopicDenied:        "walpost's principal may not write the topic",
+	sink.NoSuchPartition:    "their partition does not exist",
+	checkpoint.RowMissing:   "their payloads were left in the outbox table, and walpost does not find them there",
+	"not_mappable":          "their rows make no events",
 }
 
 func meaning(r *checkpoint.QuarantineReason) string {
@@ -113,26 +113,26 @@ func mend(r checkpoint.QuarantineReason) string {
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
 			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
-	case "MESSAGE_TOO_LARGE":
+	case sink.MessageTooLarge:
 		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + other
-	case "RECORD_LIST_TOO_LARGE":
+	case sink.RecordListTooLarge:
 		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + other // Kafka's default
-	case "REQUEST_TOO_LARGE":
+	case sink.RequestTooLarge:
 		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers, and restart them", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
-	case "INVALID_TIMESTAMP":
+	case sink.InvalidTimestamp:
 		side := "before"
 		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
 			side = "after"
 		}
 		return "set message.timestamp." + side + ".max.ms=9223372036854775807 of topic " + topic +
 			" (brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead)" + then
-	case "INVALID_RECORD":
+	case sink.InvalidRecord:
 		// Kafka would delete the last events of all keys if the topic were not compacted.
 		return fmt.Sprintf(`give each event a key with "%s"; or publish them to a topic that is not compacted: "walpost quarantine replace --code %s --in-topic %s --to-topic TOPIC --reason WHY"`,
 			replaceKey, code, topic)
-	case "TOPIC_AUTHORIZATION_FAILED":
+	case sink.TopicDenied:
 		return "grant WRITE and DESCRIBE on topic " + topic + " to the principal of walpost" + then
-	case "no_such_partition":
+	case sink.NoSuchPartition:
 		return fmt.Sprintf(`let the key of each event give its partition with "%s"; or, if topic %s is to have %d partitions, add them%s (nobody can remove partitions, and later events of other keys go to other partitions)`,
 			replaceKey, topic, int64(r.Partition)+1, then)
 	case checkpoint.RowMissing:

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
@@ -301,7 +300,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 		return setupExit(err)
 	}
 	older, were, err := wire.Renamed(ctx, r.conn, slotName, r.source.Tables, translation.IDColumn)
-	if state := pg.SQLState(err); err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InvalidSchemaName { // else no relay has noted any
+	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
 		return verifyExit(err, r.conn)
 	}
 	r.source.Tables, r.source.Were = append(older, r.source.Tables...), were

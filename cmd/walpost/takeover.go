@@ -228,7 +228,7 @@ func (a *app) look(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig,
 		if def == nil {
 			continue // dropped this moment
 		}
-		if err := def.Check(wire.Defined(t.Fits)); err != nil {
+		if err := def.Check(wire.FitsDefinition(t.Fits)); err != nil {
 			return nil, err
 		}
 	}

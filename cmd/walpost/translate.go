@@ -112,7 +112,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 // made in the database, and nothing waited for.
 func (a *app) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
 	if a.connector == nil {
-		return wire.Own(cfg)
+		return wire.OwnTranslation(cfg)
 	}
 	opt := a.startOptions(cfg, at, zap.NewNop())
 	opt.Look = true
@@ -182,7 +182,7 @@ func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 		return err
 	}
 	opt.CheckIDs = nil // the connector maps the columns
-	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), wire.Defined(t.Fits), true, a.connector.SlotFailover
+	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), wire.FitsDefinition(t.Fits), true, a.connector.SlotFailover
 	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		cfg.Origin("postgres.snapshot") == "default" && a.connector.SnapshotMode != "no_data"
 	return nil

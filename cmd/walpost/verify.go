@@ -263,7 +263,7 @@ func verifyExit(err error, conn *pgx.Conn) error {
 	case state == pgerrcode.InsufficientPrivilege:
 		role := pg.QuoteIdent(conn.Config().User)
 		hint = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
-	case state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
+	case pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
 		hint = `"walpost init" makes the tables, and upgrades old ones`
 	}
 	if hint == "" {

@@ -67,6 +67,12 @@ func SQLState(err error) string {
 	return ""
 }
 
+// IsMissingTable says that a statement names a table that does not exist, or whose schema does not.
+func IsMissingTable(err error) bool {
+	state := SQLState(err)
+	return state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName
+}
+
 // passingStates are errors that pass by themselves. IsPassing adds class 08.
 var passingStates = map[string]bool{
 	pgerrcode.SerializationFailure:  true,

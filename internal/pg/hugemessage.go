@@ -15,7 +15,7 @@ const hugeMessage = 8<<20 - 16<<10
 // The buffer goes only if nothing refers to the row any more: see Forget.
 type freeing struct {
 	io.Reader
-	huge bool // the last message was
+	huge bool // the last message was larger than hugeMessage
 	left int  // bytes of it that are not read yet
 }
 

@@ -53,8 +53,8 @@ func find(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, ma
 	var same, strange bool
 	var at time.Time
 	err = conn.QueryRow(ctx, findSQL, name).Scan(&outbox, &madeWith, &madeIn, &same, &c.owner, &c.leased, &at, &strange)
-	switch state := pg.SQLState(err); {
-	case errors.Is(err, pgx.ErrNoRows), state == pgerrcode.UndefinedTable, state == pgerrcode.InvalidSchemaName:
+	switch {
+	case errors.Is(err, pgx.ErrNoRows), pg.IsMissingTable(err):
 		return c, Missing(ctx, conn, name)
 	case err != nil:
 		return c, pg.Describe(err)

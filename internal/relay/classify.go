@@ -51,7 +51,7 @@ func classify(err error) kind {
 	var reject *event.Reject
 	var unknown *unknownRelationError
 	var unconfigured *unconfiguredError
-	var gap *gapError
+	var gap *incompleteTransactionError
 	var kafka *kafkaError
 	var notEmpty *notEmptyError
 	var elsewhere *elsewhereError

@@ -303,7 +303,7 @@ func (p *pump) change(waiting, delivery context.Context, c *decoder.Change) erro
 		}
 	case decoder.KindBegin:
 		if p.last.tx != 0 && c.Transaction.CommitLSN > p.last.commit {
-			return &gapError{missing: p.last.commit, got: c.Transaction.CommitLSN}
+			return &incompleteTransactionError{missing: p.last.commit, got: c.Transaction.CommitLSN}
 		}
 		return p.submitExtras(waiting, delivery, c)
 	case decoder.KindCommit:
@@ -544,13 +544,13 @@ func (p *pump) hold(ctx context.Context, c *decoder.Change, cause error) error {
 	return context.Cause(ctx)
 }
 
-// gapError: the server went on after a transaction of which we have a part.
-type gapError struct{ missing, got pglogrepl.LSN }
+// incompleteTransactionError: the server went on after a transaction of which we have a part.
+type incompleteTransactionError struct{ missing, got pglogrepl.LSN }
 
-func (e *gapError) Error() string {
+func (e *incompleteTransactionError) Error() string {
 	return fmt.Sprintf("gap in the stream: the transaction committing at %s was received in part and is not sent again; the server continues at %s", e.missing, e.got)
 }
 
-func (e *gapError) Hint() string {
+func (e *incompleteTransactionError) Hint() string {
 	return "restart walpost; if this comes again, the slot's WAL is not the one that was read before: compare the table with Kafka"
 }

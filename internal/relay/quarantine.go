@@ -653,7 +653,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 // have changed a setting of the topic. Zero: it does not.
 func retryIn(reason string, attempts int) time.Duration {
 	switch reason {
-	case "INVALID_TIMESTAMP", "MESSAGE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "REQUEST_TOO_LARGE", "TOPIC_AUTHORIZATION_FAILED", "UNSUPPORTED_COMPRESSION_TYPE", "no_such_partition":
+	case sink.InvalidTimestamp, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.UnsupportedCompression, sink.NoSuchPartition:
 		return retry.Doubled(5*time.Minute, time.Hour, attempts-1)
 	}
 	return 0

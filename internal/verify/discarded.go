@@ -40,7 +40,7 @@ func (r *comparison) resolvedAndDeleted(ctx context.Context, where string) (map[
 	if err == nil {
 		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[resolved])
 	}
-	if noTable(err) || err == nil && len(list) == 0 {
+	if pg.IsMissingTable(err) || err == nil && len(list) == 0 {
 		return nil, nil
 	}
 	if err != nil {

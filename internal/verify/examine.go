@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -54,7 +53,7 @@ func (r *comparison) decided(ctx context.Context, ids []string) (map[string][]de
 			return nil
 		})
 	}
-	if noTable(err) {
+	if pg.IsMissingTable(err) {
 		return list, nil // there is no quarantine
 	}
 	return list, err
@@ -68,11 +67,6 @@ func about(list []decision, source uint32) decision {
 		}
 	}
 	return decision{}
-}
-
-func noTable(err error) bool {
-	state := pg.SQLState(err)
-	return state == pgerrcode.UndefinedTable || state == pgerrcode.InvalidSchemaName
 }
 
 // examineRows looks at rows again that have no record, or another one than they make: an operator
@@ -155,7 +149,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			}
 		}
 		switch {
-		case f.Kind == "", !f.formed && d.state == string(checkpoint.StatePublished) && d.by != "": // how is not kept
+		case f.Kind == "", !f.formed && d.state == string(checkpoint.StatePublished) && d.by != "": // the quarantine has not stored the form that was published
 			r.report.settle("replaced", d.by, d.reason)
 		case missing && d.state == string(checkpoint.StateDiscarded):
 			r.report.settle("discarded", d.by, d.reason)
@@ -300,7 +294,8 @@ func (r *comparison) settleMissing(ctx context.Context, list []Finding) error {
 }
 
 // expired says whether the topic has removed the event's record, if it had one: it removes old records, and this one
-// is older than it keeps them. A record also goes when an operator deletes it, but so does a place where none was.
+// is older than it keeps them.
+// An operator who deletes records moves the partition's start, too. That proves nothing: the event may never have been there.
 func (r *comparison) expired(f *Finding) (bool, error) {
 	span, info := r.spans[sink.Partition{Topic: f.Topic, Number: f.Partition}], r.topics[f.Topic]
 	if span == nil || f.stamp.IsZero() {
@@ -447,7 +442,7 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 			return nil
 		})
 	}
-	if err != nil && !noTable(err) {
+	if err != nil && !pg.IsMissingTable(err) {
 		return pg.Describe(err)
 	}
 	for i, f := range list {

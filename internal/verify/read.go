@@ -40,8 +40,8 @@ const (
 	heapShift  = 48
 )
 
-// clocks is how far the relay's clock may be before the server's, which tells when a gap was filled.
-const clocks = 5 * time.Second
+// maxClockSkew is how far the relay's clock may be before the server's, which tells when a gap was filled.
+const maxClockSkew = 5 * time.Second
 
 // table is an outbox table as it is read.
 type table struct {
@@ -120,7 +120,7 @@ func (r *comparison) open(ctx context.Context, i int) (*table, error) {
 	return t, nil
 }
 
-// read gives the rows that where selects. What each is given is good until it returns.
+// read gives the rows that where selects. The value that each gets is valid only during that call.
 func (r *comparison) read(ctx context.Context, t *table, where string, each func(*found) error) error {
 	n := len(t.def.Columns)
 	var f found // one for all rows
@@ -315,7 +315,7 @@ func (r *comparison) readForms(ctx context.Context) error {
 		}
 		return r.rows.add(e)
 	})
-	if noTable(err) {
+	if pg.IsMissingTable(err) {
 		return nil // there is no quarantine
 	}
 	return err
@@ -555,7 +555,7 @@ func (r *comparison) scanned(s *sink.Scanned, partition uint64, topic uint16) (e
 		e.flags |= home
 	}
 	for i, g := range r.filled {
-		if !s.Time.Before(g.From) && !s.Time.After(g.To.Add(clocks)) {
+		if !s.Time.Before(g.From) && !s.Time.After(g.To.Add(maxClockSkew)) {
 			e.gap = uint32(i + 1)
 		}
 	}

@@ -19,7 +19,7 @@ type entry struct {
 	order int64  // tells the order of an aggregate's events
 	at    uint64 // its place: see place and spot
 	slice uint32 // of the ledger, in hours since 1970; 0: its id tells none. Of a row: tells events apart that have one id and say the same
-	kind  uint32 // hash of the aggregate's type, where a record tells it
+	kind  uint32 // of a record: hash of the aggregate's type, where it tells it. Of a form: the number of its table. Among the aggregates: that number plus 1
 	gap   uint32 // whose filling has published the record, in comparison.filled from 1 on; 0: none. Of a replayed record: its time, in seconds
 	topic uint16
 	flags uint16

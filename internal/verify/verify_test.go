@@ -51,7 +51,7 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	if _, err := setup.Run(t.Context(), server, setup.Options{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
-	translation, err := wire.Own(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
+	translation, err := wire.OwnTranslation(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
 	must.OK(t, err)
 	none := func(context.Context, []string) (map[string]bool, error) { return nil, nil }
 	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translation.Translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}

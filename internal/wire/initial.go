@@ -181,7 +181,7 @@ func OutboxTables(ctx context.Context, conn *pgx.Conn, translation *Translation)
 		if def == nil {
 			return nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist", HintText: "it was dropped this moment"}
 		}
-		if err := def.Check(Defined(translation.Fits)); err != nil {
+		if err := def.Check(FitsDefinition(translation.Fits)); err != nil {
 			return nil, err
 		}
 		tables = append(tables, def)

@@ -28,7 +28,7 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 	cfg := &config.Config{Topic: "<aggregate_type>", Sink: config.SinkKafka}
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
 	cfg.Postgres.Snapshot = config.SnapshotInitial
-	own, err := Own(cfg)
+	own, err := OwnTranslation(cfg)
 	must.OK(t, err)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)

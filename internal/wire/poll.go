@@ -32,7 +32,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
 			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Payload: payloadOf(cfg),
-			Fits: Defined(w.translation.Fits), Begin: begin, Timeline: w.timeline,
+			Fits: FitsDefinition(w.translation.Fits), Begin: begin, Timeline: w.timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})

@@ -29,7 +29,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 
 	cfg := &config.Config{Topic: "<aggregate_type>"}
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
-	own, err := Own(cfg)
+	own, err := OwnTranslation(cfg)
 	must.OK(t, err)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)

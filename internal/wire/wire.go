@@ -138,7 +138,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	cfg, log := opt.Config, opt.Log
 	translation := opt.Translation
 	if translation == nil {
-		if translation, err = Own(cfg); err != nil {
+		if translation, err = OwnTranslation(cfg); err != nil {
 			return nil, err
 		}
 	}
@@ -200,14 +200,14 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	return w, nil
 }
 
-// Own is what walpost's own configuration says.
-func Own(cfg *config.Config) (*Translation, error) {
+// OwnTranslation is what walpost's own configuration says.
+func OwnTranslation(cfg *config.Config) (*Translation, error) {
 	router, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow})
 	if err != nil {
 		return nil, err
 	}
 	again := func(context.Context) (route.Translator, error) {
-		t, err := Own(cfg)
+		t, err := OwnTranslation(cfg)
 		if err != nil {
 			return nil, err
 		}
@@ -331,7 +331,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	at := w.hosts.Config()
 	s, err := slot.Open(ctx, slot.StreamOptions{
 		Config: at, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.translation.Tables, Expected: expected, Fits: Defined(w.translation.Fits),
+		Begin: begin, Tables: w.translation.Tables, Expected: expected, Fits: FitsDefinition(w.translation.Fits),
 		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
 			return CheckOwner(ctx, conn, w.opt.Config, w.translation.Tables)
@@ -404,7 +404,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 	return s, nil
 }
 
-// lateAfter is how long after its commit an event has the time of the commit in Kafka.
+// lateAfter limits how old a record's time is. An event that is sent later than this after its commit gets the time of sending.
 const lateAfter = 10 * time.Second
 
 // SinkOptions are those of the configuration.
@@ -479,7 +479,7 @@ func CheckTable(cfg *config.Config) (func(*slot.Definition) error, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Defined(Fits(mapper)), nil
+	return FitsDefinition(Fits(mapper)), nil
 }
 
 const withGeneratedSQL = `select coalesce((select to_jsonb(p) ->> 'pubgencols' = 's' from pg_publication p where pubname = $1), false)`
@@ -531,10 +531,10 @@ func Fits(mapper *event.Mapper) func(*decoder.Relation) error {
 	}
 }
 
-// Defined asks the same of a table in the catalog.
-func Defined(fits func(*decoder.Relation) error) func(*slot.Definition) error {
+// FitsDefinition asks the same of a table in the catalog.
+func FitsDefinition(fits func(*decoder.Relation) error) func(*slot.Definition) error {
 	return func(def *slot.Definition) error { return fits(relay.RelationOf(def)) }
 }
 
-// ErrStopped is the cause with which a signal ends intake.
-var ErrStopped = errors.New("stopped by a signal")
+// ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.
+var ErrStopped = errors.New("asked to stop")

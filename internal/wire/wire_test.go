@@ -26,7 +26,7 @@ func (noMonitor) Latest() slot.Observation      { return slot.Observation{} }
 // TestRelayEndsByItself: then all that runs beside it ends, too.
 func TestRelayEndsByItself(t *testing.T) {
 	t.Parallel()
-	own, err := Own(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}})
+	own, err := OwnTranslation(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}})
 	must.OK(t, err)
 	r, err := relay.New(relay.Options{
 		SlotName: "walpost", Translator: own.Translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),

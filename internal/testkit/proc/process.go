@@ -18,7 +18,7 @@ import (
 type Spec struct {
 	Path string
 	Args []string // without the program's name
-	Env  []string // complete; nothing is inherited
+	Env  []string // complete; with nil, the process inherits ours
 	Dir  string   // empty: the root folder
 	Log  string   // file that standard output and error are appended to; empty: none
 	// Stdout takes standard output in the place of Log.
