@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -191,6 +193,28 @@ func TestPartitionWithoutLeaderIsSetAside(t *testing.T) {
 	}
 	if len(records) != 5 {
 		t.Errorf("%d records, want 5", len(records))
+	}
+}
+
+// TestOnlyAnAckIsLoggedAsFlow: a partition whose records were set aside still takes nothing.
+func TestOnlyAnAckIsLoggedAsFlow(t *testing.T) {
+	t.Parallel()
+	for after, want := range map[time.Duration]int{aMoment: 0, time.Hour: 1} {
+		c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
+		var mended atomic.Bool
+		withoutLeader(c, &mended)
+		var q kept
+		core, logs := observer.New(zap.DebugLevel)
+		r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.Log = true, zap.New(core) }).start(t)
+		must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(Quarantine{Keep: q.keep, TopicAfter: after})}))
+		r.send(t, "t", 1, "a")
+		r.until(t, "the hold in the log", func() bool { return logs.FilterMessage("partition held").Len() > 0 })
+		mended.Store(want > 0)
+		r.send(t, "t", 0, "a")
+		r.until(t, "nothing in flight", func() bool { return r.Status().InFlightRecords == 0 })
+		if got := logs.FilterMessage("partition flows again").Len(); got != want || len(q.values()) != 1-want {
+			t.Errorf("set aside after %v: %q; the log says %d times that it flows, want %d", after, q.values(), got, want)
+		}
 	}
 }
 

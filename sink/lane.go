@@ -215,6 +215,10 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	if l.hold != nil && topicAtFault(l.hold.Reason) {
 		k.retryOthers(l.topic, l.hold.Reason)
 	}
+	if l.hold != nil && l.hold.loggedReason != "" { // only an ack shows that: a hold also ends when its records are set aside
+		k.log.Log(k.limitedLevel("flows", zapcore.InfoLevel), "partition flows again", zap.String("topic", l.hold.Topic), zap.Int32("partition", l.hold.Partition),
+			zap.Duration("after", time.Since(l.hold.Since)))
+	}
 	k.endHold(l)
 	k.records -= b.n
 	if l.queue.count == 0 {
@@ -402,10 +406,6 @@ func (k *Kafka) limitedLevel(kind string, level zapcore.Level) zapcore.Level {
 func (k *Kafka) endHold(l *lane) {
 	if l.hold == nil {
 		return
-	}
-	if l.hold.loggedReason != "" {
-		k.log.Log(k.limitedLevel("flows", zapcore.InfoLevel), "partition flows again", zap.String("topic", l.hold.Topic), zap.Int32("partition", l.hold.Partition),
-			zap.Duration("after", time.Since(l.hold.Since)))
 	}
 	delete(k.held, l)
 	l.hold = nil

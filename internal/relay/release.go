@@ -204,6 +204,10 @@ func (q *quarantine) count(ctx context.Context) (behind int64, err error) {
 		q.readAt = time.Time{} // the next look tries again
 		return 0, err
 	}
+	if n := rowsMissing(summary); n > rowsMissing(&q.summary) { // the store finds that out during a release, and tells no caller
+		q.log.Warn("events in quarantine have lost their payloads", zap.Int64("events", n), zap.String("reason", checkpoint.RowMissing),
+			zap.Error(checkpoint.ErrRowMissing), zap.String("hint", checkpoint.ErrRowMissing.Hint()))
+	}
 	q.summary, q.readAt = *summary, q.now()
 	q.nextRead = q.readAt.Add(readAgainIn(q.readAt.Sub(began)))
 	q.events -= kept
@@ -211,6 +215,16 @@ func (q *quarantine) count(ctx context.Context) (behind int64, err error) {
 	q.unasked.events -= messages.events
 	q.unasked.bytes -= messages.bytes
 	return summary.Behind, nil
+}
+
+// rowsMissing counts the events that were kept by reference, and whose rows are gone.
+func rowsMissing(s *checkpoint.QuarantineSummary) (events int64) {
+	for _, r := range s.Reasons {
+		if r.Reason == checkpoint.RowMissing {
+			events += r.Events
+		}
+	}
+	return events
 }
 
 // topicPause is how long a topic is left alone that has taken nothing once more, though the cluster

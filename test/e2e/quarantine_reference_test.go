@@ -93,7 +93,7 @@ func TestReferenceToAnotherTopic(t *testing.T) {
 func TestI3ReferenceWithoutARow(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, 0)
-	o.startWithMissingTopic(30, byReference...)
+	r := o.startWithMissingTopic(30, byReference...)
 	o.exec(`create table backup as select * from outbox_events;
 		alter table outbox_events disable trigger walpost_append_only;
 		delete from outbox_events where aggregate_type = 'late' and payload->>'n' = '1';
@@ -107,6 +107,7 @@ func TestI3ReferenceWithoutARow(t *testing.T) {
 		t.Errorf("%d events are published, want 22", got)
 	}
 	const retry = "quarantine retry --code row_missing"
+	testkit.Await(t, "the loss in the log", func() bool { return strings.Contains(r.logText(), "have lost their payloads") })
 	if stdout, stderr, code := o.run("status"); code != 3 || !strings.Contains(stdout+stderr, retry) {
 		t.Errorf("status: exit %d\n%s%s", code, stdout, stderr)
 	}
