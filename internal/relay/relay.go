@@ -402,8 +402,8 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			}
 			r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
 		default:
-			if wait = passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(err, pg.ErrStandby) || pg.IsLocked(err) {
-				wait = min(wait, 3*time.Second) // after a failover or a lock, all events wait for this
+			if wait = passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(err, pg.ErrStandby) || pg.IsLocked(err) || errors.Is(err, ErrMisnamed) {
+				wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
 			}
 			r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(err), zap.String("hint", hint(err)), zap.Duration("retry_in", wait))
 		}

@@ -52,6 +52,6 @@ func misnamed(topics []string) error {
 	return &pg.Error{
 		Err: relay.ErrMisnamed, Text: relay.ErrMisnamed.Error() + ". Their topics: " + names,
 		HintText: fmt.Sprintf(`move them to where they belong, topic by topic: "walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY", with --aggregate-type where they belong to several; `+
-			`or give them up: "walpost quarantine discard --in-topic %[1]s --reason WHY". The relay publishes nothing until none is left, so each replace but the last says "not tried again"`, first),
+			`or give them up: "walpost quarantine discard --in-topic %[1]s --reason WHY". The relay publishes nothing until none is left, so give --wait 0s to each replace but the last: it stores the change, says "not tried again", and exits with 1`, first),
 	}
 }
