@@ -55,12 +55,15 @@ func (q *Quarantined) TooNew() bool { return q.Time.After(q.Since.Add(-time.Minu
 
 const ofNoTable = `source_table = '' and not is_row`
 
+// eventBytes is about the size of an event's record.
+const eventBytes = valueBytes + ` + coalesce(length(key), 0) + length(headers::text)`
+
 // summarySQL has a line for each reason and topic. All that are not among the first $2 are one line, and so is what is held behind others.
 const summarySQL = `
 with listed as materialized (select reason as listed_reason, topic as listed_topic from walpost.quarantine where slot = $1 and state in ('refused', 'topic') and reason <> ''
                  group by 1, 2 order by count(*) desc, min(id) limit $2)
 select state = 'behind' or reason = '', coalesce(listed_reason, ''), coalesce(listed_topic, ''), count(*), min(noted_at),
-       coalesce(max(` + valueBytes + ` + coalesce(length(key), 0) + length(headers::text)) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
+       coalesce(max(` + eventBytes + `) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
        coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(` + valueBytes + `), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')
@@ -149,6 +152,32 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 	return q, noStore(err)
 }
 
+const largestHeldSQL = `select topic, max(` + eventBytes + `) from walpost.quarantine where slot = $1 and state = 'behind' group by 1`
+
+// ReadQuarantineForHints is ReadQuarantine, but Largest also counts the events that are held behind others: the topic has to take them
+// next. That reads the quarantine once more, so a relay does not ask for it.
+func ReadQuarantineForHints(ctx context.Context, db Executor, slot string) (*QuarantineSummary, error) {
+	q, err := ReadQuarantine(ctx, db, slot)
+	if err != nil || q.Behind == 0 {
+		return q, err
+	}
+	rows, err := db.Query(ctx, largestHeldSQL, slot)
+	if err != nil {
+		return nil, noStore(err)
+	}
+	var topic string
+	var bytes int64
+	_, err = pgx.ForEachRow(rows, []any{&topic, &bytes}, func() error {
+		for i := range q.Reasons {
+			if r := &q.Reasons[i]; r.Topic == topic {
+				r.Largest = max(r.Largest, bytes)
+			}
+		}
+		return nil
+	})
+	return q, noStore(err)
+}
+
 // Selection of events in quarantine. Its zero value selects all that are refused
 // themselves; what is held behind them follows by itself.
 type Selection struct {
@@ -179,6 +208,20 @@ func (s *Selection) args(slot string) []any {
 // ListQuarantined gives the selected events, oldest first, without their values: ReadQuarantined gives one.
 func ListQuarantined(ctx context.Context, db Executor, slot string, s Selection, limit int) ([]Quarantined, error) {
 	list, err := readQuarantined(ctx, db, `select `+listedColumns+` from walpost.quarantine where `+selected+` order by id limit $6`, append(s.args(slot), limit)...)
+	return list, noStore(err)
+}
+
+// withHeld are the selected events, and those that are held behind them. Without a reason, that is all that is open: also an event
+// that waited behind one which is published by now.
+const withHeld = `slot = $1 and ` + openStates + ` and ($3::text is null or topic = $3) and id > $5 and (
+  $2::bigint[] is null and $4 = '' or state <> 'behind' and ` + matching + ` or state = 'behind' and exists (
+    select from walpost.quarantine h
+     where h.slot = $1 and h.topic = q.topic and coalesce(sha256(h.key), '') = coalesce(sha256(q.key), '') and h.id < q.id and h.state in ('refused', 'topic')
+       and ($2::bigint[] is null or coalesce(h.number, h.id) = any ($2)) and ($4 = '' or h.reason = $4)))`
+
+// ListWithHeld is ListQuarantined, with the events that are held behind the selected ones.
+func ListWithHeld(ctx context.Context, db Executor, slot string, s Selection, limit int) ([]Quarantined, error) {
+	list, err := readQuarantined(ctx, db, `select `+listedColumns+` from walpost.quarantine q where `+withHeld+` order by id limit $6`, append(s.args(slot), limit)...)
 	return list, noStore(err)
 }
 

@@ -86,6 +86,19 @@ func ReadParts(ctx context.Context, db Executor, slot string, at Position) (row 
 	return row, noStore(err)
 }
 
+// HasParts says whether the row of an event is kept in pieces. The event's own value then lacks the long columns.
+func HasParts(ctx context.Context, db Executor, slot string, q *Quarantined) (bool, error) {
+	if !q.Row {
+		return false, nil
+	}
+	rows, err := db.Query(ctx, `select exists (select from walpost.quarantine_part where slot = $1 and commit_lsn = $2::pg_lsn and ordinal = $3)`, slot, q.Commit.String(), int64(q.Ordinal))
+	if err != nil {
+		return false, noStore(err)
+	}
+	has, err := pgx.CollectExactlyOneRow(rows, pgx.RowTo[bool])
+	return has, noStore(err)
+}
+
 // joinPieces reads rows that have a piece and the length of all pieces. It makes room once, and no other copy.
 func joinPieces(rows pgx.Rows) (whole []byte, err error) {
 	var piece pgtype.DriverBytes

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
 )
 
 // quarantineFlags select events, and say what becomes of them.
@@ -107,7 +108,7 @@ Only a row that was too large (row_too_large) cannot be taken back.`
 the headers. Of a row that made no event, the rest is made of the row, as the configuration
 says. Where that fails and you give topic, key and payload, the event has no other header than its id.
 The events behind one that gets another topic or key are published at once. --to-topic must exist.`
-	some(sub("export", "Print the selected events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*quarantineRun).export))
+	some(sub("export", "Print the selected events, and those held behind them, as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*quarantineRun).export))
 	return cmd
 }
 
@@ -180,20 +181,25 @@ type quarantinedEvent struct {
 	Payload  []byte     `json:"payload,omitempty"` // in base64
 }
 
+// event describes an event, and counts those behind it.
 func (r *quarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (quarantinedEvent, error) {
-	behind, err := checkpoint.CountBehind(ctx, r.conn, r.slot, q)
-	e := quarantinedEvent{
+	e, err := r.uncounted(ctx, q)
+	if err == nil {
+		e.Behind, err = checkpoint.CountBehind(ctx, r.conn, r.slot, q)
+	}
+	return e, err
+}
+
+func (r *quarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e quarantinedEvent, err error) {
+	e = quarantinedEvent{
 		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: q.Detail,
-		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts, Behind: behind,
+		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts,
 	}
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
 		e.NextTry = nextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
-		tried := false
-		if err == nil {
-			tried, err = checkpoint.IsBeingTried(ctx, r.conn, r.slot, q)
-		}
-		if tried {
+		var tried bool
+		if tried, err = checkpoint.IsBeingTried(ctx, r.conn, r.slot, q); tried {
 			e.NextTry = "being tried"
 		}
 	case checkpoint.StateBehind:
@@ -208,6 +214,13 @@ func (r *quarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (q
 		e.RetryAt = &at
 	}
 	return e, err
+}
+
+func headerLines(q *checkpoint.Quarantined) (lines []string) {
+	for _, h := range q.Headers {
+		lines = append(lines, printable([]byte(h.Name))+": "+printable(h.Value))
+	}
+	return lines
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
@@ -312,9 +325,7 @@ func (r *quarantineRun) show(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range q.Headers {
-		e.Headers = append(e.Headers, printable([]byte(h.Name))+": "+printable(h.Value))
-	}
+	e.Headers = headerLines(q)
 	if r.app.json() {
 		return cli.WriteJSON(r.app.stdout, e)
 	}
@@ -358,31 +369,45 @@ func (r *quarantineRun) export(ctx context.Context) error {
 
 func (r *quarantineRun) exportShare(ctx context.Context) error {
 	for r.sel.After = 0; ; {
-		found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, 100)
+		found, err := checkpoint.ListWithHeld(ctx, r.conn, r.slot, r.sel, 100)
 		if err != nil || len(found) == 0 {
 			return err
 		}
 		for i := range found {
 			r.sel.After = found[i].ID
-			q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, found[i].Number) // one at a time: there may be no room for more
-			if err != nil {
-				return err
-			}
-			if q == nil { // the relay has published it meanwhile
-				continue
-			}
-			e, err := r.event(ctx, q)
-			if err != nil {
-				return err
-			}
-			if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
-				r.app.warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
-			} else if err != nil {
-				return err
-			}
-			if err := json.NewEncoder(r.app.stdout).Encode(e); err != nil {
+			if err := r.exportEvent(ctx, found[i].Number); err != nil { // one at a time: there may be no room for more
 				return err
 			}
 		}
 	}
+}
+
+// exportEvent warns of what the line lacks: an operator may keep the export as the only copy.
+func (r *quarantineRun) exportEvent(ctx context.Context, number int64) error {
+	q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, number)
+	if err != nil || q == nil { // the relay has published it meanwhile
+		return err
+	}
+	describe := r.event
+	if q.State == checkpoint.StateBehind { // else each event of a long queue would count all the others
+		describe = r.uncounted
+	}
+	e, err := describe(ctx, q)
+	if err != nil {
+		return err
+	}
+	e.Headers = headerLines(q)
+	if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
+		r.app.warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
+	} else if err != nil {
+		return err
+	}
+	inParts, err := checkpoint.HasParts(ctx, r.conn, r.slot, q)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return err
+	}
+	if inParts || q.Row && q.Reason == sink.RowTooLarge {
+		r.app.warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
+	}
+	return json.NewEncoder(r.app.stdout).Encode(e)
 }

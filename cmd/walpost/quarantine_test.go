@@ -47,6 +47,38 @@ func TestQuarantineExport(t *testing.T) {
 	}
 }
 
+// TestQuarantineHeldEvents: an export has the events that are held, and says what it lacks. The hint of status lets the largest of them pass, too.
+func TestQuarantineHeldEvents(t *testing.T) {
+	t.Parallel()
+	r := newPlanRig(t)
+	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
+	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
+		t.Fatal(got.stderr)
+	}
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', topic, 0, key::bytea, repeat('x', bytes)::bytea, reason = 'not_mappable', '[]', now()
+		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE', 'order', 'a', 1200000), (2, 'refused', 'INVALID_TIMESTAMP', 'order', 'b', 1), (3, 'behind', '', 'order', 'a', 3000000),
+		               (4, 'behind', '', 'order', 'b', 1), (5, 'refused', 'not_mappable', 'user', 'a', 1), (6, 'behind', '', 'user', 'a', 5000000)) v (n, state, reason, topic, key, bytes) order by v.n`,
+		`insert into walpost.quarantine_part values ('walpost', '0/10', 5, 0, 'row')`)
+	for flags, want := range map[string]string{"": "123456", "--code MESSAGE_TOO_LARGE": "13", "--in-topic order": "1234", "--in-topic user --code INVALID_TIMESTAMP": ""} {
+		got := execute(t, env, strings.Fields("quarantine export "+flags)...)
+		ids := ""
+		for line := range strings.Lines(got.stdout) {
+			var e quarantinedEvent
+			must.OK(t, json.Unmarshal([]byte(line), &e))
+			if ids += e.EventID; len(e.Payload) != e.Bytes {
+				t.Errorf("%q: event %s has %d of %d bytes", flags, e.EventID, len(e.Payload), e.Bytes)
+			}
+		}
+		if warns := strings.Contains(got.stderr, "event 5 is exported without the long values"); got.code != 0 || ids != want || warns != strings.Contains(want, "5") {
+			t.Errorf("%q: exit %d, events %q, want %q\n%s", flags, got.code, ids, want, got.stderr)
+		}
+	}
+	if got := execute(t, env, "status", "--admin-listen", "off"); !strings.Contains(got.stderr, "max.message.bytes=3400000 of topic order") {
+		t.Errorf("the hint is too small for the event that is held:\n%s", got.stderr)
+	}
+}
+
 // TestQuarantineBeingTried: an event that the relay is trying is shown. It is changed when that try has ended, and not before.
 func TestQuarantineBeingTried(t *testing.T) {
 	t.Parallel()

@@ -361,7 +361,7 @@ func (r *replaying) refused() error {
 	p := &r.plan
 	if n := len(p.quarantined); n > 0 && !r.flags.withoutQuarantined && !r.sel.WithoutQuarantined {
 		return &cli.Exit{
-			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
+			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s, or their whole topic has: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
 			HintText: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
 		}
 	}

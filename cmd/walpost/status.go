@@ -193,7 +193,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if !s.info.Exists || len(s.gaps) > 0 && !s.info.Active {
 		s.locked = slot.SnapshotLocked(ctx, conn, c.Postgres.Slot)
 	}
-	if s.quarantine, err = checkpoint.ReadQuarantine(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+	if s.quarantine, err = checkpoint.ReadQuarantineForHints(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
 	if !s.info.InRecovery { // else other slots are on the primary: "walpost init" looks at both

@@ -152,7 +152,7 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 		} else if err != nil {
 			return setupExit(err)
 		}
-		if v.quarantine, err = checkpoint.ReadQuarantine(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		if v.quarantine, err = checkpoint.ReadQuarantineForHints(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return setupExit(pg.Describe(err))
 		}
 		if v.gaps, v.gapsDenied, err = openGaps(ctx, conn, name); err != nil {

@@ -322,6 +322,7 @@ func mendGap(g checkpoint.Gap) string {
 
 // mendFinding says what to do about one. refill: see refilled. pending: see mendPending.
 func mendFinding(f *verify.Finding, refill bool, pending string) string {
+	const stays = "nothing: it stays where it is; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	again := "walpost replay --event " + shell.Quote(f.ID)
 	if f.Last {
 		again += " --overwrite"
@@ -336,8 +337,10 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 		return pending
 	case verify.Changed, verify.WrongKey, verify.WrongTopic:
 		return again
-	case verify.WrongPartition, verify.OutOfOrder:
-		return "nothing: it stays where it is; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
+	case verify.WrongPartition:
+		return stays
+	case verify.OutOfOrder:
+		return stays + ". One cause: two transactions wrote this aggregate at once, without a lock on it. Kafka has the order of their commits then, and the table that of their inserts"
 	case verify.Late:
 		return "nothing: it was missing or wrong, and was published again later; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Doubled:
