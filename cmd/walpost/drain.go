@@ -30,7 +30,8 @@ It exits with 3 while a gap is open.
 
 Where a relay runs, that one does it, and goes on afterwards. Else drain takes the
 slot, relays as "walpost run" does, with the same options, and leaves the slot at the
-end of the WAL.`,
+end of the WAL. When --wait has passed, that relay still waits for the events in flight,
+for relay.drain_timeout at most.`,
 		Example: `  walpost drain
   walpost drain --wait 1h && pg_ctl stop`,
 		Args: noArgs,
@@ -99,6 +100,9 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			}
 			for _, p := range r.holding(ctx) {
 				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
+			}
+			if r.app.running != nil {
+				p.Note(fmt.Sprintf("%s have passed; the relay of this command stops, and waits up to %s for the events in flight (relay.drain_timeout)", wait, r.cfg.Relay.DrainTimeout))
 			}
 			return "", late
 		case !info.Active && time.Since(began) > 5*time.Second:
