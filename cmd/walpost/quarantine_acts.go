@@ -15,18 +15,18 @@ import (
 )
 
 // chosen plans what becomes of the selected events, and refuses to act on everything by
-// mistake.
-func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation, err error) {
+// mistake. events is how many of them are refused now.
+func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation, events int64, err error) {
 	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.all {
 		hint := "name their numbers, --in-topic, --without-topic or --code"
 		if r.cmd.Flags().Lookup("all") != nil {
 			hint += ", or --all"
 		}
-		return op, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
+		return op, 0, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
 	}
 	events, behind, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
-		return op, err
+		return op, 0, err
 	}
 	op.plan = []string{fmt.Sprintf("%s %d events", doing, events)}
 	if named := int64(len(slices.Compact(slices.Sorted(slices.Values(r.sel.Numbers))))); named > events && events > 0 {
@@ -35,12 +35,15 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 	if behind > 0 {
 		op.plan = append(op.plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}
-	return op, nil
+	return op, events, nil
 }
 
-// act prints the plan if that is all that is wanted, and else does it.
-func (r *quarantineRun) act(op operation, do func(ctx context.Context) (string, error)) error {
+// act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
+func (r *quarantineRun) act(op operation, events int64, do func(ctx context.Context) (string, error)) error {
 	if r.flags.plan {
+		if events == 0 {
+			return r.nothingSelected(r.cmd.Context())
+		}
 		return op.print(r.app)
 	}
 	if r.flags.offline { // a refusal comes before the change, so that the corrected command still finds its events
@@ -53,7 +56,7 @@ func (r *quarantineRun) act(op operation, do func(ctx context.Context) (string, 
 }
 
 func (r *quarantineRun) retry(ctx context.Context) error {
-	op, err := r.chosen(ctx, "try again")
+	op, refused, err := r.chosen(ctx, "try again")
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		}
 		op.plan = append(op.plan, more...)
 	}
-	return r.act(op, func(ctx context.Context) (string, error) {
+	return r.act(op, refused+late, func(ctx context.Context) (string, error) {
 		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
 		if err != nil {
 			return "", err
@@ -130,7 +133,7 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
 		return err
 	}
-	op, err := r.chosen(ctx, "never publish")
+	op, events, err := r.chosen(ctx, "never publish")
 	if err != nil {
 		return err
 	}
@@ -145,7 +148,7 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		}
 	}
 	op.givesUp = true
-	return r.act(op, func(ctx context.Context) (string, error) {
+	return r.act(op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
 			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.reason)
 		})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/sink"
 )
@@ -72,14 +73,18 @@ var meanings = map[string]string{
 	sink.TopicDenied:        "walpost's principal may not write the topic",
 	sink.NoSuchPartition:    "their partition does not exist",
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and walpost does not find them there",
-	"not_mappable":          "their rows make no events",
+	relay.NotMappable:       "their rows make no events",
 }
 
 func meaning(r *checkpoint.QuarantineReason) string {
+	why, _ := r.Words()
 	if text, ok := meanings[r.Reason]; ok {
+		if r.Reason == relay.NotMappable && why != "" { // the code stands for many causes
+			text += ", for example " + oneLine(why)
+		}
 		return text + " (" + r.Reason + ")"
 	}
-	if why, _ := r.Words(); why != "" {
+	if why != "" {
 		return oneLine(why)
 	}
 	return r.Reason
@@ -139,12 +144,12 @@ func mend(r checkpoint.QuarantineReason) string {
 		return checkpoint.ErrRowMissing.Hint()
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
-	case "not_mappable":
-		hint := `correct the configuration and restart` + then
+	case relay.NotMappable:
+		hint := `if the configuration is at fault, correct it and restart` + then
 		if r.Topic == "" {
 			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"; later events of their aggregates do not wait for them`
 		}
-		return hint + `; "walpost quarantine discard" gives events up`
+		return hint + `; if a row is at fault, "walpost quarantine replace" gives its event another form, and "walpost quarantine discard" gives it up`
 	}
 	return `"walpost quarantine list --code ` + code + `" shows them; mend the reason` + then
 }

@@ -42,7 +42,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 	if err := f.read(); err != nil {
 		return err
 	}
-	op, err := r.chosen(ctx, "replace")
+	op, events, err := r.chosen(ctx, "replace")
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 		return err
 	}
 	op.givesUp = true // what they were
-	return r.act(op, func(ctx context.Context) (string, error) {
+	return r.act(op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
 			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
 				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.reason)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -76,6 +77,44 @@ func TestQuarantineHeldEvents(t *testing.T) {
 	}
 	if got := execute(t, env, "status", "--admin-listen", "off"); !strings.Contains(got.stderr, "max.message.bytes=3400000 of topic order") {
 		t.Errorf("the hint is too small for the event that is held:\n%s", got.stderr)
+	}
+}
+
+// TestQuarantinePlanOfNothing: where a command finds no event, its plan ends as the command does.
+func TestQuarantinePlanOfNothing(t *testing.T) {
+	t.Parallel()
+	r := newPlanRig(t)
+	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
+	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
+		t.Fatal(got.stderr)
+	}
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
+		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE'), (2, 'behind', ''), (3, 'published', 'MESSAGE_TOO_LARGE')) v (n, state, reason) order by v.n`)
+	for _, command := range []string{"quarantine retry", "quarantine discard --reason test"} {
+		for _, events := range []string{"2", "3", "4", "--in-topic user", "--code INVALID_RECORD"} {
+			for _, plan := range []string{"", "--plan"} {
+				args := strings.Fields(command + " " + events + " " + plan)
+				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, errNothingSelected.Error()) {
+					t.Errorf("%s: exit %d, want 3\n%s%s", args, got.code, got.stdout, got.stderr)
+				}
+			}
+		}
+		if got := execute(t, env, strings.Fields(command+" 1 4 --plan")...); got.code != 0 || !strings.Contains(got.stdout+got.stderr, "1 events, of 2 that are named") {
+			t.Errorf("%s with one event: exit %d\n%s%s", command, got.code, got.stdout, got.stderr)
+		}
+	}
+}
+
+// TestWhyRowsMakeNoEvents: status says what is wrong with such rows. It has a way out for a wrong row, too, and not only for a wrong configuration.
+func TestWhyRowsMakeNoEvents(t *testing.T) {
+	t.Parallel()
+	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
+	list := quarantineProblems(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
+	}})
+	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(cli.Hint(list[0]), `"walpost quarantine replace"`) {
+		t.Errorf("%v\nhint: %s", list, cli.Hint(list[0]))
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// notMappable is the reason of a row that makes no record.
-	notMappable = "not_mappable"
+	// NotMappable is the reason of a row that makes no record.
+	NotMappable = "not_mappable"
 	// rowTooLarge is that of one that was not read for its size.
 	rowTooLarge = sink.RowTooLarge
 )
@@ -31,7 +31,7 @@ func reasonOf(cause error) string {
 	if reject, ok := errors.AsType[*event.Reject](cause); ok && reject.TooLarge {
 		return rowTooLarge
 	}
-	return notMappable
+	return NotMappable
 }
 
 // hasEventID says whether the refusal of a row names its event. By that id a retry finds the row, and cleanup spares it.

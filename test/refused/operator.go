@@ -47,7 +47,7 @@ var instructions = []instruction{
 			acl(kafka.ResourceTypeTopic, m[1], kafka.PatternTypeLiteral, kafka.ACLOperationTypeDescribe),
 		})
 	}},
-	{regexp.MustCompile(`^correct the configuration and restart`), func(a *arena, _ context.Context, _ []string) error {
+	{regexp.MustCompile(`^if the configuration is at fault, correct it and restart`), func(a *arena, _ context.Context, _ []string) error {
 		return a.restart("plain.yaml", syscall.SIGTERM) // without the partition column
 	}},
 }
