@@ -431,14 +431,22 @@ func (k *Kafka) Release(list []*Record) error {
 		return err
 	}
 	k.releasing, k.quarantine.tx = t.name, list[0].Tag.Tx
+	refused := make(map[string]bool) // keys with a record whose partition does not exist; the later ones may be for another partition
 	for _, r := range list {
+		k.records++
+		if refused[string(r.Key)] {
+			k.pool.used += r.Cost()
+			k.keep(Quarantined{Record: r.clone(), Scope: Behind})
+			continue
+		}
 		l := t.lane(r.Partition, r.Key)
-		if k.records++; l.queue.count == 0 {
+		if l.queue.count == 0 {
 			k.lanes++
 		}
 		l.queue.append(&k.pool, r, bodySize(r))
 		if l.noPartition && l.hold == nil {
 			k.holdMissingPartition(l)
+			refused[string(r.Key)] = l.queue.count == 0
 		} else {
 			k.offer(l)
 		}

@@ -267,6 +267,51 @@ func TestI2RefusedBehindWhatWaits(t *testing.T) {
 	}
 }
 
+// TestI2BehindAMissingPartition: records wait for their topic, in memory or in quarantine. When it is there, one of them names a partition
+// that it lacks. The later ones of that key are held behind it, though their partition exists.
+func TestI2BehindAMissingPartition(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"memory", "quarantine"} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, kfake.NumBrokers(1))
+			var q kept
+			with := Quarantine{Keep: q.keep, TopicAfter: time.Hour}
+			if where == "quarantine" {
+				with.Groups = []Group{{Topic: "t", All: true}}
+			}
+			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+			must.OK(t, r.Recover(r.ctx, Recovery{Quarantine: given(with)}))
+			r.ReplayOver(1)
+			r.send(t, "t", ByKey, "a")
+			r.send(t, "t", 5, "a")
+			r.send(t, "t", ByKey, "a")
+			r.send(t, "t", ByKey, "b")
+			r.send(t, "t", 6, "a")
+			if where == "quarantine" {
+				r.until(t, "the topic in quarantine", func() bool { return len(q.values()) == 5 })
+			} else {
+				r.holdOf(t, "t", -1, TopicMissing)
+			}
+			must.OK(t, c.CreateTopic("t", 1, nil))
+			if where == "quarantine" {
+				r.until(t, "the topic", func() bool { return r.TopicUsable("t") })
+				must.OK(t, r.Release(q.records()))
+			}
+			r.until(t, "nothing in flight", func() bool { return r.Status().InFlightRecords == 0 })
+			if got := q.values(); !slices.Equal(got, []string{"1 refused", "2 behind", "4 behind"}) {
+				t.Errorf("set aside: %q", got)
+			}
+			if got := perKey(t, c, "t"); len(slices.Concat(got["a"]...)) != 1 || len(slices.Concat(got["b"]...)) != 1 {
+				t.Errorf("in Kafka: %v", got)
+			}
+			if s := r.Status(); s.InFlightBytes != 0 || s.InFlightPartitions != 0 {
+				t.Errorf("%d bytes and %d partitions are left in flight", s.InFlightBytes, s.InFlightPartitions)
+			}
+		})
+	}
+}
+
 // TestReleaseEnds: an event comes out of quarantine, and nothing else is delivered. What Kafka does not take goes
 // back: the next release waits for that.
 func TestReleaseEnds(t *testing.T) {

@@ -506,6 +506,9 @@ func (k *Kafka) repartition(t *topic) bool {
 			}
 			l.queue.appendRaw(&k.pool, m, body)
 			q.free(&k.pool, c, 1, len(body))
+			if i == len(queues)-1 && l.noPartition && l.hold == nil && k.quarantine.Keep != nil {
+				k.holdMissingPartition(l) // at once, so that the later records of its key go behind it
+			}
 		}
 	}
 	for n, l := range t.missingPartitions {

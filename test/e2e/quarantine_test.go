@@ -141,6 +141,39 @@ func TestQuarantineMissingTopic(t *testing.T) {
 	})
 }
 
+// TestI2MissingTopicThenMissingPartition: events wait for their topic, in memory or in quarantine. One names a partition that the new topic
+// lacks. The later events of its aggregate stay behind it until the operator has mended it.
+func TestI2MissingTopicThenMissingPartition(t *testing.T) {
+	t.Parallel()
+	for where, after := range map[string]string{"memory": "1h", "quarantine": "1s"} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			o := newOutbox(t, kafkaMajor)
+			o.exec(`alter table ` + o.table + ` add column shard int`)
+			o.createTopic("order")
+			r := o.startMapped("{partition: shard}", "--quarantine-topic-missing-after", after)
+			l := o.startLoad("order", 1, 10, 7) // else nothing is delivered, and the topic is not at fault
+			o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, shard)
+				select gen_random_uuid(), 'late', 'a', 'Created', jsonb_build_object('n', n), now(), case n when 2 then 50 end from generate_series(1, 4) n`)
+			if where == "quarantine" {
+				o.awaitQuarantined("topic", 4)
+			} else {
+				r.awaitReason("topic_missing")
+			}
+			l.stop()
+			o.createTopic("late")
+			o.awaitQuarantined("refused", 1)
+			o.awaitQuarantined("behind", 2)
+			o.awaitCount("late", 1)
+			number := query[string](o, `select coalesce(number, id)::text from walpost.quarantine where slot = $1 and state = 'refused'`, o.slot)
+			o.must("quarantine", "replace", number, "--key", "a", "--reason", "test")
+			o.awaitCount("late", 4)
+			r.stop()
+			o.inOrder("late", 4)
+		})
+	}
+}
+
 // TestQuarantineStop: a relay that is stopped does not wait for a topic that does not exist, also
 // where nothing was written since.
 func TestQuarantineStop(t *testing.T) {
