@@ -380,7 +380,11 @@ func (k *Kafka) refusal(t *topic, list []*Record) error {
 		return failure(t.name, -1, verdictOf(kafka.LeaderNotAvailable), "its partitions are not known yet")
 	}
 	for _, r := range list {
-		if err := t.lane(r.Partition, r.Key).refusal(); err != nil {
+		l := t.lane(r.Partition, r.Key)
+		if l.noPartition && l.hold == nil {
+			continue // Release refuses this record alone: the older ones of its key must not wait for it
+		}
+		if err := l.refusal(); err != nil {
 			return err
 		}
 	}

@@ -553,10 +553,13 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 			translator = nil
 		}
 		out.EventID = route.EventID(translator, in.Headers)
-		attempts := 1
+		wait := retryIn(in.Reason, 1)
 		if releasing != 0 && in.Tag.Tx == releasing {
 			was := &q.releaseBatch[in.Tag.Ordinal]
-			out.ID, out.Committed, attempts = was.ID, was.Committed, was.Attempts+1
+			out.ID, out.Committed, wait = was.ID, was.Committed, retryIn(in.Reason, was.Attempts+1)
+			if in.Reason == sink.NoSuchPartition && was.Reason == in.Reason {
+				wait = 5 * time.Second // an operator may have added the partition, and the sink does not know it yet
+			}
 			stay++
 			staying += int64(was.Bytes)
 			if !was.Row {
@@ -601,7 +604,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		if out.State == checkpoint.StateTopic {
 			continue // run tries the topic
 		}
-		if wait := retryIn(in.Reason, attempts); wait > 0 {
+		if wait > 0 {
 			out.RetryAt = q.now().Add(wait)
 		}
 	}

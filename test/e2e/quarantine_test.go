@@ -174,6 +174,34 @@ func TestI2MissingTopicThenMissingPartition(t *testing.T) {
 	}
 }
 
+// TestSeveralMissingPartitionsOfAKey: events that are held name a partition that does not exist, too. The operator mends
+// one after the other, and status gives the reason of the one that the others wait for now.
+func TestSeveralMissingPartitionsOfAKey(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.exec(`alter table ` + o.table + ` add column shard int`)
+	o.createTopic("order")
+	r := o.startMapped("{partition: shard}")
+	o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, shard)
+		select gen_random_uuid(), 'order', 'a', 'Created', jsonb_build_object('n', n), now(), case when n < 4 then 50 + n end from generate_series(1, 4) n`)
+	o.awaitQuarantined("behind", 3)
+	for _, step := range []struct {
+		partition int
+		mend      string
+	}{{51, "replace --key a"}, {52, "discard"}, {53, "replace --key a"}} {
+		var number string
+		testkit.Await(t, "the next event to be refused", func() bool {
+			number = query[string](o, `select coalesce(min(coalesce(number, id))::text, '') from walpost.quarantine where slot = $1 and state = 'refused' and partition = $2`, o.slot, step.partition)
+			return number != ""
+		})
+		o.says(3, "partition", "status")
+		o.must(strings.Fields("quarantine " + step.mend + " " + number + " --reason test")...)
+	}
+	o.awaitCount("order", 3)
+	r.stop()
+	o.inOrder("order", 3)
+}
+
 // TestQuarantineStop: a relay that is stopped does not wait for a topic that does not exist, also
 // where nothing was written since.
 func TestQuarantineStop(t *testing.T) {
