@@ -12,6 +12,17 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
+// afterInit gives a database in which "walpost init" has made the tables, and the environment that leads a command there.
+func afterInit(t *testing.T) (*planRig, []string) {
+	t.Helper()
+	r := newPlanRig(t)
+	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
+	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
+		t.Fatal(got.stderr)
+	}
+	return r, env
+}
+
 // TestQuarantineExport: an export has all selected events with their payloads, and reads one at a time.
 func TestQuarantineExport(t *testing.T) {
 	t.Parallel()
@@ -51,11 +62,7 @@ func TestQuarantineExport(t *testing.T) {
 // TestQuarantineHeldEvents: an export has the events that are held, and says what it lacks. The hint of status lets the largest of them pass, too.
 func TestQuarantineHeldEvents(t *testing.T) {
 	t.Parallel()
-	r := newPlanRig(t)
-	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
-	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
-		t.Fatal(got.stderr)
-	}
+	r, env := afterInit(t)
 	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
 		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', topic, 0, key::bytea, repeat('x', bytes)::bytea, reason = 'not_mappable', '[]', now()
 		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE', 'order', 'a', 1200000), (2, 'refused', 'INVALID_TIMESTAMP', 'order', 'b', 1), (3, 'behind', '', 'order', 'a', 3000000),
@@ -83,11 +90,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 // TestQuarantinePlanOfNothing: where a command finds no event, its plan ends as the command does.
 func TestQuarantinePlanOfNothing(t *testing.T) {
 	t.Parallel()
-	r := newPlanRig(t)
-	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
-	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
-		t.Fatal(got.stderr)
-	}
+	r, env := afterInit(t)
 	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
 		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
 		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE'), (2, 'behind', ''), (3, 'published', 'MESSAGE_TOO_LARGE')) v (n, state, reason) order by v.n`)
