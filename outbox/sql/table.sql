@@ -13,7 +13,7 @@ create table {table} (
   traceparent       text,
   tracestate        text,
   headers           jsonb,
-  check (aggregate_type ~ '^[A-Za-z0-9._-]{1,200}$'),
+  check (length(aggregate_type) <= 200 and aggregate_type ~ '^[A-Za-z0-9._-]+$'),
   check (octet_length(aggregate_id) between 1 and 1024),
   check (aggregate_version between 1 and 9223372036854775806),
   check (length(event_type) between 1 and 255),
