@@ -265,20 +265,15 @@ func explained(e *DeliveryError) string {
 // takeOut moves records out of a queue; the others keep their order. Their memory stays
 // charged. The mutex is held.
 func (k *Kafka) takeOut(q *queue, topic string, take func(body []byte) bool, each func(*Record)) {
-	old := *q
-	*q = queue{}
-	for old.count > 0 {
-		c := old.first()
-		m, body := c.next()
-		if take(body) {
-			r := parse(topic, m, body)
-			k.pool.used += r.Cost()
-			each(r)
-		} else {
-			q.appendRaw(&k.pool, m, body)
+	q.deleteFunc(&k.pool, func(m meta, body []byte) bool {
+		if !take(body) {
+			return false
 		}
-		old.free(&k.pool, c, 1, len(body))
-	}
+		r := parse(topic, m, body)
+		k.pool.used += r.Cost()
+		each(r)
+		return true
+	})
 }
 
 // RowTooLarge is the reason of a row that was not read for its size.

@@ -229,22 +229,52 @@ func (q *queue) hasHuge() bool {
 func (q *queue) room(p *pool, body int) []byte {
 	need := metaSize + body
 	if q.tail == nil || q.tail.left() < need {
-		b := p.get(blockLen(q.tail, need))
-		if q.tail == nil {
-			q.head, q.off = b, 0
-		} else {
-			if q.tail.left() >= metaSize {
-				binary.LittleEndian.PutUint32(q.tail.buf[q.tail.used:], endOfBlock)
-			}
-			q.tail.next = b
-		}
-		q.tail = b
+		q.link(p.get(blockLen(q.tail, need)), 0)
 	}
 	q.count++
 	q.bytes += body
 	start := q.tail.used
 	q.tail.used += need
 	return q.tail.buf[start:start:q.tail.used]
+}
+
+// link makes a block the last one. Its first record is at off, which is 0 unless the queue has no other block.
+func (q *queue) link(b *block, off int) {
+	if q.tail == nil {
+		q.head, q.off = b, off
+	} else {
+		if q.tail.left() >= metaSize {
+			binary.LittleEndian.PutUint32(q.tail.buf[q.tail.used:], endOfBlock)
+		}
+		q.tail.next = b
+	}
+	q.tail = b
+}
+
+// deleteFunc shows del the records in their order, and removes those for which it is true. The others stay
+// in their blocks: all events wait for the mutex meanwhile, and a copy of large records takes long. No sender may have the queue.
+func (q *queue) deleteFunc(p *pool, del func(meta, []byte) bool) {
+	b, start := q.head, q.off
+	for *q = (queue{}); b != nil; start = 0 {
+		end := start // of the records that stay
+		for c := (cursor{b, start}); c.off < b.used; {
+			from := c.off
+			if m, body := c.next(); !del(m, body) {
+				end += copy(b.buf[end:], b.buf[from:c.off])
+				q.count++
+				q.bytes += len(body)
+			}
+		}
+		next := b.next
+		if end == start {
+			p.put(b)
+		} else {
+			overwrite.Freed(b.buf[end:b.used])
+			b.next, b.used = nil, end
+			q.link(b, start)
+		}
+		b = next
+	}
 }
 
 // append copies r, whose body takes body bytes.

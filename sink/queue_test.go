@@ -287,3 +287,53 @@ func TestHugeRecordPassesFewSmallOnes(t *testing.T) {
 		}
 	}
 }
+
+// TestDeleteFunc compares a queue with a slice, while records of all sizes come, are delivered and are deleted.
+func TestDeleteFunc(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 2))
+	var p pool
+	var q queue
+	var want [][]byte
+	for range 500 {
+		for range random.IntN(40) {
+			body := bytes.Repeat([]byte{byte(random.Int())}, 1+random.IntN(1<<random.IntN(16)))
+			q.appendRaw(&p, meta{size: uint32(len(body))}, body)
+			want = append(want, body)
+		}
+		if c := q.first(); q.count > 0 {
+			_, body := c.next()
+			q.free(&p, c, 1, len(body))
+			want = want[1:]
+		}
+		each := byte(1 + random.IntN(5))
+		del := func(body []byte) bool { return body[0]%each == 0 }
+		q.deleteFunc(&p, func(_ meta, body []byte) bool { return del(body) })
+		want = slices.DeleteFunc(want, del)
+		if size := len(slices.Concat(want...)); q.count != len(want) || q.bytes != size || (p.used == 0) != (size == 0) {
+			t.Fatalf("%d records with %d bytes take %d, want %d with %d", q.count, q.bytes, p.used, len(want), size)
+		}
+		c := q.first()
+		for i := range want {
+			if _, body := c.next(); !bytes.Equal(body, want[i]) {
+				t.Fatalf("record %d of %d has changed", i, len(want))
+			}
+		}
+	}
+}
+
+// TestRefusalCopiesNoOtherRecord: with a copy of the queue for each refusal, a burst of large ones delayed all events.
+func TestRefusalCopiesNoOtherRecord(t *testing.T) {
+	t.Parallel()
+	var k Kafka
+	var q queue
+	for _, key := range []string{"refused", "other"} {
+		r := &Record{Key: []byte(key), Value: make([]byte, 2*maxKept)}
+		q.append(&k.pool, r, bodySize(r))
+	}
+	other := q.tail
+	k.takeOut(&q, "t", func(body []byte) bool { return string(bodyKey(body)) == "refused" }, func(*Record) {})
+	if q.count != 1 || q.head != other {
+		t.Errorf("%d records are left, want the other one in its block", q.count)
+	}
+}
