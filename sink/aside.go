@@ -65,7 +65,7 @@ func (k *Kafka) setTopicsAside() {
 		}
 		waited := t.waits()
 		// A huge record does not wait for its topic: the next one would find no room, and all others would wait behind that.
-		if k.late(t.hold, full) || others && (k.refused(t.hold) || k.leftWaiting(t.hold, &t.waiting) || t.hold.Class != Passing && t.waiting.hasHuge()) {
+		if k.late(t.hold, full) || others && (k.refused(t.hold) || k.slowsStarts(t.hold, &t.waiting) || t.hold.Class != Passing && t.waiting.hasHuge()) {
 			k.setAside(t, t.hold)
 		}
 		k.forgetMissing(t, waited)
@@ -73,7 +73,7 @@ func (k *Kafka) setTopicsAside() {
 	for l := range k.held {
 		switch {
 		case topicAtFault(l.hold.Reason):
-			if k.late(l.hold, full) || others && (k.refused(l.hold) || l.state != sending && k.leftWaiting(l.hold, &l.queue)) {
+			if k.late(l.hold, full) || others && (k.refused(l.hold) || l.state != sending && k.slowsStarts(l.hold, &l.queue)) {
 				k.setAside(l.topic, l.hold)
 			}
 		case l.hold.Class == Poison || l.noPartition || l.state == sending:
@@ -187,16 +187,20 @@ func (k *Kafka) late(h *Hold, full bool) bool {
 // its records. The mutex is held.
 func (k *Kafka) refused(h *Hold) bool { return h.Class != Passing && k.waited(h) }
 
-// leftWaiting says whether the cluster refuses records that have waited in a predecessor, too: it has delivered later ones.
-// A stop would have set them aside, but that relay was killed. If each relay waited the whole time again, the slot would never move
-// while relays are killed often, and each start would read more. The mutex is held, and no sender has the queue.
-func (k *Kafka) leftWaiting(h *Hold, q *queue) bool {
+// slowsStarts says whether records that the cluster refuses have to go before their time. The slot cannot pass them. So after
+// a kill the next relay reads all later events again, and new events wait meanwhile. There are two signs:
+//
+//   - The later events have more bytes than may be in flight.
+//   - A predecessor has delivered later ones, and was killed. If each relay waited the whole time again, the slot might never move.
+//
+// The mutex is held, and no sender has the queue.
+func (k *Kafka) slowsStarts(h *Hold, q *queue) bool {
 	if h.Class == Passing || q.count == 0 || k.outage != nil || time.Since(k.since(h)) <= shortly {
 		return false
 	}
 	oldest := q.first()
 	m, _ := oldest.next()
-	return m.tag.Commit < k.quarantine.deliveredUpTo
+	return k.acked > 0 && k.settledBytes-h.settledBytes > k.opt.LimitBytes || m.tag.Commit < k.quarantine.deliveredUpTo
 }
 
 // othersTake says whether the cluster and the configuration are right, though nothing was

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -136,4 +137,33 @@ func TestTopicThatAPredecessorWaitedFor(t *testing.T) {
 	if got := q.values(); len(got) != 2 {
 		t.Errorf("set aside: %v, want the records of the topics missing and closed", got)
 	}
+}
+
+// TestTopicThatManyEventsHavePassed: a few events of a refused topic hold the slot. They go before their time when
+// a start would have to read much again.
+func TestTopicThatManyEventsHavePassed(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "closed"))
+	c.Fault(kfake.Fault{Keys: produceKey, Topic: "closed", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	var q kept
+	r := withQuarantine(t, c, &q, time.Hour)
+	pass := func(sixteenths int) { // of the memory, one by one: it is never full
+		for range sixteenths {
+			acked := r.ackedTotal()
+			must.OK(t, r.trySend(r.ctx, "t", ByKey, "a", strings.Repeat("x", int(r.opt.LimitBytes/16))))
+			r.until(t, "its ack", func() bool { return r.ackedTotal() > acked })
+		}
+	}
+	pass(17) // these do not count
+	r.send(t, "missing", ByKey, "a")
+	r.send(t, "closed", ByKey, "a")
+	r.holdOf(t, "closed", 0, TopicDenied)
+	r.holdOf(t, "missing", -1, TopicMissing)
+	pass(8)
+	r.until(t, "the time of a new topic", func() bool { return time.Since(r.holdOf(t, "missing", -1, TopicMissing).Since) > 2*shortly })
+	if got := q.values(); len(got) > 0 {
+		t.Fatalf("set aside too early: %v", got)
+	}
+	pass(9)
+	r.until(t, "both records set aside", func() bool { return len(q.values()) == 2 })
 }

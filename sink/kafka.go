@@ -156,6 +156,7 @@ type Kafka struct {
 	records      int // queued or under way
 	lanes        int // lanes that have records
 	acked        uint64
+	settledBytes int64 // of the records that are acked or in quarantine
 	lastAck      time.Time
 	lastAnswer   time.Time // of any broker
 	answersSince time.Time // since when the cluster answers

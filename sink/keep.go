@@ -115,6 +115,7 @@ func (k *Kafka) kept(list []unkept) {
 	for i := range list {
 		k.pool.used -= list[i].charged()
 		k.pool.huge -= list[i].hugeCost()
+		k.settledBytes += list[i].charged()
 		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
 	}
 	k.quarantine.list = slices.Delete(k.quarantine.list, 0, len(list))

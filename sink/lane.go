@@ -225,6 +225,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 		k.lanes--
 	}
 	k.acked += uint64(b.n)
+	k.settledBytes += int64(b.body)
 	k.lastAck = time.Now()
 	k.quarantine.delivered()
 	l.state = idle
@@ -356,7 +357,7 @@ func (k *Kafka) bumpEpoch(l *lane) {
 // holdLane notes why a lane does not move. The mutex is held.
 func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
 	if l.hold == nil {
-		l.hold = &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now()}
+		l.hold = &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now(), settledBytes: k.settledBytes}
 		k.held[l] = struct{}{}
 	}
 	h, v := l.hold, k.withAddresses(v)

@@ -79,7 +79,7 @@ type quarantine struct {
 	reserved bool   // see Reserve
 	inVain   bool   // Reserve has waited in vain, and no huge record has come since
 
-	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see leftWaiting
+	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see slowsStarts
 
 	reason     string              // of the last refusals
 	inARow     map[uint64]struct{} // keys of the records that were refused in a row

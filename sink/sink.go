@@ -147,6 +147,7 @@ type Hold struct {
 	// InQuarantine says that the topic's events are set aside already. So the hold is that of another attempt, and no other event waits for it.
 	InQuarantine bool
 
+	settledBytes int64         // of the sink, when the hold of a topic or partition began
 	closedOnce   bool          // the last failure was a closed connection, and Err is that of the one before
 	loggedReason string        // the reason that the log has
 	askedOther   time.Duration // how old it was when another broker was last asked for metadata because of it

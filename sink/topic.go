@@ -598,7 +598,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			level = k.limitedLevel("topic held", level)
 		}
 		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.reason), zap.String("hint", v.hint))
-		t.hold = &Hold{Topic: t.name, Partition: -1, Since: time.Now()}
+		t.hold = &Hold{Topic: t.name, Partition: -1, Since: time.Now(), settledBytes: k.settledBytes}
 		k.topicHolds++
 	}
 	if k.quarantine.heldTopic(t.name) { // its records go there from now on
