@@ -322,24 +322,16 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 				k.mu.Unlock()
 				return nil
 			}
-			if q.count == 0 {
-				k.lanes++
-			}
-			if l == nil && k.replay.open() {
-				k.replay.waiting[r.Tag.Commit] = r.Committed
-			}
-			q.append(&k.pool, r, body)
-			q.tail.extra += extra
-			k.pool.used += extra
-			switch {
-			case l == nil:
+			k.enqueue(q, l, r, body)
+			if l == nil {
+				q.tail.extra += extra
+				k.pool.used += extra
+				if k.replay.open() {
+					k.replay.waiting[r.Tag.Commit] = r.Committed
+				}
 				if need > maxKept { // if its topic is missing, the next answer sets it aside, and makes room for the next huge one
 					k.askMetadata()
 				}
-			case l.noPartition && l.hold == nil:
-				k.holdMissingPartition(l)
-			default:
-				k.offer(l)
 			}
 			k.mu.Unlock()
 			return nil
@@ -369,6 +361,22 @@ func (k *Kafka) queueFor(r *Record) (*queue, *lane) {
 	}
 	l := t.lane(r.Partition, r.Key)
 	return &l.queue, l
+}
+
+// enqueue copies a record into a queue, as queueFor gives it, and lets the lane send. A record for a partition that
+// does not exist is refused at once, so that the later records of its key go behind it (I2). The mutex is held.
+func (k *Kafka) enqueue(q *queue, l *lane, r *Record, body int) {
+	if q.count == 0 {
+		k.lanes++
+	}
+	q.append(&k.pool, r, body)
+	switch {
+	case l == nil:
+	case l.noPartition && l.hold == nil:
+		k.holdMissingPartition(l)
+	default:
+		k.offer(l)
+	}
 }
 
 // freed wakes Submit when it waits for memory. The mutex is held.

@@ -435,15 +435,9 @@ func (k *Kafka) Release(list []*Record) error {
 			continue
 		}
 		l := t.lane(r.Partition, r.Key)
-		if l.queue.count == 0 {
-			k.lanes++
-		}
-		l.queue.append(&k.pool, r, bodySize(r))
-		if l.noPartition && l.hold == nil {
-			k.holdMissingPartition(l)
-			refused[string(r.Key)] = l.queue.count == 0
-		} else {
-			k.offer(l)
+		k.enqueue(&l.queue, l, r, bodySize(r))
+		if l.noPartition && l.queue.count == 0 {
+			refused[string(r.Key)] = true
 		}
 	}
 	return nil
@@ -513,15 +507,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 			continue
 		}
 		q, l := k.queueFor(r)
-		if q.count == 0 {
-			k.lanes++
-		}
-		q.append(&k.pool, r, bodySize(r))
-		if l != nil && l.noPartition && l.hold == nil {
-			k.holdMissingPartition(l)
-		} else if l != nil {
-			k.offer(l)
-		}
+		k.enqueue(q, l, r, bodySize(r))
 	}
 	if newer.count > 0 && t.waiting.count == 0 {
 		k.lanes++

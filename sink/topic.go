@@ -544,10 +544,7 @@ func (k *Kafka) placeWaiting(t *topic, key []byte) {
 			return
 		}
 		l := t.lane(r.Partition, r.Key)
-		if l.queue.count == 0 {
-			k.lanes++
-		}
-		l.queue.append(&k.pool, r, bodySize(r))
+		k.enqueue(&l.queue, l, r, bodySize(r))
 	})
 	if t.waiting.count == 0 {
 		k.lanes--
