@@ -20,7 +20,6 @@ const (
 
 	recordTakes = 192 // what a record takes beside its bytes
 	headerTakes = 40
-	manyHeaders = 1024
 
 	// A message of the form before Kafka 0.11 has its length and its version where a batch has them.
 	oldCRC  = 12
@@ -80,6 +79,16 @@ func (in *input) varint() int64 {
 	}
 	in.rest = in.rest[size:]
 	return n
+}
+
+// field is bytes with their length in front, as a varint.
+func (in *input) field() []byte {
+	if rest := in.rest; len(rest) > 64 && rest[0]&0x81 == 0 { // 0 to 63 bytes, as most keys and headers
+		end := 1 + int(rest[0]>>1)
+		in.rest = rest[end:]
+		return rest[1:end:end]
+	}
+	return in.bytes(in.varint())
 }
 
 // recordReader reads what the partition of an answer has. What it gives is good until begin.
@@ -195,7 +204,7 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 		s.Time = time.UnixMilli(baseTime + in.varint())
 		s.Offset = base + in.varint()
 		w.offset = s.Offset
-		s.Key, s.Value = in.bytes(in.varint()), in.bytes(in.varint())
+		s.Key, s.Value = in.field(), in.field()
 		if err := r.readHeaders(&in); err != nil {
 			return 0, err
 		}
@@ -231,8 +240,8 @@ func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
 		in.bytes(1) // its attributes
 		in.varint() // its time
 		in.varint() // its offset
-		in.bytes(in.varint())
-		in.bytes(in.varint())
+		in.field()
+		in.field()
 		n := max(in.varint(), 0)
 		if in.short || n > int64(len(in.rest)) {
 			return false // the reader says what is wrong
@@ -241,7 +250,7 @@ func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
 			return true
 		}
 		for range 2 * n {
-			in.bytes(in.varint())
+			in.field()
 		}
 	}
 	return false
@@ -255,19 +264,17 @@ func (r *recordReader) readHeaders(in *input) error {
 	if err := r.take(recordTakes + int(max(n, 0))*headerTakes); err != nil {
 		return err
 	}
-	at := len(r.headers)
-	if more := int(n); more > manyHeaders { // or each step of their growth is garbage
-		r.headers, r.names = slices.Grow(r.headers, more), slices.Grow(r.names, max(more-len(r.names), 0))
+	at, count := len(r.headers), int(max(n, 0))
+	r.headers = slices.Grow(r.headers, count)[:at+count]
+	if count > len(r.names) {
+		r.names = append(r.names, make([]string, count-len(r.names))...)
 	}
-	for i := range int(max(n, 0)) {
-		name, value := in.bytes(in.varint()), in.bytes(in.varint())
-		if i == len(r.names) {
-			r.names = append(r.names, "")
-		}
-		if r.names[i] != string(name) {
+	for i := range count {
+		if name := in.field(); r.names[i] != string(name) {
 			r.names[i] = string(name)
 		}
-		r.headers = append(r.headers, Header{r.names[i], value})
+		h := &r.headers[at+i]
+		h.Name, h.Value = r.names[i], in.field()
 	}
 	if in.short {
 		return wrongLength

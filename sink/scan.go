@@ -79,11 +79,19 @@ func (k *Kafka) Scan(ctx context.Context, opt ScanOptions, each func([]Scanned) 
 		return nil, fmt.Errorf("look for the topics: %w", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(scanParallel)
-	for p, b := range ranges {
+	unread := make(chan Partition, len(ranges))
+	for p := range ranges {
+		unread <- p
+	}
+	close(unread)
+	for range scanParallel {
 		group.Go(func() error {
-			if err := s.partition(ctx, p, b); err != nil {
-				return fmt.Errorf("read topic %q, partition %d: %w", p.Topic, p.Number, err)
+			r := new(scanner)
+			for p := range unread {
+				r = newScanner(p, ranges[p].leader, scanBytes).withMemoryOf(r)
+				if err := s.partition(ctx, r, ranges[p]); err != nil {
+					return fmt.Errorf("read topic %q, partition %d: %w", p.Topic, p.Number, err)
+				}
 			}
 			return nil
 		})
@@ -186,9 +194,8 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 	})
 }
 
-func (s *scan) partition(ctx context.Context, p Partition, b bounds) error {
-	span := s.spans[p]
-	r := newScanner(p, b.leader, scanBytes)
+func (s *scan) partition(ctx context.Context, r *scanner, b bounds) error {
+	span := s.spans[r.Partition]
 	for from := b.First; from < b.Last; {
 		next, err := s.answer(ctx, r, from, b.Last)
 		if err != nil {
@@ -309,6 +316,14 @@ type scanner struct {
 
 func newScanner(p Partition, leader, most int32) *scanner {
 	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: recordReader{bounded: true}}, open: make(map[int64]*openTransaction)}
+}
+
+// withMemoryOf takes the buffers of a scanner that has ended.
+func (r *scanner) withMemoryOf(old *scanner) *scanner {
+	r.room, r.list, r.writers, r.records.headers = old.room, old.list, old.writers, old.records.headers
+	clear(r.list[:cap(r.list)]) // these may refer to a huge answer
+	clear(r.records.headers[:cap(r.records.headers)])
+	return r
 }
 
 // openTransaction is one that has not ended.

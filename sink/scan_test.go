@@ -34,7 +34,7 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 		}
 		return nil
 	}}
-	must.OK(t, s.partition(r.ctx, p, bounds{Last: int64(len(batches)), leader: -1}))
+	must.OK(t, s.partition(r.ctx, newScanner(p, -1, scanBytes), bounds{Last: int64(len(batches))}))
 	return offsets, span
 }
 

@@ -189,6 +189,9 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 	size := 0
 	for i := range p.headers {
 		h := &p.headers[i]
+		if c.New[h.column].Kind == decoder.Null && !h.required {
+			continue // as most of them
+		}
 		v, err := p.value(c, ev, h.column)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package pg
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -25,6 +26,8 @@ const (
 	greetingBytes = 1 << 20
 	// messageBytes is the largest message of an ordinary connection: one with a row.
 	messageBytes = 128 << 20
+	// readBytes are read at once from an ordinary connection. The client library makes a system call for each 8 kB.
+	readBytes = 64 << 10
 )
 
 // greeting reads what a server says, until it has said too much.
@@ -91,7 +94,7 @@ func open(ctx context.Context, cfg *pgconn.Config, connect func(context.Context)
 			return build(again, w)
 		}
 		if cfg.RuntimeParams["replication"] == "" {
-			r = &freeing{Reader: r}
+			r = &freeing{Reader: bufio.NewReaderSize(r, readBytes)}
 		}
 		said = &greeting{Reader: r, left: greetingBytes}
 		return build(said, w)

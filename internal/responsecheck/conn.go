@@ -126,7 +126,7 @@ func (c *conn) next() ([]byte, error) {
 	buf, have := c.small[:], 0
 	for size := 4; have < size; {
 		if have == len(buf) {
-			if c.asked.passes(buf) {
+			if c.asked.passes(buf, size) {
 				c.rest = size - have
 				return buf, nil
 			}
@@ -166,9 +166,9 @@ func (c *conn) most() uint32 {
 }
 
 // passes says of the beginning of a response that the rest needs no check, and so no copy here. That is a large answer
-// to Fetch: the library does not read it.
-func (r *request) passes(begun []byte) bool {
-	return r.steps != nil && r.api == protocol.Fetch && len(begun) >= kept && int32(binary.BigEndian.Uint32(begun[4:])) == r.number
+// to Fetch: the library does not read it. Its reader takes memory for the whole size at once, so a huge one has to send much first.
+func (r *request) passes(begun []byte, size int) bool {
+	return r.steps != nil && r.api == protocol.Fetch && (size <= kept || len(begun) >= kept) && int32(binary.BigEndian.Uint32(begun[4:])) == r.number
 }
 
 func (c *conn) wrong(text string) error {

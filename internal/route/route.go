@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -82,9 +83,11 @@ func (r *Router) Route(ev *event.Event, rec *sink.Record) error {
 	rec.Topic, rec.Partition = topic, partition
 	rec.Key, rec.Value = ev.AggregateID, ev.Payload
 	rec.Time, rec.Dated = ev.Time, ev.Dated
-	rec.Headers = append(rec.Headers[:0], sink.Header{Name: "id", Value: ev.ID})
+	rec.Headers = slices.Grow(rec.Headers[:0], 1+len(ev.Headers))[:1+len(ev.Headers)]
+	rec.Headers[0] = sink.Header{Name: "id", Value: ev.ID}
 	for i := range ev.Headers {
-		rec.Headers = append(rec.Headers, sink.Header{Name: ev.Headers[i].Name, Value: ev.Headers[i].Value})
+		to, from := &rec.Headers[1+i], &ev.Headers[i]
+		to.Name, to.Value = from.Name, from.Value
 	}
 	rec.Tag.Source = ev.Source
 	return nil

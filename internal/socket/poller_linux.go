@@ -18,8 +18,8 @@ const (
 	maxPolls  = 3                 // without data; then Read waits
 	wakeBytes = 32 << 10          // so much data wakes the process while it polls
 
-	bulkInterval = 4 * time.Millisecond // between two polls of ReadInBulk
-	bulkBytes    = 1 << 20              // its wakeBytes
+	bulkInterval = 10 * time.Millisecond // between two polls of ReadInBulk
+	bulkBytes    = 1 << 20               // its wakeBytes
 )
 
 // poller reads a socket once in a pollInterval, instead of waiting for data, while data comes

@@ -348,17 +348,16 @@ func (r *comparison) changed(rows []entry) []entry {
 
 // spot is the place of a row in an entry.
 func (f *found) spot(heap uint64) uint64 {
-	var numbers [2]uint64 // of (block,number)
-	at := 0
-	for _, c := range f.place {
+	var block, number uint64
+	for _, c := range f.place { // (block,number)
 		switch {
 		case c == ',':
-			at = 1
+			block, number = number, 0
 		case c >= '0' && c <= '9':
-			numbers[at] = 10*numbers[at] + uint64(c-'0')
+			number = 10*number + uint64(c-'0')
 		}
 	}
-	return heap<<heapShift | numbers[0]<<blockShift | numbers[1]
+	return heap<<heapShift | block<<blockShift | number
 }
 
 func (r *comparison) row(f *found, heap uint64) entry {
@@ -390,7 +389,11 @@ func (r *comparison) row(f *found, heap uint64) entry {
 	return e
 }
 
+// isUUID takes the usual form by its hyphens: no sequence gives such an id.
 func isUUID(id []byte) bool {
+	if len(id) == 36 && id[8] == '-' && id[13] == '-' && id[18] == '-' && id[23] == '-' {
+		return true
+	}
 	_, err := uuid.ParseBytes(id)
 	return err == nil
 }

@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -57,14 +56,24 @@ type rank struct {
 	i          int32 // of the entry in its chunk
 }
 
-func (a rank) compare(b rank) int {
+func (a *rank) before(b *rank) bool {
 	switch {
 	case a.hash != b.hash:
-		return cmp.Compare(a.hash, b.hash)
+		return a.hash < b.hash
 	case a.class != b.class:
-		return cmp.Compare(a.class, b.class)
+		return a.class < b.class
 	}
-	return cmp.Compare(a.rest, b.rest)
+	return a.rest < b.rest
+}
+
+func (a rank) compare(b rank) int {
+	switch {
+	case a.before(&b):
+		return -1
+	case b.before(&a):
+		return 1
+	}
+	return 0
 }
 
 // order of entries.
@@ -149,14 +158,34 @@ func (s *sorter) sort() []rank {
 		s.ranks[*at] = r
 		*at++
 	}
-	begin := int32(0)
-	for _, end := range ends[:1<<first] {
-		if end-begin > 1 {
-			slices.SortFunc(s.ranks[begin:end], rank.compare)
+	// Most ranks are alone with their first bits. One pass finds the others that are out of order.
+	for i := 1; i < len(s.ranks); i++ {
+		if s.ranks[i-1].hash < s.ranks[i].hash {
+			continue
 		}
-		begin = end
+		bits, begin := s.ranks[i].hash>>(64-first), int32(0)
+		if bits > 0 {
+			begin = ends[bits-1]
+		}
+		sortRanks(s.ranks[begin:ends[bits]])
+		i = int(ends[bits])
 	}
 	return s.ranks
+}
+
+// sortRanks sorts a few ranks by insertion, which needs no call for each comparison.
+func sortRanks(list []rank) {
+	if len(list) > 24 {
+		slices.SortFunc(list, rank.compare)
+		return
+	}
+	for i := 1; i < len(list); i++ {
+		r, at := list[i], i
+		for ; at > 0 && r.before(&list[at-1]); at-- {
+			list[at] = list[at-1]
+		}
+		list[at] = r
+	}
 }
 
 func (s *sorter) spill() error {
@@ -172,9 +201,9 @@ func (s *sorter) spill() error {
 	s.runs = append(s.runs, int64(len(sorted)*entrySize))
 	block := make([]entry, 0, blockEntries)
 	for list := range slices.Chunk(sorted, blockEntries) {
-		block = block[:0]
-		for _, h := range list {
-			block = append(block, s.chunk[h.i])
+		block = block[:len(list)]
+		for i := range list {
+			block[i] = s.chunk[list[i].i]
 		}
 		if _, err := s.file.Write(raw(block)); err != nil {
 			return &Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
@@ -258,23 +287,16 @@ func (r *run) fill() error {
 	return nil
 }
 
-func (r *run) before(other *run) bool {
-	return r.hash < other.hash || r.hash == other.hash && r.compare(other.rank) < 0
-}
-
 func (r *reader) down(i int) {
-	for {
-		least := i
-		for _, child := range [...]int{2*i + 1, 2*i + 2} {
-			if child < len(r.heap) && r.heap[child].before(r.heap[least]) {
-				least = child
-			}
+	heap := r.heap
+	for child := 2*i + 1; child < len(heap); i, child = child, 2*child+1 {
+		if child+1 < len(heap) && heap[child+1].before(&heap[child].rank) {
+			child++
 		}
-		if least == i {
+		if !heap[child].before(&heap[i].rank) {
 			return
 		}
-		r.heap[i], r.heap[least] = r.heap[least], r.heap[i]
-		i = least
+		heap[i], heap[child] = heap[child], heap[i]
 	}
 }
 
@@ -287,11 +309,16 @@ func (r *reader) peek() *entry {
 }
 
 func (r *reader) pop() (entry, error) {
+	e := *r.peek()
+	return e, r.skip()
+}
+
+// skip goes past the next entry.
+func (r *reader) skip() error {
 	first := r.heap[0]
-	e := first.next[0]
 	first.next = first.next[1:]
 	if err := first.fill(); err != nil {
-		return e, err
+		return err
 	}
 	if len(first.next) == 0 {
 		r.heap[0] = r.heap[len(r.heap)-1]
@@ -300,17 +327,16 @@ func (r *reader) pop() (entry, error) {
 		first.rank = r.by(&first.next[0])
 	}
 	r.down(0)
-	return e, nil
+	return nil
 }
 
 // group adds all entries with that id to list.
 func (r *reader) group(id uint64, list []entry) ([]entry, error) {
 	for next := r.peek(); next != nil && next.id == id; next = r.peek() {
-		e, err := r.pop()
-		if err != nil {
+		list = append(list, *next)
+		if err := r.skip(); err != nil {
 			return list, err
 		}
-		list = append(list, e)
 	}
 	return list, nil
 }
