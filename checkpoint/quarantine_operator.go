@@ -260,6 +260,17 @@ func CountBehind(ctx context.Context, db Executor, slot string, q *Quarantined) 
 	return n, noStore(err)
 }
 
+// HeldBy gives the number of the oldest event that a held one waits for; 0: it follows by itself now.
+func HeldBy(ctx context.Context, db Executor, slot string, q *Quarantined) (number int64, err error) {
+	rows, err := db.Query(ctx, `select coalesce((select coalesce(number, id) from walpost.quarantine
+     where slot = $1 and topic = $2 and state in ('refused', 'topic') and `+sameKey+` and id < $4 order by id limit 1), 0)`, slot, q.Topic, q.Key, q.ID)
+	if err != nil {
+		return 0, noStore(err)
+	}
+	number, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int64])
+	return number, noStore(err)
+}
+
 // LateHeader marks a record of an event that was discarded first, and says when. Newer events of
 // its key may have gone before it.
 const LateHeader = "walpost-discarded"

@@ -56,6 +56,16 @@ func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
 		return err
 	}
 	op := operation{plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, size(r.info.LagBytes))}}
+	if !r.info.Active {
+		op.plan = append(op.plan, "take the slot for that, with a relay in this process, unless another one starts first")
+	}
+	left, err := r.inQuarantine(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if left > 0 {
+		op.plan = append(op.plan, fmt.Sprintf("do not wait for %s in quarantine", plural(int(left), "event")))
+	}
 	if plan {
 		return op.print(a)
 	}
@@ -145,14 +155,26 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	if len(gaps) > 0 {
 		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, gapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}
-	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return "", setupExit(pg.Describe(err))
+	left, err := r.inQuarantine(ctx)
+	if err != nil {
+		return "", err
 	}
-	if q != nil && q.Events > 0 {
-		return fmt.Sprintf(`everything up to %s is published, but for %d events in quarantine: "walpost quarantine list" shows them`, end, q.Events), nil
+	if left > 0 {
+		return fmt.Sprintf(`everything up to %s is published, but for %d events in quarantine: "walpost quarantine list" shows them`, end, left), nil
 	}
 	return "everything up to " + end + " is published", nil
+}
+
+// inQuarantine counts the events there; 0 where there is no quarantine.
+func (r *slotRun) inQuarantine(ctx context.Context) (int64, error) {
+	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, setupExit(pg.Describe(err))
+	}
+	return q.Events, nil
 }
 
 // ownWAL is more than what a relay and this command write at their ends.

@@ -177,6 +177,7 @@ type quarantinedEvent struct {
 	RetryAt  *time.Time `json:"retry_at"` // null: there is no time for it
 	NextTry  string     `json:"next_try"` // for people
 	Behind   int64      `json:"held_behind"`
+	Hint     string     `json:"hint,omitempty"` // only of show
 	Headers  []string   `json:"headers,omitempty"`
 	Payload  []byte     `json:"payload,omitempty"` // in base64
 }
@@ -326,6 +327,10 @@ func (r *quarantineRun) show(ctx context.Context) error {
 		return err
 	}
 	e.Headers = headerLines(q)
+	if e.Hint, err = r.hintFor(ctx, q); err != nil {
+		return err
+	}
+	e.Hint = r.app.withFlags(e.Hint)
 	if r.app.json() {
 		return cli.WriteJSON(r.app.stdout, e)
 	}
@@ -355,6 +360,9 @@ func (r *quarantineRun) show(ctx context.Context) error {
 	}
 	table.Row("held behind", strconv.FormatInt(e.Behind, 10))
 	table.Row("reason", oneLine(e.Detail))
+	if e.Hint != "" {
+		table.Row("what to do", e.Hint)
+	}
 	return table.Flush()
 }
 

@@ -209,6 +209,13 @@ func (r *quarantineRun) nothingSelected(ctx context.Context) error {
 	case n > 0:
 		return beingTried("", n)
 	}
+	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
+		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
+			if hint, _ := r.hintFor(ctx, q); hint != "" {
+				return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: hint}
+			}
+		}
+	}
 	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
 }
 

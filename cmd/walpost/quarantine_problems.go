@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -33,11 +34,7 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 		if r.Topic != "" {
 			where = " for topic " + r.Topic
 		}
-		why, hint := meaning(&r), mend(r)
-		if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
-			why, hint, _ = strings.Cut(now, "; ")
-			why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
-		}
+		why, hint := explainReason(r)
 		list = append(list, &problem{
 			text:   fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
 			hint:   hint + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),
@@ -45,6 +42,40 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 		})
 	}
 	return list
+}
+
+// explainReason says why events are in quarantine now, and what to do.
+func explainReason(r checkpoint.QuarantineReason) (why, hint string) {
+	why, hint = meaning(&r), mend(r)
+	if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
+		why, hint, _ = strings.Cut(now, "; ")
+		why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
+	}
+	return why, hint
+}
+
+// hintFor says what to do about one event, in the words of status; empty: nothing.
+func (r *quarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
+	switch q.State {
+	case checkpoint.StateBehind:
+		first, err := checkpoint.HeldBy(ctx, r.conn, r.slot, q)
+		if err != nil || first == 0 {
+			return "", err
+		}
+		return fmt.Sprintf(`event %d is held behind event %d, and follows it by itself: "walpost quarantine show %[2]d" says what to do`, q.Number, first), nil
+	case checkpoint.StateRefused, checkpoint.StateTopic:
+		all, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
+		if err != nil {
+			return "", err
+		}
+		for _, reason := range all.Reasons {
+			if reason.Reason == q.Reason && reason.Topic == q.Topic {
+				_, hint := explainReason(reason)
+				return hint, nil
+			}
+		}
+	}
+	return "", nil
 }
 
 // nextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.

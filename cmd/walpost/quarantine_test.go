@@ -227,3 +227,24 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 		t.Errorf("hint %q", hint)
 	}
 }
+
+// TestQuarantineNamesTheNextStep: whichever event an operator looks at, the answer leads to the command that mends it.
+func TestQuarantineNamesTheNextStep(t *testing.T) {
+	t.Parallel()
+	r, env := afterInit(t)
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, key::bytea, 'x', false, '[]', now()
+		  from (values (1, 'refused', 'INVALID_RECORD', 'b'), (2, 'refused', 'MESSAGE_TOO_LARGE', 'a'), (3, 'behind', '', 'a'), (4, 'behind', '', 'a')) v (n, state, reason, key) order by v.n`)
+	for command, want := range map[string]string{
+		"quarantine show 1":         "give each event a key",
+		"quarantine show 2 -o json": "--code MESSAGE_TOO_LARGE --in-topic order",
+		"quarantine show 4":         "event 4 is held behind event 2",
+		"quarantine retry 4":        "event 4 is held behind event 2",
+		"drain --plan":              "do not wait for 4 events in quarantine",
+		"drain --plan -o json":      "take the slot",
+	} {
+		if got := execute(t, env, strings.Fields(command)...); !strings.Contains(got.stdout+got.stderr, want) {
+			t.Errorf("%s does not say %q:\n%s%s", command, want, got.stdout, got.stderr)
+		}
+	}
+}
