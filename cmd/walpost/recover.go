@@ -159,6 +159,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	if f.giveUp == "" {
+		if _, err := refuseInDoubt(ctx, r.books, cfg); err != nil { // no relay would come to fill the gap
+			return err
+		}
 		if err := a.refuseOtherKafka(ctx, r.books, cfg, r.info); err != nil {
 			return err
 		}

@@ -183,11 +183,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	defer r.close(ctx)
-	left, err := checkpoint.Read(ctx, r.conn, cfg.Postgres.Slot)
-	if err == nil && relay.InDoubt(left) != nil {
-		return &cli.Exit{Code: cli.Decision, Err: relay.InDoubt(left)}
+	if r.left, err = refuseInDoubt(ctx, r.conn, cfg); err != nil {
+		return err
 	}
-	r.left = left
 	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
 		return err
 	}
@@ -197,6 +195,9 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		r.sel, err = f.selection(time.Now())
 	}
 	if err != nil {
+		return err
+	}
+	if err := r.refuseCopy(ctx); err != nil {
 		return err
 	}
 	if err := r.prepare(ctx); err != nil {

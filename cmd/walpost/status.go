@@ -330,6 +330,9 @@ func (s *statusView) problems() problems {
 	if s.live != nil && text(s.live.Reason) == "standby_missing" {
 		list = s.live.addTo(list)
 	}
+	if s.inDoubt != nil { // no relay starts, and the hints below need one
+		list = append(list, s.inDoubt)
+	}
 	if s.twoPrimaries != nil {
 		list = append(list, s.twoPrimaries)
 	}
@@ -338,7 +341,7 @@ func (s *statusView) problems() problems {
 	}
 	if errors.Is(s.slotErr, slot.ErrLost) || errors.Is(s.slotErr, slot.ErrNotFound) && s.hadSlot {
 		list = append(list, &problem{text: s.slotErr.Error(), hint: cli.Hint(s.slotErr) +
-			`. A relay ends without its slot: start it again when recover has made the slot. With --offline, recover needs no relay`})
+			`. A relay ends without its slot: start it again while recover waits for it. With --offline, recover needs no relay`})
 	} else if s.slotErr != nil {
 		list = append(list, s.slotErr)
 	}
@@ -395,9 +398,6 @@ func (s *statusView) problems() problems {
 	}
 	if s.reused != nil {
 		list = append(list, s.reused)
-	}
-	if s.inDoubt != nil {
-		list = append(list, s.inDoubt)
 	}
 	if s.slotErr == nil && !s.info.Active {
 		hint := `start "walpost run"; if it runs, its log says why it does not stream`

@@ -367,7 +367,7 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	if !f.Wider.IsZero() {
 		return "walpost verify --from " + f.Wider.UTC().Format("2006-01-02T15:04:05") + ", which counts the rows that cleanup has deleted; else find out who writes to the topic"
 	}
-	return "find out who writes to the topic, or has deleted the row; --shared leaves the records of others out"
+	return "find out who writes to the topic, or has deleted the row, or whether the database was restored; --shared leaves the records of others out"
 }
 
 // replayFound is the command that publishes what is missing or wrong; empty: nothing is, or

@@ -180,7 +180,7 @@ func TestShortRows(t *testing.T) {
 	conn, err := ConnectReplication(t.Context(), ReplicationConfig(cfg, "test"))
 	must.OK(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
-	if _, err := identify(t.Context(), conn); err == nil {
+	if _, err := Identify(t.Context(), conn); err == nil {
 		t.Error("identify takes the answer")
 	}
 	if err := new(Server).control(t.Context(), conn); err == nil {

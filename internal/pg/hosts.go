@@ -90,7 +90,7 @@ func (h *Hosts) Serves(ctx context.Context, s *Server) bool {
 		return false
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	is, err := identify(ctx, conn.PgConn())
+	is, err := Identify(ctx, conn.PgConn())
 	return err == nil && is != nil && is.Started == s.Started && !is.InRecovery
 }
 
@@ -296,7 +296,7 @@ func (s *session) identified(systemID string) {
 
 // check refuses a connection to another server than the session's.
 func (s *session) check(ctx context.Context, conn *pgconn.PgConn) error {
-	is, err := identify(ctx, conn)
+	is, err := Identify(ctx, conn)
 	if err != nil || is == nil {
 		return err // a server that does not tell is taken as it is
 	}

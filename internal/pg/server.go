@@ -71,8 +71,8 @@ const controlSQL = `select s.system_identifier::text,
  greatest(c.timeline_id, r.min_recovery_end_timeline, (select received_tli from pg_stat_wal_receiver))::text
  from pg_control_system() s, pg_control_checkpoint() c, pg_control_recovery() r`
 
-// identify asks a server which one it is. Where it refuses to say, the Server is nil.
-func identify(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
+// Identify asks a server which one it is. Where it refuses to say, the Server is nil.
+func Identify(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	row, err := ask(ctx, conn, identitySQL, 5)
 	if err != nil || row == nil {
 		return nil, err

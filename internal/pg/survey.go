@@ -134,7 +134,7 @@ func look(ctx context.Context, t target, application, slot string) found {
 		defer cancel()
 		_ = conn.Close(closing)
 	}()
-	s, err := identify(ctx, conn)
+	s, err := Identify(ctx, conn)
 	if err == nil && s == nil {
 		s = &Server{}
 	}

@@ -52,6 +52,13 @@ func InDoubt(c *checkpoint.Checkpoint) error {
 	return &elsewhereError{c.InDoubt, true}
 }
 
+// StreamsFrom says why nothing is published from a database while its relay streams from that other server.
+func StreamsFrom(server string) error { return &elsewhereError{streamsFrom(server), true} }
+
+func streamsFrom(server string) string {
+	return "another relay of this database streams from " + server + ": one of the two databases is a copy, or was replaced by the other"
+}
+
 // transactionalID is the same for all relays of one slot. A copy that is an installation
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
@@ -92,7 +99,7 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, stored *checkpoin
 	if c.elsewhereSince.IsZero() {
 		c.elsewhereSince = c.now()
 	}
-	err := &elsewhereError{"another relay of this database streams from " + server + ": one of the two databases is a copy, or was replaced by the other", false}
+	err := &elsewhereError{streamsFrom(server), false}
 	if serving && !promoted || c.now().Sub(c.elsewhereSince) > patience {
 		err.final = true
 		if doubt := c.opt.CopyDetector.Doubt(ctx, err.text); doubt != nil {

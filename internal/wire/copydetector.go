@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"crypto/rand"
 	"path"
 	"regexp"
 	"slices"
@@ -11,7 +12,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -53,16 +58,12 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	if ctx.Err() == nil {
 		h.tell(ctx, id, err)
 	}
-	if i := slices.IndexFunc(members, func(name string) bool { return isElsewhere(name, here) }); i >= 0 {
-		serves, err := h.kafka.CallMembers(ctx, id, "_"+path.Base(h.name))
-		if err != nil {
-			h.opt.Log.Debug("the other relay was not asked", zap.Error(err))
-		}
-		if serving, there := serves[members[i]]; there || err != nil {
-			_, address, _ := strings.Cut(members[i], "_")
-			address, _, _ = strings.Cut(address, beforeSlot)
-			return strings.ReplaceAll(address, "_", ":"), serving && !here.InRecovery
-		}
+	elsewhere, serving, err = askElsewhere(ctx, h.kafka, id, path.Base(h.name), members, here)
+	if err != nil {
+		h.opt.Log.Debug("the other relay was not asked", zap.Error(err))
+	}
+	if elsewhere != "" {
+		return elsewhere, serving
 	}
 	there, leave := context.WithCancel(context.WithoutCancel(ctx))
 	gone := make(chan struct{})
@@ -77,6 +78,40 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 		<-gone
 	}
 	return "", false
+}
+
+// askElsewhere gives the server of a member that streams from another one than here, and still lives; empty: there is none.
+// With an error it is not known whether that member lives.
+func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server) (server string, serving bool, err error) {
+	i := slices.IndexFunc(members, func(name string) bool { return isElsewhere(name, here) })
+	if i < 0 {
+		return "", false, nil
+	}
+	serves, err := kafka.CallMembers(ctx, group, "_"+caller)
+	serving, lives := serves[members[i]]
+	if !lives && err == nil {
+		return "", false, nil
+	}
+	_, address, _ := strings.Cut(members[i], "_")
+	address, _, _ = strings.Cut(address, beforeSlot)
+	return strings.ReplaceAll(address, "_", ":"), serving && !here.InRecovery, err
+}
+
+// RefuseCopy is for a command that publishes without a relay. It is an error while a relay of this database streams from another
+// primary. Where Kafka or the server does not tell, the command goes on, as a relay does (I10).
+func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot string, left *checkpoint.Checkpoint) error {
+	here, _ := pg.Identify(ctx, conn.PgConn())
+	if here == nil || left == nil {
+		return nil
+	}
+	id := group(left.SystemID, left.DatabaseID, left.Installation, slot, here)
+	look, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	members, _ := kafka.GroupMembers(look, id, lookTimeout/10)
+	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here); serving {
+		return relay.StreamsFrom(server)
+	}
+	return nil
 }
 
 // stay makes the relay a member of the group until ctx ends. While rows of a table are published, no session

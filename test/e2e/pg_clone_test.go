@@ -96,6 +96,29 @@ func TestCloneNeverTakesOver(t *testing.T) {
 	o.noRepeats("order", 30)
 }
 
+// TestCommandsOnAClone: no command publishes from a copy to production's topics, or waits there for a relay that cannot start.
+func TestCommandsOnAClone(t *testing.T) {
+	t.Parallel()
+	o, server := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	production := o.start()
+	production.awaitReady()
+	clone := o.copied(server)
+	clone.says(4, "streams from "+server.Addr(), "replay", "--from", "1h", "--wait", "1s")
+	clone.createTopic("rebuilt")
+	clone.says(0, "10 events", "replay", "--from", "1h", "--wait", "1s", "--to-topic", clone.topic("rebuilt"))
+	o.says(0, "10 events", "replay", "--from", "1h", "--plan")
+
+	clone.start().wantExit(4, "streams from "+server.Addr(), "walpost init --copy")
+	clone.dropSlot()
+	clone.says(4, "--copy", "recover", "--wait", "1s")
+	if said := clone.says(3, "--copy", "status"); strings.Index(said, "walpost recover") < strings.Index(said, "--copy") {
+		t.Errorf("the first hint needs a relay:\n%s", said)
+	}
+	production.stop()
+	o.noRepeats("order", 10)
+}
+
 // TestCloneWaitsForKafka: the copy's relay starts while it cannot reach Kafka. When it can,
 // it finds production's relay before it does anything to it.
 func TestCloneWaitsForKafka(t *testing.T) {
