@@ -12,14 +12,15 @@ import (
 // A start doubts for long that a topic is deleted, see doubt. The next start gives that topic only the time of one that
 // was made a moment ago. Its offsets stay in the checkpoint: they tell what it lacks when it comes back.
 
-// deleted are the topics of which the cluster knows none of the partitions that were to be read.
+// deleted are the topics of which the cluster knows none of the partitions that were to be read. A topic that we may not
+// describe counts, too: Kafka does not tell whether it exists, and rights are often deleted with their topic (I9).
 func (t *tail) deleted() []string {
 	topics := make(map[string]bool)
 	for p := range t.broken {
 		topics[p.Topic] = true
 	}
 	for p, why := range t.broken {
-		if !errors.Is(why, kafka.UnknownTopicOrPartition) {
+		if !errors.Is(why, kafka.UnknownTopicOrPartition) && !errors.Is(why, kafka.TopicAuthorizationFailed) {
 			delete(topics, p.Topic)
 		}
 	}
@@ -60,7 +61,7 @@ func (k *Kafka) noteDeleted(topics []string, ends map[Partition]bounds) {
 	}
 	for _, name := range topics {
 		if i, was := slices.BinarySearch(k.deleted, name); !was {
-			k.log.Log(k.limitedLevel("deleted", zap.WarnLevel), "a topic that had records is deleted", zap.String("topic", name))
+			k.log.Log(k.limitedLevel("deleted", zap.WarnLevel), "a topic that had records is deleted, or walpost's principal has no right to it any more", zap.String("topic", name))
 			k.deleted = slices.Insert(slices.Clone(k.deleted), i, name)
 		}
 	}
@@ -75,15 +76,19 @@ func (k *Kafka) notDeleted(name string) {
 
 // missing is Status.Missing. The mutex is held.
 func (k *Kafka) missing() []string {
-	if k.topicHolds == 0 {
-		return k.deleted
-	}
 	names := slices.Clone(k.deleted)
 	for _, t := range k.topics {
-		if t.hold != nil && t.hold.Reason == TopicMissing && len(t.lanes) > 0 { // an invented topic has no lanes
+		if t.unknown && len(t.lanes) > 0 { // an invented topic has no lanes
 			names = append(names, t.name)
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// needed says whether a missing topic has to be made now. An operator may have deleted one on purpose: it is made again
+// only for a record, in memory or in quarantine.
+func (t *topic) needed() bool {
+	return len(t.lanes) == 0 || t.hold != nil || t.waits() ||
+		slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.aside || l.leader < 0 || l.doubt != nil })
 }

@@ -59,3 +59,34 @@ func TestDeletedTopicIsDoubtedOnce(t *testing.T) {
 		t.Errorf("lost: %t, fenced: %t; the next start is told of %q", lost, fenced.Load(), plan.InVain.Topics)
 	}
 }
+
+// TestDeletedTopicIsMadeOnlyForARecord: an operator can retire a topic under a relay that makes missing ones.
+func TestDeletedTopicIsMadeOnlyForARecord(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	r := newRig(t, c, func(o *Options) { o.Topics = TopicPolicy{Create: true, Partitions: 1} }).start(t)
+	r.send(t, "t", ByKey, "k")
+	r.drained(t)
+	must.OK(t, c.DeleteTopic("t"))
+	r.until(t, "the topic missing", func() bool { return len(r.Status().Missing) == 1 })
+	r.send(t, "other", ByKey, "k")
+	r.drained(t)
+	if c.TopicInfo("t") != nil {
+		t.Error("the topic is made again without a record")
+	}
+	r.send(t, "t", ByKey, "k")
+	r.drained(t)
+	r.until(t, "the topic back", func() bool { return len(r.Status().Missing) == 0 })
+}
+
+// TestI9HiddenTopicCountsAsDeleted: Kafka gives the same answer for both.
+func TestI9HiddenTopicCountsAsDeleted(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 3}}))
+	if deleted := r.Status().Deleted; !slices.Equal(deleted, []string{"t"}) {
+		t.Errorf("deleted: %q", deleted)
+	}
+}

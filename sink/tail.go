@@ -96,7 +96,7 @@ func (t *tail) read(ctx context.Context, offsets map[Partition]int64) error {
 		t.k.transport.CloseIdleConnections() // the broker reads nothing on them for a while
 	}
 	for p, why := range t.broken {
-		if errors.Is(why, kafka.TopicAuthorizationFailed) {
+		if _, exists := ends[p]; exists && errors.Is(why, kafka.TopicAuthorizationFailed) {
 			t.k.cannotRead(p.Topic) // a topic that we write, and may not read
 		}
 		t.k.log.Warn("end of a partition not read: its newest events may come twice",

@@ -38,6 +38,7 @@ type topic struct {
 	shrunk            time.Time // when maxBatch was last lowered
 	shrunkFor         time.Duration
 	hold              *Hold
+	unknown           bool               // the cluster says that it does not exist, or does not show it to us
 	uncreatable       bool               // it does not exist, and we could not make it
 	partitionsBack    bool               // a partition takes records again, or for the first time
 	overtaken         map[content]uint64 // records that Kafka may have before older ones of their key, see Stored
@@ -225,8 +226,9 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 			delete(k.topics, t.name)
 		case code != 0:
 			s.incomplete, t.epochs = true, nil // it may be created again
+			t.unknown = code == kafka.UnknownTopicOrPartition || code == kafka.TopicAuthorizationFailed
 			if code == kafka.UnknownTopicOrPartition && k.mayCreate() {
-				if time.Now().After(t.next) {
+				if t.needed() && time.Now().After(t.next) {
 					s.missing = append(s.missing, t.name)
 				}
 				continue
@@ -348,7 +350,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		k.log.Info("topic usable", zap.String("topic", t.name))
 		k.topicHolds--
 	}
-	t.hold, t.tries, t.next, t.uncreatable = nil, 0, time.Time{}, false
+	t.hold, t.tries, t.next, t.unknown, t.uncreatable = nil, 0, time.Time{}, false, false
 	leaders := make([]int32, len(partitions))
 	for i := range leaders {
 		leaders[i] = -1

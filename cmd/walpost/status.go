@@ -272,7 +272,7 @@ func olderProblem(than, hint string) *problem {
 func deletedProblems(topics []string) (list problems) {
 	const shown = 5
 	for _, topic := range topics[:min(len(topics), shown)] {
-		list = append(list, &problem{text: "topic " + topic + " had records and is deleted: Kafka lacks its events", hint: retention.DeletedTopicHint(topic, "")})
+		list = append(list, &problem{text: "topic " + topic + " had records and is deleted, or walpost's principal has no right to it any more: Kafka may lack its events", hint: retention.DeletedTopicHint(topic, "")})
 	}
 	if more := len(topics) - shown; more > 0 {
 		list = append(list, &problem{text: "the same holds for " + plural(more, "more topic"), hint: "missing_topics in the relay's /status.json names all"})
@@ -403,6 +403,9 @@ func (s *statusView) problems() problems {
 		hint := `start "walpost run"; if it runs, its log says why it does not stream`
 		if s.live != nil {
 			hint = "the instance that answers says why it does not stream, here or in its log"
+		}
+		if refills {
+			hint = "nothing while a relay fills the gap: it takes the slot after that; else " + hint
 		}
 		list = append(list, &problem{"slot \"" + s.info.Name + "\" is not active: nothing is relayed, and the WAL it holds grows", hint, true})
 	}

@@ -82,7 +82,7 @@ func definitions() []definition {
 		{name: "quarantine_oldest_timestamp_seconds", kind: gauge, help: "When the oldest event in quarantine was refused."},
 		{name: "held_partitions", kind: gauge, help: "Partitions and topics that do not move."},
 		{name: "poison", kind: gauge, help: "1 while an event that cannot be published stops progress."},
-		{name: "deleted_topics", kind: gauge, help: "Topics that relays of this slot have written, and that Kafka does not have any more. Alert above 0."},
+		{name: "deleted_topics", kind: gauge, help: "Topics that relays of this slot have written, and that Kafka does not have, or show, any more. Alert above 0."},
 		{name: "gaps", kind: gauge, help: "Open gaps: ranges of the WAL from which events may be missing in Kafka. Alert above 0."},
 		{name: "maintenance", kind: gauge, help: "1 while an operator has announced work, so that delays are no surprise."},
 		{name: "maintenance_end_timestamp_seconds", kind: gauge, help: "When that work ends, as it was announced; 0 while none is. It tells also while the relays are stopped."},

@@ -67,6 +67,7 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 // DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.
 func DeletedTopicHint(topic, flags string) string {
 	return fmt.Sprintf(`create the topic again; within a minute "walpost status%s" shows a gap, and "walpost recover%[1]s" publishes its events from the table. `+
+		`If its rights are gone, grant WRITE and READ on it to walpost's principal. `+
 		`If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, flags, shell.Quote(topic))
 }
 

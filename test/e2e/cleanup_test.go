@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 )
 
 // insertOld is insertMany for rows that were written two days ago.
@@ -246,6 +249,44 @@ func TestI9QuietTopicDeleted(t *testing.T) {
 		t.Errorf("%d records, want 10", len(records))
 	}
 	o.must("status")
+	r.stop()
+}
+
+// TestI9TopicDeletedWithItsRights: Kafka does not tell a principal without rights whether a topic exists. So the rows
+// stay, until the rights are back or an operator gives the topic up.
+func TestI9TopicDeletedWithItsRights(t *testing.T) {
+	t.Parallel()
+	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	for _, name := range []string{"order", "cart"} {
+		o.createTopic(name)
+		o.insertOld(name, 1, 10, 3)
+	}
+	r := o.start("--poll-interval", "1s")
+	o.createTopic("tick")
+	o.awaitDeletable(20)
+	r.stop()
+	testkit.DeleteTopic(t, o.brokers, o.topic("cart"))
+	allow(t, cluster, "User:"+kafkaserver.User, o.topic("tick"), kafka.ACLOperationTypeAll)
+	limited := *o
+	limited.brokers = cluster.SASLAddr()
+	r = limited.start(scramLogin(t)...)
+	names := func(topics int) func() bool {
+		return func() bool {
+			_, stderr, _ := o.run("status")
+			return strings.Count(stderr, "had records and is deleted") == topics
+		}
+	}
+	testkit.Await(t, "status names both topics", names(2))
+	before := o.rows()
+	if o.says(3, "grant", "cleanup", "--retention-published", "24h"); o.rows() != before {
+		t.Fatalf("%d of %d rows are left", o.rows(), before)
+	}
+	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
+	allow(t, cluster, "User:"+kafkaserver.User, o.topic("order"), kafka.ACLOperationTypeAll)
+	testkit.Await(t, "status names none", names(0))
+	o.says(0, "20 rows", "cleanup", "--retention-published", "24h")
+	r.await("the tail", func(s admin.Status) bool { return s.Protection.Tail == nil })
 	r.stop()
 }
 
