@@ -155,6 +155,7 @@ func (s *Store) readReleasing(ctx context.Context, conn *pgx.Conn, ids []int64) 
 // library would have it in memory several times. They have positions that no row has.
 const (
 	valuePiece  = 1 << 20
+	wholeValue  = 2 << 20 // goes at once. The server writes pieces twice, and most refused events are just above Kafka's 1 MB
 	givenValue  = `value, is_row, headers::jsonb`
 	joinedValue = `coalesce(g.value, (select string_agg(data, '' order by number) from walpost.quarantine_part where slot = $1 and commit_lsn = '0/0' and ordinal = -g.n))`
 	givenPieces = joinedValue + ` as value, is_row, headers::jsonb`
@@ -170,7 +171,7 @@ select count(*) from mine`
 func (s *Store) keepValues(ctx context.Context, conn *pgx.Conn, list []Quarantined) (pieces bool, err error) {
 	for i := range list {
 		q := &list[i]
-		if len(q.Value) <= valuePiece {
+		if len(q.Value) <= wholeValue {
 			continue
 		}
 		if !pieces {

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/retry"
 )
 
-// keepAtOnce and keepBytes bound what one call of Keep gets. It gets one record at least. Memory is free again only after a call.
+// keepAtOnce and keepBytes bound what one call of Keep gets. Its last record may exceed the bytes. Memory is free again only after a call.
 // With calls of 4 MB, a burst of large refused events made all others wait twice as long.
 const (
 	keepAtOnce = 500
@@ -81,10 +81,8 @@ func (q *quarantine) next() []unkept {
 		})
 	}
 	n, bytes := 0, int64(0)
-	for n < min(len(q.list), keepAtOnce) && released(q.list[n]) == among {
-		if bytes += q.list[n].unpackedCost; n > 0 && bytes > keepBytes {
-			break
-		}
+	for n < min(len(q.list), keepAtOnce) && bytes < keepBytes && released(q.list[n]) == among {
+		bytes += q.list[n].unpackedCost
 		n++
 	}
 	return q.list[:n:n]
