@@ -162,8 +162,8 @@ func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	return result, r.dropSlots(ctx, name)
 }
 
-// verify compares so many rows with their records.
-func (r *rig) verify(ctx context.Context, rows int) (*Verified, error) {
+// verify compares so many rows with their records, and gives the medians of the rounds.
+func (r *rig) verify(ctx context.Context, rows, rounds int) (*Verified, error) {
 	const name = "bench_verify"
 	if err := r.begin(ctx, name); err != nil {
 		return nil, err
@@ -182,19 +182,22 @@ func (r *rig) verify(ctx context.Context, rows int) (*Verified, error) {
 	if err := w.stop(ctx); err != nil {
 		return nil, err
 	}
-	start := time.Now()
-	e, err := r.product(ctx, name, "verify", "--settle", "0s", "-o", "json")
-	if err != nil {
-		return nil, err
+	var seconds, rates, peaks []float64
+	for range rounds {
+		start := time.Now()
+		e, err := r.product(ctx, name, "verify", "--settle", "0s", "-o", "json")
+		if err != nil {
+			return nil, err
+		}
+		took, rate := time.Since(start).Seconds(), float64(rows)/e.cpu.Seconds()
+		var said struct{ Events int }
+		if err := json.Unmarshal(e.out.Bytes(), &said); err != nil || said.Events != rows {
+			return nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
+		}
+		r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, took, rate, e.peak/1e6)
+		seconds, rates, peaks = append(seconds, took), append(rates, rate), append(peaks, e.peak/1e6)
 	}
-	seconds := time.Since(start).Seconds()
-	var said struct{ Events int }
-	if err := json.Unmarshal(e.out.Bytes(), &said); err != nil || said.Events != rows {
-		return nil, fmt.Errorf("%d events are proven, want %d: %w", said.Events, rows, err)
-	}
-	v := &Verified{Events: rows, Seconds: seconds, Rate: float64(rows) / e.cpu.Seconds(), RSSMB: e.peak / 1e6}
-	r.say("verify: %d events in %.1f s, %.0f in a second of one core, %.0f MB", rows, seconds, v.Rate, v.RSSMB)
-	return v, r.dropSlots(ctx, name)
+	return &Verified{Events: rows, Seconds: stat(seconds).Median, Rate: stat(rates).Median, RSSMB: stat(peaks).Max}, r.dropSlots(ctx, name)
 }
 
 func (c *Cleanup) print(w io.Writer) error {

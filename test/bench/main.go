@@ -295,7 +295,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		}
 	}
 	if want(phaseVerify) {
-		if report.Verified, err = r.verify(ctx, opt.events); err != nil {
+		if report.Verified, err = r.verify(ctx, opt.events, max(opt.runs, 1)); err != nil {
 			return nil, fmt.Errorf("verify: %w", err)
 		}
 	}
