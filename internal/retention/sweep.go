@@ -23,14 +23,14 @@ type step struct{ blocks, rows int64 }
 var (
 	// smallStep is short, so that an insert on the same processor does not wait long. Its blocks seldom have more rows
 	// than it deletes: else the next transaction looks at them again.
-	smallStep = step{blocks: 16, rows: 1000}
+	smallStep = step{blocks: 16, rows: 500}
 	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
 	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
 	checkedStep = step{blocks: idleBlocks, rows: 5000}
 )
 
 const (
-	// idleBlocks are looked at after a transaction that has deleted nothing. Most of a large table is too young.
+	// idleBlocks bounds a step. It doubles after each transaction that has deleted nothing: most of a large table is too young.
 	idleBlocks = 128
 	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
 	lockTimeout = 200 * time.Millisecond
@@ -439,8 +439,8 @@ func (w *walk) leaf(ctx context.Context, l *leaf) error {
 				w.Show(w.result.Table, min(block, l.Blocks), l.Blocks)
 			}
 		}
-		if blocks = w.step.blocks; w.Plan || w.result.Deleted.Rows == before {
-			blocks = idleBlocks
+		if blocks = min(2*blocks, idleBlocks); !w.Plan && w.result.Deleted.Rows > before {
+			blocks = w.step.blocks
 		}
 		// The application comes first.
 		if !w.Plan {
