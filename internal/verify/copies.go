@@ -68,8 +68,8 @@ func (r *comparison) takeClaimed(records []entry, taken []bool, rowInside bool) 
 }
 
 // compareCopies is for a row that has a right record. It looks for others that say what no row with their id says.
-// Only the right copy of a known replay mends one, and only if it comes later.
-func (r *comparison) compareCopies(row *entry, rows, records []entry) {
+// Only the right copy of a known replay mends one, and only if it comes later. It gives the places of the mended ones in records.
+func (r *comparison) compareCopies(row *entry, rows, records []entry) (mended []int) {
 	doubted := false
 	for i := range records {
 		rec := &records[i]
@@ -77,7 +77,7 @@ func (r *comparison) compareCopies(row *entry, rows, records []entry) {
 		switch {
 		case how == 0:
 		case slices.ContainsFunc(records, func(e entry) bool { return e.replayed() && e.topic == row.topic && row.says(e) && e.after(rec) }):
-			if row.flags&inside != 0 {
+			if mended = append(mended, i); row.flags&inside != 0 {
 				r.report.Mended++
 			}
 		case rec.flags&replay == 0:
@@ -91,6 +91,7 @@ func (r *comparison) compareCopies(row *entry, rows, records []entry) {
 			doubted = true
 		}
 	}
+	return mended
 }
 
 // differs gives the flag for a record that has the id of the row, and belongs to none of the rows; else 0.

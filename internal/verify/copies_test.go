@@ -126,6 +126,8 @@ func TestForgedRecords(t *testing.T) {
 		"lost by the database":  {records: records{lost, own, filled}},
 		"payload, gap, replay":  {records: records{value, filled, of("saved", own)}, mended: 1},
 		"payload, replay":       {records: records{value, of("logged", own)}, mended: 1},
+		"right, wrong, replay":  {records: records{own, value, key, of("logged", own)}, mended: 2},
+		"twice, wrong, replay":  {records: records{own, own, value, of("logged", own)}, want: counts{verify.Doubled: 1}, mended: 1},
 		"payload, trusted":      {records: records{value, of("restored", own)}, mended: 1},
 		"replay, payload":       {records: records{of("saved", own), value}, want: counts{verify.Changed: 1}},
 		"invented":              {records: records{own, of("x", own)}, want: counts{verify.UnknownReplay: 1}},

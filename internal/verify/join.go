@@ -180,7 +180,11 @@ func (r *comparison) event(rows, records []entry) error {
 			return err
 		}
 		if right(rec) {
-			r.compareCopies(row, rows, records)
+			for _, i := range r.compareCopies(row, rows, records) {
+				if original(rec) && original(&records[i]) && len(rows) == 1 {
+					taken[i] = true // it is counted as mended, and is no repeat of the right one
+				}
+			}
 		}
 	}
 	for _, row := range alone {
