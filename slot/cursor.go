@@ -36,7 +36,7 @@ type Selection struct {
 
 // Cursor reads rows in their order, as slowly as its caller likes. The server keeps a list
 // of where they are, and no snapshot: it may clean its tables up meanwhile. Rows that are
-// deleted before their turn are left out.
+// deleted, updated or moved before their turn are left out.
 //
 // It has its connection for itself, and belongs to one goroutine.
 type Cursor struct {

@@ -27,23 +27,26 @@ const (
 	UnprintedSize = 1 << 30
 )
 
-// ref is where a row is.
-type ref struct{ table, place, xid string }
+// ref is where a row is. VACUUM FULL and its like write another file, in which another row of the same transaction may have that place.
+type ref struct{ table, file, place, xid string }
 
-func (r *ref) String() string { return r.table + " " + r.place + " " + r.xid }
+func (r *ref) String() string { return r.table + " " + r.file + " " + r.place + " " + r.xid }
 
-const refColumns = "tableoid, ctid, xmin"
+const (
+	refFile    = "coalesce(pg_relation_filenode(tableoid), 0)"
+	refColumns = "tableoid, " + refFile + ", ctid, xmin"
+)
 
 // fetchRefs gives the next n places that a cursor has.
 func fetchRefs(ctx context.Context, conn *pgx.Conn, def *Definition, cursor string, n int, refs []ref) ([]ref, error) {
 	reader := conn.PgConn().ExecParams(ctx, fmt.Sprintf("fetch forward %d from %s", n, cursor), nil, nil, nil, nil)
 	for reader.NextRow() {
 		v := reader.Values()
-		if err := pg.Columns(3, v); err != nil {
+		if err := pg.Columns(4, v); err != nil {
 			_ = conn.Close(context.WithoutCancel(ctx)) // the rest would have to be read
 			return nil, err
 		}
-		refs = append(refs, ref{string(v[0]), string(v[1]), string(v[2])})
+		refs = append(refs, ref{string(v[0]), string(v[1]), string(v[2]), string(v[3])})
 	}
 	if _, err := reader.Close(); err != nil {
 		return nil, describe("read "+def.String(), err)
@@ -145,21 +148,23 @@ func (p *rowReader) result(failed, err error) error {
 // batch gives the number of the last row that was handed over, what each said, and what the
 // server said.
 func (p *rowReader) batch(ctx context.Context, refs []ref, each func([][]byte, *Long) error) (passed int, failed, err error) {
-	var tables, at, xids strings.Builder
+	var tables, files, at, xids strings.Builder
 	for i, r := range refs {
 		if i > 0 {
 			tables.WriteByte(',')
+			files.WriteByte(',')
 			at.WriteByte(',')
 			xids.WriteByte(',')
 		}
 		tables.WriteString(r.table)
+		files.WriteString(r.file)
 		at.WriteString(`"` + r.place + `"`)
 		xids.WriteString(r.xid)
 	}
 	statement := "select " + strings.Join(p.columns, ", ") + ", u.walpost_n" + p.limit() +
-		" from unnest('{" + tables.String() + "}'::oid[], '{" + at.String() + "}'::tid[], '{" + xids.String() + "}'::xid[])" +
-		" with ordinality u (walpost_o, walpost_c, walpost_x, walpost_n)" +
-		", " + p.def.from() + " t where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x order by u.walpost_n"
+		" from unnest('{" + tables.String() + "}'::oid[], '{" + files.String() + "}'::oid[], '{" + at.String() + "}'::tid[], '{" + xids.String() + "}'::xid[])" +
+		" with ordinality u (walpost_o, walpost_f, walpost_c, walpost_x, walpost_n)" +
+		", " + p.def.from() + " t where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x and " + refFile + " = u.walpost_f order by u.walpost_n"
 	err = p.query(ctx, statement, len(p.columns)+1, func(row [][]byte) {
 		if failed == nil {
 			_, _ = fmt.Sscan(string(row[len(p.columns)]), &passed)
@@ -191,8 +196,8 @@ func (p *rowReader) shortened(ctx context.Context, r *ref, each func([][]byte, *
 	for i, c := range p.columns {
 		there := false
 		size := "octet_length(convert_to((" + c + ")::text, pg_client_encoding()))"
-		err := p.query(ctx, fmt.Sprintf("select %s, case when %s <= %d then %s end from %s t where t.ctid = '%s' and t.tableoid = %s and t.xmin = '%s'",
-			size, size, longValue, c, p.def.from(), r.place, r.table, r.xid), 2, func(v [][]byte) {
+		err := p.query(ctx, fmt.Sprintf("select %s, case when %s <= %d then %s end from %s t where t.ctid = '%s' and t.tableoid = %s and t.xmin = '%s' and %s = %s",
+			size, size, longValue, c, p.def.from(), r.place, r.table, r.xid, refFile, r.file), 2, func(v [][]byte) {
 			var n int64
 			if there = true; v[0] != nil {
 				_, _ = fmt.Sscan(string(v[0]), &n)

@@ -71,8 +71,12 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 	if r.before != nil {
 		found += r.before.Events
 	}
-	if named := len(slices.Compact(slices.Sorted(slices.Values(sel.Events)))); named > 0 && found >= int64(named) {
+	named := int64(len(slices.Compact(slices.Sorted(slices.Values(sel.Events)))))
+	if named > 0 && found >= named {
 		return nil // each event that is named has its row
+	}
+	if found > 0 && found < named {
+		r.app.warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
 	}
 	tables := make([]string, len(r.source.Tables))
 	for i, def := range r.source.Tables {
@@ -305,7 +309,7 @@ func (r *replaying) steps() []string {
 	}
 	steps := append([]string{first}, p.orders...)
 	if p.lost {
-		steps = append(steps, "begin with the table again: the row at which the run had stopped was deleted")
+		steps = append(steps, "begin with the table again: the row at which the run had stopped was deleted, or moved")
 	}
 	if p.Cleaned != nil {
 		steps = append(steps, "leave out events that have no row any more: "+p.Cleaned.String())

@@ -73,6 +73,13 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if e, ok := errors.AsType[*cli.Exit](err); ok && e.Code == cli.Decision {
 		return "", e // a relay has started: to resume would not help
 	}
+	if err == nil && state.Events < of {
+		return "", &cli.Exit{
+			Code:     cli.Findings,
+			Err:      fmt.Errorf("only %d of %d events are published again: the rows of the others were deleted, updated or moved meanwhile, as by VACUUM FULL", state.Events, of),
+			HintText: "select the same events again, without --resume; those that are published come once more",
+		}
+	}
 	if err == nil {
 		outcome := fmt.Sprintf("%d events are published again; their header walpost-replay is %s", state.Events, name)
 		if n := r.plan.Newer; n != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -349,4 +350,31 @@ func TestI2RelayStartsDuringAReplay(t *testing.T) {
 	if out := there.must("replay", "--from", "1h", "--overwrite"); !strings.Contains(out, "63 events are published again") {
 		t.Error(out)
 	}
+}
+
+// TestReplayWhileRowsMove: after VACUUM FULL other rows of the same transaction have the places of the selected ones. The replay
+// publishes none of those, and says that it is not complete.
+func TestReplayWhileRowsMove(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.createTopic("order")
+	o.createTopic("again")
+	r := o.start()
+	o.insertMany("order", 1, 601, 2)
+	o.awaitConfirmed()
+	key := query[string](o, `delete from outbox_events where seq = 1 returning aggregate_id`)
+	command := []string{"replay", "--aggregate", "order/" + key, "--to-topic", o.topic("again")}
+	p := o.startArgs(io.Discard, slices.Concat(command, o.flags(), []string{"--rate", "5"})...)
+	o.awaitCount("again", 1)
+	o.exec(`vacuum full outbox_events`)
+	if code := p.wait(); code != 3 || !strings.Contains(p.logText(), "of 300 events are published again") {
+		t.Errorf("exit %d:\n%s", code, p.logText())
+	}
+	o.says(0, "300 events are published again", command...)
+	for _, record := range o.read("again") {
+		if string(record.Key) != key {
+			t.Fatalf("an event of aggregate %s is published", record.Key)
+		}
+	}
+	r.stop()
 }
