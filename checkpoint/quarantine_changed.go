@@ -9,15 +9,17 @@ import (
 // changed says of an event that an operator has changed it: the outbox has another one. So the quarantine
 // keeps it as it was published, as long as the outbox has the row; formKept says that it does.
 const (
-	changed     = `resolved_by is not null and not is_row`
-	formKept    = `state = 'published' and ` + changed + ` and headers <> '[]'`
+	changed  = `resolved_by is not null and not is_row`
+	formKept = `state = 'published' and ` + changed + ` and headers <> '[]'`
+	// otherForm is an event with a decision whose payload is not that of its row, or may not be.
+	otherForm   = `(` + formKept + ` or state = 'discarded' and (is_row or headers @> '[{"name": "walpost-replaced"}]'))`
 	withoutForm = `value_bytes = null, value_sha256 = null, value = case when ` + changed + ` then value end, headers = case when ` + changed + ` and value_sha256 is null then headers else '[]' end`
 )
 
-// Changed gives an event as an operator has published it, by its ID; nil: that is not kept any more.
+// Changed gives an event as an operator has published it, or has discarded it in another form than a record of its row, by its ID; nil: that is not kept any more.
 func (s *Store) Changed(ctx context.Context, id int64) (was *Quarantined, err error) {
 	err = s.do(ctx, "read what was published from quarantine", func(conn *pgx.Conn) error {
-		was, err = first(s.quarantined(ctx, conn, `id = $2 and `+formKept, id))
+		was, err = first(s.quarantined(ctx, conn, `id = $2 and `+otherForm, id))
 		return err
 	})
 	return was, err

@@ -47,6 +47,9 @@ type InQuarantine struct {
 	// Discarded are the IDs, for PayloadSum, of the discarded ones that were records. The configuration may
 	// give them other topics, keys or headers since.
 	Discarded map[EventName]int64
+	// Named are the IDs, for Changed, of the other decided ones, by NameOf their table and event id. With another
+	// configuration their rows have other digests.
+	Named map[KeyName]int64
 	// Open are the others that are to be published still, oldest first. A database that was
 	// restored may not know that they were.
 	Open []Unpublished
@@ -85,7 +88,8 @@ const groupsSQL = `select distinct topic, case when state <> 'topic' then key en
 const knownSQL = `select commit_lsn::text, ordinal from walpost.quarantine where slot = $1 and commit_lsn >= $2::pg_lsn and commit_lsn <> '0/0'`
 
 // decidedSQL leaves out what was taken back as a row: the configuration makes its event by now.
-const decidedSQL = `select digest, case when ` + formKept + ` then id else 0 end from walpost.quarantine
+const decidedSQL = `select digest, case when ` + formKept + ` then id else 0 end,
+       source_table, event_id, case when ` + otherForm + ` then id else 0 end from walpost.quarantine
  where slot = $1 and resolved_by is not null and event_id <> '' and not (` + openStates + `) and not (state = 'published' and is_row) order by id`
 
 // discardedSQL reads no payloads: they stay for ever, and would take longer at each start.
@@ -136,11 +140,14 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		if rows, err = conn.Query(ctx, decidedSQL, s.slot); err != nil {
 			return err
 		}
-		q.Decided = make(map[[16]byte]int64)
+		q.Decided, q.Named = make(map[[16]byte]int64), make(map[KeyName]int64)
 		var digest [16]byte
-		var id int64
-		if _, err = pgx.ForEachRow(rows, []any{&digest, &id}, func() error {
-			q.Decided[digest] = id
+		var name EventName
+		var id, named int64
+		if _, err = pgx.ForEachRow(rows, []any{&digest, &id, &name.Table, &name.ID, &named}, func() error {
+			if q.Decided[digest] = id; named > 0 {
+				q.Named[NameOf(name.Table, []byte(name.ID))] = named
+			}
 			return nil
 		}); err != nil {
 			return err
@@ -149,7 +156,6 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 			return err
 		}
 		q.Discarded = make(map[EventName]int64)
-		var name EventName
 		if _, err = pgx.ForEachRow(rows, []any{&name.Table, &name.ID, &id}, func() error {
 			q.Discarded[name] = id
 			return nil

@@ -1,9 +1,7 @@
 package relay
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math"
@@ -112,6 +110,7 @@ type quarantine struct {
 	handled    map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
 	rows       map[[16]byte]int64               // rows that an operator has decided on; the pump's
 	discarded  map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
+	named      map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine; the pump's
 	counted    bool                             // prepare has read the summary, and looked for orphans; the pump's
 	replayed   atomic.Bool                      // nothing comes any more that is older than what is in quarantine
 	replayedTo atomic.Uint64                    // where the WAL ended when the session began; set with replayed
@@ -159,7 +158,7 @@ const gatherTime = 200 * time.Millisecond
 // prepare reads what is in quarantine before anything is read from the stream. It fills in what the sink needs of it.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
-	q.handled, q.rows, q.discarded = nil, nil, nil
+	q.handled, q.rows, q.discarded, q.named = nil, nil, nil, nil
 	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
 		q.exists.Store(false)
 		return nil, nil
@@ -192,7 +191,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	if err != nil {
 		return nil, err
 	}
-	q.handled, q.rows, q.discarded = in.Known, in.Decided, in.Discarded
+	q.handled, q.rows, q.discarded, q.named = in.Known, in.Decided, in.Discarded, in.Named
 	q.replayed.Store(false)
 	q.mu.Lock()
 	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
@@ -397,66 +396,6 @@ func (q *quarantine) hasHandled(commit pglogrepl.LSN, ordinal uint32) bool {
 	}
 	_, there := q.handled[checkpoint.Position{Commit: commit, Ordinal: ordinal}]
 	return there
-}
-
-// decided looks whether an operator has decided on the event that a row of the table makes. r becomes
-// what was published in its place; publish is false where nothing was. That may have been refused once
-// more, and been replaced again.
-func (q *quarantine) decided(ctx context.Context, r *sink.Record, row bool) (publish, replaced bool, err error) {
-	if !row {
-		if discarded, err := q.wasDiscarded(ctx, r); err != nil || discarded {
-			return false, false, err
-		}
-	}
-	for len(q.rows) > 0 {
-		id, there := q.rows[digest(r, row)]
-		if !there {
-			break
-		}
-		var was *checkpoint.Quarantined
-		if id > 0 {
-			if err := q.within(ctx, func(ctx context.Context) (err error) {
-				was, err = q.opt.Quarantine.Store.Changed(ctx, id)
-				return err
-			}); err != nil {
-				return false, false, err
-			}
-		}
-		if was == nil {
-			return false, false, nil
-		}
-		tag, at := r.Tag, r.Time
-		*r = *q.recordOf(was)
-		if r.Tag = tag; !r.Dated { // Kafka may delete old ones at once
-			r.Time = at
-		}
-		row, replaced = false, true
-	}
-	return true, replaced, nil
-}
-
-// wasDiscarded knows an event by its table, id and payload, also where the configuration makes another record of it
-// now. With another payload it is another event: the application may have written it again, corrected.
-func (q *quarantine) wasDiscarded(ctx context.Context, r *sink.Record) (bool, error) {
-	if len(q.discarded) == 0 {
-		return false, nil
-	}
-	var name checkpoint.EventName
-	if tables := q.opt.Translator.Tables(); int(r.Tag.Source) < len(tables) {
-		name.Table = tables[r.Tag.Source]
-	}
-	name.ID = route.EventID(q.opt.Translator, r.Headers)
-	id, there := q.discarded[name]
-	if !there {
-		return false, nil
-	}
-	var payload []byte
-	err := q.within(ctx, func(ctx context.Context) (err error) {
-		payload, err = q.opt.Quarantine.Store.PayloadSum(ctx, id)
-		return err
-	})
-	sum := sha256.Sum256(r.Value)
-	return bytes.Equal(payload, sum[:]), err
 }
 
 // allowed says why nothing may be sent to a topic that the store names; nil: it may.

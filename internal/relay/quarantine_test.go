@@ -409,7 +409,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 		}
 		row := &sink.Record{Topic: "t", Value: []byte("x"), Time: committed.Add(time.Hour)}
 		q.rows = map[[16]byte]int64{digest(row, false): 1}
-		if _, replaced, err := q.decided(t.Context(), row, false); err != nil || !replaced || row.Dated == undated {
+		if _, replaced, err := q.decided(t.Context(), nil, row, false); err != nil || !replaced || row.Dated == undated {
 			t.Errorf("from the table with dated=%t where undated=%t: %v", row.Dated, undated, err)
 		}
 	}

@@ -84,9 +84,11 @@ func sizeOf(c *decoder.Change) (size int64) {
 // isLarge says that a change was read as a whole, and would take too much memory as JSON.
 func isLarge(c *decoder.Change) bool { return c.Long == 0 && sizeOf(c) > partSize }
 
+// longValue is the size above which a value of a large row is left out.
+const longValue = 64 << 10
+
 // shortRowOf is rowOf without the long values, as if the change had been too large to be read.
 func shortRowOf(c *decoder.Change) ([]byte, bool) {
-	const longValue = 64 << 10
 	short, sum := *c, sha256.New()
 	short.Long = sizeOf(c)
 	if c.Kind == decoder.KindMessage {
