@@ -36,6 +36,7 @@ type options struct {
 	judgeEvery int
 	pairs      float64
 	writers    int
+	largeEvery time.Duration
 	patience   time.Duration
 	out        io.Writer // for what is said
 }
@@ -65,6 +66,7 @@ func parse(args []string) (options, error) {
 	flags.IntVar(&o.judgeEvery, "judge-every", 20, "judge after so many `rounds`")
 	flags.Float64Var(&o.pairs, "pairs", 0.35, "`share` of the rounds that have two faults")
 	flags.IntVar(&o.writers, "writers", 5, "`number` of concurrent writers")
+	flags.DurationVar(&o.largeEvery, "large-every", 30*time.Second, "least `time` between two large transactions")
 	flags.DurationVar(&o.patience, "patience", 3*time.Minute, "how long the relay may take to catch up after a fault")
 	if err := flags.Parse(args); err != nil {
 		return o, err

@@ -162,7 +162,7 @@ func (w *writer) operation() func(context.Context) (int, error) {
 		return w.disconnect
 	}
 	now := time.Now().UnixMilli()
-	if next := w.writers.large.Load(); now < next || !w.writers.large.CompareAndSwap(next, now+30_000) {
+	if next := w.writers.large.Load(); now < next || !w.writers.large.CompareAndSwap(next, now+w.writers.bench.opt.largeEvery.Milliseconds()) {
 		return w.multi
 	}
 	return w.largeOne
