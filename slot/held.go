@@ -58,7 +58,8 @@ func (s *Stream) HeldBack() error {
 func heldError(text string) *Error {
 	return &Error{
 		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
-		Text:     "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
-		HintText: "start that standby; or, unless it was promoted, take its slot out of synchronized_standby_slots, and reload the server",
+		Text: "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
+		HintText: "start that standby; or, unless it is a newer primary than this server, take its slot out of synchronized_standby_slots, and reload the server. " +
+			"A promoted server may still name its own old slot there: take that out",
 	}
 }

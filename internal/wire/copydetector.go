@@ -49,7 +49,7 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	if h.kafka == nil || here == nil || here.Started == "" || h.leave != nil {
 		return "", false
 	}
-	id := group(systemID, databaseID, installation, h.opt.Config.Postgres.Slot, here)
+	id := group(systemID, databaseID, installation, h.opt.Config.Postgres.Slot)
 	wait := lookTimeout
 	if _, waited := h.Off(); waited || inVain {
 		wait /= 10
@@ -58,7 +58,7 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	if ctx.Err() == nil {
 		h.tell(ctx, id, err)
 	}
-	elsewhere, serving, err = askElsewhere(ctx, h.kafka, id, path.Base(h.name), members, here)
+	elsewhere, serving, err = askElsewhere(ctx, h.kafka, id, path.Base(h.name), members, here, h.opt.Config.Postgres.Slot)
 	if err != nil {
 		h.opt.Log.Debug("the other relay was not asked", zap.Error(err))
 	}
@@ -70,7 +70,7 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	go func() {
 		defer close(gone)
 		for here != nil {
-			here = h.stay(there, group(systemID, databaseID, installation, h.opt.Config.Postgres.Slot, here), here)
+			here = h.stay(there, id, here)
 		}
 	}()
 	h.leave = func() {
@@ -82,8 +82,8 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 
 // askElsewhere gives the server of a member that streams from another one than here, and still lives; empty: there is none.
 // With an error it is not known whether that member lives.
-func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server) (server string, serving bool, err error) {
-	i := slices.IndexFunc(members, func(name string) bool { return isElsewhere(name, here) })
+func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
+	i := slices.IndexFunc(members, func(name string) bool { return isElsewhere(name, here, slot) })
 	if i < 0 {
 		return "", false, nil
 	}
@@ -104,11 +104,11 @@ func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot str
 	if here == nil || left == nil {
 		return nil
 	}
-	id := group(left.SystemID, left.DatabaseID, left.Installation, slot, here)
+	id := group(left.SystemID, left.DatabaseID, left.Installation, slot)
 	look, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	members, _ := kafka.GroupMembers(look, id, lookTimeout/10)
-	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here); serving {
+	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here, ""); serving { // no slot: a relay on a standby may be ours
 		return relay.StreamsFrom(server)
 	}
 	return nil
@@ -137,7 +137,7 @@ func (h *copyDetector) stay(ctx context.Context, id string, here *pg.Server) (no
 			}
 		}
 	}()
-	h.kafka.StayInGroup(ctx, id, here.Started+beforeDatabase+here.Database+"_"+unnameable.ReplaceAllString(here.Address, "_")+beforeSlot+h.opt.Config.Postgres.Slot,
+	h.kafka.StayInGroup(ctx, id, memberName(here, h.opt.Config.Postgres.Slot),
 		func(ctx context.Context) bool {
 			serves := h.hosts.Serves(ctx, here)
 			if !serves {
@@ -155,11 +155,21 @@ const beforeDatabase = "-"
 // beforeSlot is in no address. Without the slot, two relays of one server would have one name.
 const beforeSlot = ".."
 
-// group is the same for all slots of a database on its primary. On standbys they may be on
-// several servers, and only a relay of the same slot can be that of a copy.
-func group(systemID, databaseID, installation, slot string, here *pg.Server) string {
+// onStandby ends the name of a member that decodes on a standby.
+const onStandby = "..standby"
+
+func memberName(here *pg.Server, slot string) string {
+	name := here.Started + beforeDatabase + here.Database + "_" + unnameable.ReplaceAllString(here.Address, "_") + beforeSlot + slot
+	if here.InRecovery {
+		name += onStandby
+	}
+	return name
+}
+
+// group is the same for all relays of a database, on its primary and on its standbys.
+func group(systemID, databaseID, installation, slot string) string {
 	id := "walpost-" + databaseID
-	if here.InRecovery || databaseID == "" {
+	if databaseID == "" {
 		id = "walpost-" + systemID + "-" + slot
 	}
 	if installation != "" {
@@ -170,7 +180,14 @@ func group(systemID, databaseID, installation, slot string, here *pg.Server) str
 
 // isElsewhere says whether a member streams from another server, or from another database of this
 // one. One that only asks has no server in its name, and one of an older release no database.
-func isElsewhere(name string, here *pg.Server) bool {
+//
+// The slots of one database may be on several standbys, and on their primary. So where one of the two
+// servers is a standby, only a relay of the same slot counts.
+func isElsewhere(name string, here *pg.Server, slot string) bool {
+	name, standby := strings.CutSuffix(name, onStandby)
+	if (standby || here.InRecovery) && !strings.HasSuffix(name, beforeSlot+slot) {
+		return false
+	}
 	server, _, _ := strings.Cut(name, "_")
 	started, database, _ := strings.Cut(server, beforeDatabase)
 	return started != "" && (started != here.Started || database != "" && database != here.Database)

@@ -96,6 +96,26 @@ func TestCloneNeverTakesOver(t *testing.T) {
 	o.noRepeats("order", 30)
 }
 
+// TestCloneBesideADecodingStandby: production decodes on a standby, and the copy is a primary.
+func TestCloneBesideADecodingStandby(t *testing.T) {
+	t.Parallel()
+	o, there, primary, standby := onStandby(t, 17)
+	there.must("init", "--create-table")
+	production := there.start()
+	o.insertMany("order", 1, 10, 3)
+	production.awaitPublished(10)
+	clone := o.copied(primary)
+	clone.must("init")
+	clone.insertMany("order", 1001, 10, 3)
+	r := clone.start()
+	r.awaitSaid("streams from " + standby.Addr())
+	r.wantExit(4, "streams from "+standby.Addr(), "walpost init --copy")
+	o.insertMany("order", 11, 10, 3)
+	production.awaitPublished(20)
+	production.stop()
+	o.noRepeats("order", 20)
+}
+
 // TestCommandsOnAClone: no command publishes from a copy to production's topics, or waits there for a relay that cannot start.
 func TestCommandsOnAClone(t *testing.T) {
 	t.Parallel()
