@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -69,4 +70,32 @@ func (c *certified) explain(err error) error {
 		return &datesError{fmt.Sprint("is not valid before ", c.shown.NotBefore.UTC().Format(time.RFC3339)), err}
 	}
 	return err
+}
+
+// clientCertificate is the one that a new connection would show; nil: there is none, or it cannot be read.
+func (s *Security) clientCertificate() []byte {
+	if s.TLS == nil {
+		return nil
+	}
+	get := s.certificates("").GetClientCertificate
+	if get == nil {
+		return nil
+	}
+	pair, err := get(&tls.CertificateRequestInfo{})
+	if err != nil || len(pair.Certificate) == 0 {
+		return nil
+	}
+	return pair.Certificate[0]
+}
+
+// followCertificate makes the connections anew when the client certificate is another one than before, and gives the present one.
+// A connection keeps the principal of its handshake for ever, and that one may have no rights.
+func (k *Kafka) followCertificate(before []byte) []byte {
+	now := k.opt.Security.clientCertificate()
+	if now == nil || bytes.Equal(now, before) {
+		return before
+	}
+	k.log.Info("the client certificate has changed: the connections to Kafka are made anew")
+	k.transport.CloseIdleConnections()
+	return now
 }

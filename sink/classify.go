@@ -171,7 +171,7 @@ func classify(err error) verdict {
 	case errors.As(err, &dates):
 		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "put a valid certificate into kafka.tls.cert_file, and its key into key_file; a relay that runs reads these files again within a minute, and needs no restart"}
 	case isTLS(err):
-		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file"}
+		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file, from an issuer that its truststore has"}
 	case errors.As(err, &dns):
 		return verdict{class: Passing, reason: "dns", refresh: true, hint: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):

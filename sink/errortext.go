@@ -98,7 +98,7 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) string {
 	away := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return hasBroker(brokers, id) })
 	election := fmt.Sprintf("(kafka-leader-election.sh --bootstrap-server BROKER --election-type unclean --topic %s --partition %d)", p.Topic, p.Number)
-	const then = `, and run "walpost recover" for what Kafka has lost`
+	const then = `, and run "walpost recover" for what Kafka has lost (with source poll: "walpost replay")`
 	switch {
 	case len(replicas) == 0:
 		return noLeader.hint

@@ -7,8 +7,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -74,4 +81,42 @@ func TestRotatedAuthority(t *testing.T) {
 	if err := handshake(strings.Replace(addr, "127.0.0.1", "localhost", 1)); err == nil {
 		t.Error("the name is not verified")
 	}
+}
+
+// TestReplacedClientCertificate: the broker sees a new certificate, though the old connections still work.
+func TestReplacedClientCertificate(t *testing.T) {
+	t.Parallel()
+	var pairs [2]tls.Certificate
+	for i, name := range []string{"wrong", "right"} {
+		files, err := certs.Write(t.TempDir(), name)
+		must.OK(t, err)
+		pairs[i], err = tls.LoadX509KeyPair(files.ClientCert, files.ClientKey)
+		must.OK(t, err)
+	}
+	var inFile atomic.Int32
+	var principal atomic.Value
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.TLS(&tls.Config{
+		Certificates: pairs[:1], ClientAuth: tls.RequireAnyClientCert,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			principal.Store(s.PeerCertificates[0].Subject.CommonName)
+			return nil
+		},
+	}))
+	r := newRig(t, c, func(o *Options) {
+		o.Security.TLS = &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &pairs[inFile.Load()], nil
+		}}
+	})
+	r.timing.rights = 20 * time.Millisecond
+	core, logged := observer.New(zap.InfoLevel)
+	r.log = zap.New(core)
+	r.start(t)
+	r.send(t, "t", ByKey, "a")
+	r.drained(t)
+	inFile.Store(1)
+	r.until(t, "new connections with the new principal", func() bool {
+		return logged.FilterMessageSnippet("certificate has changed").Len() == 1 && principal.Load() == "right"
+	})
+	r.send(t, "t", ByKey, "a")
+	r.drained(t)
 }

@@ -340,7 +340,8 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	case verify.WrongPartition:
 		return stays
 	case verify.OutOfOrder:
-		return stays + ". One cause: two transactions wrote this aggregate at once, without a lock on it. Kafka has the order of their commits then, and the table that of their inserts"
+		return stays + ". One cause: two transactions wrote this aggregate at once, without a lock on it. Kafka has the order of their commits then, and the table that of their inserts. " +
+			"Another: an operator has moved the event in quarantine, or it waited there when a gap was filled"
 	case verify.Late:
 		return "nothing: it was missing or wrong, and was published again later; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Doubled:
