@@ -185,6 +185,6 @@ func TestFullQuarantineStopsARefill(t *testing.T) {
 	}
 	r.kill()
 	o.start()
-	o.awaitCount("late", 20)
+	testkit.Await(t, "20 events", func() bool { return len(o.read("late")) >= 20 }) // awaitCount counts the markers of two fences, too
 	checkNumbers(t, o.read("late"), 20)
 }
