@@ -10,9 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -155,8 +154,8 @@ const beforeDatabase = "-"
 // beforeSlot is in no address. Without the slot, two relays of one server would have one name.
 const beforeSlot = ".."
 
-// onStandby ends the name of a member that decodes on a standby.
-const onStandby = "..standby"
+// onStandby ends the name of a member that decodes on a standby. No slot has a hyphen in its name.
+const onStandby = "..on-standby"
 
 func memberName(here *pg.Server, slot string) string {
 	name := here.Started + beforeDatabase + here.Database + "_" + unnameable.ReplaceAllString(here.Address, "_") + beforeSlot + slot

@@ -10,6 +10,9 @@ func TestIsElsewhere(t *testing.T) {
 	t.Parallel()
 	primary, clone := &pg.Server{Address: "a:1", Started: "1.5"}, &pg.Server{Address: "b:1", Started: "2.5"}
 	standby := &pg.Server{Address: "c:1", Started: "3.5", InRecovery: true}
+	if !isElsewhere(memberName(primary, "standby"), clone, "standby") {
+		t.Error("a slot with the name standby hides its relay from a copy")
+	}
 	for _, test := range []struct {
 		there, here *pg.Server
 		slot        string
