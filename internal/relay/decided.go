@@ -61,7 +61,7 @@ func (q *quarantine) decided(ctx context.Context, c *decoder.Change, r *sink.Rec
 	}
 	for len(q.rows) > 0 {
 		id, there := q.rows[digest(r, row)]
-		byName := !there && !replaced
+		byName := !there && !replaced && !q.opt.Polls // with polling new rows come here, too, and may correct an event
 		if byName {
 			name := q.eventName(r, row)
 			id, there = q.named[checkpoint.NameOf(name.Table, []byte(name.ID))]
