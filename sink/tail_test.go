@@ -59,7 +59,9 @@ func predecessor(t *testing.T, c *kfake.Cluster, n int) {
 // recovered is a sink that has read the tail of "t" from the offsets.
 func recovered(t *testing.T, c *kfake.Cluster, offset int64) *rig {
 	t.Helper()
-	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
+	r.timing.protect, r.timing.protectNew = time.Hour, time.Hour // longer than the test
+	r.start(t)
 	offsets := map[Partition]int64{{Topic: "t", Number: 0}: offset, {Topic: "t", Number: 1}: offset}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: offsets}))
 	if tail := r.Status().Protection.Tail; tail != "" {

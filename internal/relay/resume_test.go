@@ -2,6 +2,7 @@ package relay
 
 import (
 	"errors"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -167,6 +168,10 @@ func TestServerThatWentBack(t *testing.T) {
 			b.commit(row{id, "a", "lost " + id})
 		}
 		b.awaitRecords(3)
+		sessions := b.sessions()
+		b.refuse(io.ErrUnexpectedEOF) // no session outlives a restore
+		b.cut()
+		b.await("the end of the session", func() bool { return b.sessions() > sessions })
 		b.mu.Lock()
 		b.log, b.ends, b.lsn, b.slotAt = log[:len(log):len(log)], ends[:len(ends):len(ends)], lsn, first
 		b.mu.Unlock()
@@ -176,7 +181,7 @@ func TestServerThatWentBack(t *testing.T) {
 			b.commit(row{"5", "a", "new 5"}, row{"6", "a", "new 6"}, row{"7", "a", "new 7"})
 			want = append(want, "new 5", "new 6", "new 7")
 		}
-		b.cut()
+		b.refuse(nil)
 		b.awaitRecords(len(want))
 		b.mu.Lock()
 		end := b.lsn
