@@ -240,8 +240,12 @@ func (v *Verdict) Hint(i *slot.Info) string {
 	case KeepSize:
 		return "lower wal_keep_size, and reload the server; standbys with a slot do not need it"
 	}
-	if i.Active {
-		return "the relay does not get on: it says why; or raise max_slot_wal_keep_size, if the disk has room"
+	raise := "max_slot_wal_keep_size"
+	if v.Limit == "budget" {
+		raise = "guard.wal_budget"
 	}
-	return `start "walpost run"; or raise max_slot_wal_keep_size, if the disk has room`
+	if i.Active {
+		return "the relay does not get on: it says why; or raise " + raise + ", if the disk has room"
+	}
+	return `start "walpost run"; or raise ` + raise + `, if the disk has room`
 }

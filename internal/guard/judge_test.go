@@ -84,6 +84,9 @@ func TestJudge(t *testing.T) {
 		if v.Stage > Calm && (v.String() == "" || v.Hint(test.in.Slot) == "") {
 			t.Errorf("%s: nothing is said", test.name)
 		}
+		if v.Stage > Calm && v.Limit == "budget" && strings.Contains(v.Hint(test.in.Slot), "max_slot_wal_keep_size") {
+			t.Errorf("%s: the hint names another limit: %s", test.name, v.Hint(test.in.Slot))
+		}
 	}
 }
 
