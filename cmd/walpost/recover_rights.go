@@ -64,13 +64,16 @@ func noGapText(info *slot.Info, live *liveStatus) string {
 type unreadable struct {
 	Role, Schema, Table string
 	Denied, Hidden      bool
+	Sequences           []string // of its columns, quoted; after a crash or a promotion they tell whether rows were deleted
 }
 
 // The relay's role is in the checkpoint. Where that is missing, who runs this is taken for it.
 const unreadableSQL = `
 with relay as (
   select coalesce((select to_jsonb(c) ->> 'role' from walpost.checkpoint c join pg_roles on rolname = to_jsonb(c) ->> 'role' where slot = $1), session_user) as name)
-select relay.name, n.nspname, c.relname, denied, hidden
+select relay.name, n.nspname, c.relname, denied, hidden,
+       array(select format('%s.%I', s.relnamespace::regnamespace, s.relname) from pg_depend d join pg_class s on s.oid = d.objid and s.relkind = 'S'
+              where d.classid = 'pg_class'::regclass and d.refclassid = d.classid and d.refobjid = c.oid order by 1)
   from relay join pg_roles r on r.rolname = relay.name, unnest($2::text[], $3::text[]) t (schema, name)
   join pg_namespace n on n.nspname = t.schema join pg_class c on c.relnamespace = n.oid and c.relname = t.name
  cross join lateral (select
@@ -106,6 +109,9 @@ func (r *recovering) grants() string {
 			continue
 		}
 		list = append(list, fmt.Sprintf("grant usage on schema %s to %s; grant select on %s to %s", schema, role, pg.QuoteQualified(u.Schema, u.Table), role))
+		for _, sequence := range u.Sequences {
+			list = append(list, "grant select on sequence "+sequence+" to "+role)
+		}
 	}
 	return strings.Join(slices.Compact(list), "; ")
 }

@@ -43,7 +43,7 @@ func TestI9SlotOfInit(t *testing.T) {
 			o.exec(`grant select, insert, update, delete on walpost.checkpoint, walpost.checkpoint_offset, walpost.gap to ` + role)
 			r := o.asRole(role).start()
 			o.wantGap(r, "slot_missing")
-			if _, stderr, code := o.run("recover", "--wait", "1m"); code != 2 || !strings.Contains(stderr, "grant select on") {
+			if _, stderr, code := o.run("recover", "--wait", "1m"); code != 2 || !strings.Contains(stderr, "grant select on sequence") {
 				t.Errorf("recover: exit %d\n%s", code, stderr)
 			}
 			r.stop()
