@@ -86,7 +86,7 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		if err != nil {
 			return "", err
 		}
-		if len(numbers) == 0 && events > 0 && r.flags.offline { // a relay has ended while it tried them
+		if len(numbers) == 0 && events > 0 { // a relay is trying them, or has ended while it did
 			return r.finishTry(ctx, events)
 		}
 		outcome, err := r.await(ctx, numbers)
@@ -97,18 +97,24 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 	})
 }
 
-// finishTry runs a relay until it has ended the try of the selected events, which are so many.
+// finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
 func (r *quarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
 	list, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, int(events))
 	if err != nil {
 		return "", err
 	}
-	if _, _, err := r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
-		return "", err
+	if r.flags.offline {
+		if _, _, err := r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+			return "", err
+		}
 	}
-	numbers := make([]int64, len(list))
+	var numbers []int64
+	topics := make(map[string]bool) // that took nothing: the oldest event tells how it went, and the others follow it
 	for i := range list {
-		numbers[i] = list[i].Number
+		if q := &list[i]; q.State != checkpoint.StateTopic || !topics[q.Topic] || r.flags.offline {
+			numbers = append(numbers, q.Number)
+			topics[q.Topic] = topics[q.Topic] || q.State == checkpoint.StateTopic
+		}
 	}
 	return r.tried(ctx, numbers)
 }

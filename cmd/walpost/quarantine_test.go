@@ -141,7 +141,7 @@ func TestQuarantineBeingTried(t *testing.T) {
 	r.exec(`update walpost.checkpoint set releasing = '{1,2}'`)
 	says(0, "being tried", "quarantine", "list")
 	says(0, "being tried", "quarantine", "show", "1")
-	says(3, "1 events are being tried", "quarantine", "retry", "1")
+	says(1, "1 events are not tried again after 1ms", "quarantine", "retry", "1", "--wait", "1ms") // it waits for the try that is under way
 	says(3, "0 events are replaced; 1 events are being tried", "quarantine", "replace", "1", "--key", "k", "--reason", "test", "--wait", "0s")
 	says(3, "1 events are discarded; 1 events are being tried", "quarantine", "discard", "1", "3", "--reason", "test", "--wait", "0s")
 

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -31,7 +34,13 @@ func (p *pump) applyDecisionsIfPolled(ctx context.Context, c *decoder.Change, pl
 // not published. aside says that give sets it aside.
 func (p *pump) applyDecisions(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, bool, error) {
 	publish, replaced, err := p.quarantine.decided(ctx, c, &p.record, aside)
+	_, doubt := errors.AsType[*event.Reject](err)
 	switch {
+	case doubt && aside:
+		return give, true, nil
+	case doubt:
+		p.rowKept = true // the table has it
+		return p.askAgain(ctx, c, placed, err)
 	case err != nil:
 		return nil, false, err
 	case !publish:
@@ -43,7 +52,12 @@ func (p *pump) applyDecisions(ctx context.Context, c *decoder.Change, placed rou
 	if err = p.quarantine.allowed(p.record.Topic); err == nil {
 		return p.send, false, nil
 	}
-	give, why := p.setAside(c, placed, err) // an operator has to decide again
+	return p.askAgain(ctx, c, placed, err)
+}
+
+// askAgain sets a row aside, so that an operator decides on it once more. Its results are those of applyDecisions.
+func (p *pump) askAgain(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, cause error) (submitFunc, bool, error) {
+	give, why := p.setAside(c, placed, cause)
 	if why != nil {
 		return nil, false, p.hold(ctx, c, why)
 	}
@@ -52,7 +66,7 @@ func (p *pump) applyDecisions(ctx context.Context, c *decoder.Change, placed rou
 
 // decided looks whether an operator has decided on the event that a row of the table makes. r becomes
 // what was published in its place; publish is false where nothing was. That may have been refused once
-// more, and been replaced again.
+// more, and been replaced again. An *event.Reject says that nothing tells whether the decision was about this row.
 func (q *quarantine) decided(ctx context.Context, c *decoder.Change, r *sink.Record, row bool) (publish, replaced bool, err error) {
 	if !row {
 		if discarded, err := q.wasDiscarded(ctx, r); err != nil || discarded {
@@ -78,8 +92,12 @@ func (q *quarantine) decided(ctx context.Context, c *decoder.Change, r *sink.Rec
 				return false, false, err
 			}
 		}
-		if byName && !sameEvent(was, c) {
-			break
+		if byName {
+			if same, err := sameEvent(was, c); err != nil {
+				return false, false, err
+			} else if !same {
+				break
+			}
 		}
 		if was == nil || was.State == checkpoint.StateDiscarded {
 			return false, false, nil
@@ -129,24 +147,41 @@ func (q *quarantine) eventName(r *sink.Record, row bool) (name checkpoint.EventN
 // sameEvent says whether a row is the event of its table and id on which an operator has decided; was may be nil. Where the quarantine
 // has the row, its values tell: the application may have written the event again, corrected. Of a replaced event only
 // the id is left. A UUID tells, but a sequence may give its number to another event.
-func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) bool {
+// The error says that the quarantine has too little of the row to tell.
+func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	if was == nil {
-		return false
+		return false, nil
 	}
 	if !was.Row {
-		return uuid.Validate(was.EventID) == nil
+		return uuid.Validate(was.EventID) == nil, nil
 	}
 	old, err := ChangeOf(was.Value)
 	if err != nil || old.Relation == nil || c.Relation == nil {
-		return false
+		return false, nil
 	}
+	leftOut := false
 	for i, column := range old.Relation.Columns {
 		at := slices.IndexFunc(c.Relation.Columns, func(now decoder.Column) bool { return now.Name == column.Name })
-		if at >= 0 && !sameValue(old.New[i], c.New[at]) {
-			return false
+		if at < 0 {
+			continue
 		}
+		if !sameValue(old.New[i], c.New[at]) {
+			return false, nil
+		}
+		leftOut = leftOut || old.New[i].Kind != c.New[at].Kind
 	}
-	return true
+	if !leftOut {
+		return true, nil
+	}
+	var kept keptRow
+	if json.Unmarshal(was.Value, &kept) == nil && kept.Sum != nil && c.Long == 0 {
+		return bytes.Equal(kept.Sum, longValuesSum(c.New)), nil
+	}
+	return false, &event.Reject{
+		EventID: was.EventID, Table: was.Table, LSN: c.LSN,
+		Text:     "an operator has discarded a large row with this id, and nothing tells whether this is that row or a corrected one",
+		HintText: `look at the row in the outbox; "walpost quarantine retry" publishes it, "walpost quarantine discard" leaves it out from now on`,
+	}
 }
 
 // sameValue takes a value that was left out for its size as the same as any other long one.

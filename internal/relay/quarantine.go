@@ -16,7 +16,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -471,7 +470,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	q.mu.Lock()
 	events, bytes, there, passed := q.summary.Events+q.events, q.summary.Bytes+q.bytes, q.thereAtStart, q.passed
 	q.mu.Unlock()
-	releasing, tables := q.releaseTx.Load(), q.opt.Translator.Tables()
+	releasing := q.releaseTx.Load()
 	entries := make([]checkpoint.Quarantined, len(list))
 	fresh, size := int64(0), int64(0)
 	var stay, staying int64 // events that were to be released, and their bytes
@@ -487,11 +486,8 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		for _, h := range in.Headers {
 			out.Headers = append(out.Headers, checkpoint.Header(h))
 		}
-		translator := q.opt.Translator
-		if in.Row { // it has not made the record
-			translator = nil
-		}
-		out.EventID = route.EventID(translator, in.Headers)
+		name := q.eventName(in.Record, in.Row)
+		out.EventID = name.ID
 		wait := retryIn(in.Reason, 1)
 		if releasing != 0 && in.Tag.Tx == releasing {
 			was := &q.releaseBatch[in.Tag.Ordinal]
@@ -515,9 +511,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		} else {
 			fresh++
 			size += int64(len(in.Value))
-			if int(in.Tag.Source) < len(tables) {
-				out.Table = tables[in.Tag.Source]
-			}
+			out.Table = name.Table
 			if out.Digest = digest(in.Record, in.Row); in.Tag.Tx != q.table.Load() {
 				at := positionOf(in)
 				out.Commit, out.Ordinal = at.Commit, at.Ordinal

@@ -89,22 +89,32 @@ const longValue = 64 << 10
 
 // shortRowOf is rowOf without the long values, as if the change had been too large to be read.
 func shortRowOf(c *decoder.Change) ([]byte, bool) {
-	short, sum := *c, sha256.New()
+	short := *c
 	short.Long = sizeOf(c)
 	if c.Kind == decoder.KindMessage {
-		sum.Write(c.Message.Content)
+		sum := sha256.Sum256(c.Message.Content)
 		short.Message.Content = nil
-		return describeRow(&short, sum.Sum(nil))
+		return describeRow(&short, sum[:])
 	}
 	short.New = slices.Clone(c.New)
 	for i, v := range c.New {
 		if len(v.Data) > longValue {
-			sum.Write(v.Data)
-			sum.Write([]byte{0}) // no text of PostgreSQL has it
 			short.New[i] = decoder.Value{Kind: decoder.Unchanged}
 		}
 	}
-	return describeRow(&short, sum.Sum(nil))
+	return describeRow(&short, longValuesSum(c.New))
+}
+
+// longValuesSum is keptRow.Sum.
+func longValuesSum(values []decoder.Value) []byte {
+	sum := sha256.New()
+	for _, v := range values {
+		if len(v.Data) > longValue {
+			sum.Write(v.Data)
+			sum.Write([]byte{0}) // no text of PostgreSQL has it
+		}
+	}
+	return sum.Sum(nil)
 }
 
 // rowOf describes an insert or a logical message. It is false for anything else.

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -225,22 +226,23 @@ func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
 
 // TestDecisionsOutlastTheConfiguration: rows were too large, and an operator has discarded or replaced their events. With a higher
 // limit these rows make events. A refill still does as the operator has decided, and publishes a row that was written again.
+// Where only the long value, which the relay never read, could tell the two apart, it asks once more.
 func TestDecisionsOutlastTheConfiguration(t *testing.T) {
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start("--max-event-bytes", "1MiB")
 	o.insertLarge("doc", "first", 1, 10)
 	ids := make(map[string]string)
-	for _, key := range []string{"discarded", "replaced", "corrected"} {
+	for _, key := range []string{"discarded", "replaced", "corrected", "large again"} {
 		ids[key] = o.insertLarge("doc", key, 1, 1_300_000)
 	}
-	o.awaitQuarantined("refused", 3)
+	o.awaitQuarantined("refused", 4)
 	number := func(key string) string {
-		return query[string](o, `select id::text from walpost.quarantine where event_id = $1`, ids[key])
+		return query[string](o, `select id::text from walpost.quarantine where event_id = $1 and state = 'refused'`, ids[key])
 	}
 	payload := filepath.Join(t.TempDir(), "payload")
 	must.OK(t, os.WriteFile(payload, []byte("{}"), 0o600))
-	o.must("quarantine", "discard", number("discarded"), number("corrected"), "--reason", "secret")
+	o.must("quarantine", "discard", number("discarded"), number("corrected"), number("large again"), "--reason", "secret")
 	o.must("quarantine", "replace", number("replaced"), "--payload", payload, "--reason", "cut")
 	o.exec(`with old as (delete from outbox_events where event_id = $1 returning *)
 		insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
@@ -248,19 +250,36 @@ func TestDecisionsOutlastTheConfiguration(t *testing.T) {
 	o.awaitCount("doc", 3)
 	r.stop()
 
-	testkit.DeleteTopic(t, o.brokers, o.topic("doc"))
-	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
-	r = o.start()
-	o.wantGap(r, "kafka_lost")
-	o.run("recover", "--wait", "1m") // the gap stays open for the deleted row
-	var keys []string
-	for _, record := range o.read("doc") {
-		if keys = append(keys, string(record.Key)); len(record.Value) > 100 {
-			t.Errorf("the event %s has its first payload", record.Key)
+	refill := func() {
+		testkit.DeleteTopic(t, o.brokers, o.topic("doc"))
+		testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
+		r = o.start()
+		o.wantGap(r, "kafka_lost")
+		o.run("recover", "--wait", "1m") // the gap stays open for the deleted row
+	}
+	published := func(want ...string) {
+		t.Helper()
+		var keys []string
+		for _, record := range o.read("doc") {
+			if keys = append(keys, string(record.Key)); len(record.Value) > 100 && !bytes.Contains(record.Value, []byte("mended")) {
+				t.Errorf("the event %s has its first payload", record.Key)
+			}
+		}
+		if slices.Sort(keys); !slices.Equal(keys, want) {
+			t.Errorf("published: %q, want %q", keys, want)
 		}
 	}
-	if want := []string{"first", "replaced", "corrected"}; !slices.Equal(keys, want) {
-		t.Errorf("published: %q, want %q", keys, want)
-	}
+	refill()
+	o.awaitQuarantined("refused", 2)
+	published("corrected", "first", "replaced")
+	o.must("quarantine", "discard", number("discarded"), number("large again"), "--reason", "secret")
+	o.must("recover", "--give-up", "the row was written again")
+	r.stop()
+
+	o.statements(`alter table outbox_events disable trigger user; ` + // the table is append-only
+		`update outbox_events set payload = payload::jsonb || '{"mended": true}' where aggregate_id = 'large again'`)
+	refill()
+	published("corrected", "first", "large again", "replaced")
+	o.awaitQuarantined("refused", 0)
 	r.stop()
 }
