@@ -121,15 +121,28 @@ func rowOf(entry string) string {
 }
 
 // Deleted counts them, also of tables that the checkpoint does not have yet. New partitions are
-// noted at once.
+// noted at once, and so are deletions while a gap is open.
 func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err error) {
 	err = s.do(ctx, "count deleted rows", func(conn *pgx.Conn) error {
 		if d, err = s.countDeleted(ctx, conn, tables); err == nil && s.epoch > 0 { // the partitions may be gone before everything is published
 			_, err = run(ctx, conn, keepNewPartitions, s.slot, s.epoch, d.Parts)
 		}
+		if err == nil && d.Rows > 0 && !s.polls {
+			err = s.keepDeletesOfGaps(ctx, conn)
+		}
 		return err
 	})
 	return d, err
+}
+
+// keepDeletesOfGaps notes in the open gaps that rows are deleted. A crash or a promotion takes the server's number away,
+// and must not take the doubt with it (I9).
+func (s *Store) keepDeletesOfGaps(ctx context.Context, conn *pgx.Conn) error {
+	_, err := run(ctx, conn, `update walpost.gap set deletes = true where slot = $1 and closed_at is null and not deletes`, s.slot)
+	if errors.Is(err, ErrNoStore) { // then this role closes no gap either
+		return nil
+	}
+	return err
 }
 
 func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint32) (d Deletions, err error) {

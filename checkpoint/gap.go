@@ -62,7 +62,7 @@ type Gap struct {
 	// server's statistics that CountedIn names: see DeletedSince. Nil: none was counted.
 	Deleted   *int64
 	CountedIn string
-	// Deletes says that the application, or an operator, has deleted rows before.
+	// Deletes says that the application, or an operator, has deleted rows before it, or while it was open.
 	Deletes bool
 	// PartitionsDropped says that partitions are gone that were there before, also by walpost's cleanup.
 	PartitionsDropped bool
@@ -207,8 +207,9 @@ func apart(gaps []Gap) bool {
 
 func (g Gap) hint() string {
 	if g.Reason == OldPrimary {
-		return `keep applications away from the old primary. Before you rewind it, save what only it has: the business rows, and their events. ` +
-			`Write to this server what shall count: walpost publishes these events` + g.asNewRows() + `. Then close the gap: "walpost recover --give-up REASON"`
+		return `after a failover, keep applications away from the old primary. Before you rewind it, save what only it has: the business rows, and their events. ` +
+			`Write to this server what shall count: walpost publishes these events` + g.asNewRows() + `. Then close the gap: "walpost recover --give-up REASON". ` +
+			`But if the old primary is still the right one, as after a promotion for a test, do none of this: take the newer server out of --dsn, and restart the relay`
 	}
 	if g.Unconfigured() && len(g.Dropped) > 0 {
 		return `if it was a copy, nothing is missing; if it was an outbox, let the services write its events again. Then: "walpost recover --give-up REASON"`

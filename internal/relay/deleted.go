@@ -142,6 +142,8 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		return "", doubt, nil
 	}
 	switch waited, unpublished := droppedTables(gaps); {
+	case len(waited) > 0 && slices.ContainsFunc(gaps, (checkpoint.Gap).FromDump):
+		return missing("a gap was open before %s came from a dump, and nothing tells any more whether rows of that gap were deleted or dropped: they may be missing", strings.Join(waited, ", "))
 	case len(waited) > 0 && reasonsOf(gaps).published:
 		return missing("an earlier table %s was dropped, and the events of its rows may be missing", strings.Join(waited, ", "))
 	case len(waited) > 0:
@@ -191,7 +193,7 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 	case n.known && n.busy == "" && !kept.Reloaded:
 		return "the server has counted no deleted row since the gap began", nil, nil
 	case !n.known && (n.deletes || kept.Counted && !older):
-		return missing("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash or a promotion, or did not count: they may be missing")
+		return missing("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash, a promotion or a restore, or did not count: they may be missing")
 	}
 	// No deletion is known, and the server's number is no proof: it has begun anew, a session has not added to it yet, or TRUNCATE has passed it by.
 	recent := gaps[0].Recent

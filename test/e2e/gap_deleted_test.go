@@ -193,3 +193,21 @@ func TestI9DeletedWhileAway(t *testing.T) {
 		}
 	}
 }
+
+// TestI9DeletionsOutlastACrash: the relay has counted rows that were deleted in a gap. Then a crash takes the server's
+// number away, and the hole looks like the numbers that a sequence skips. The gap stays open.
+func TestI9DeletionsOutlastACrash(t *testing.T) {
+	t.Parallel()
+	o, server := privateOutbox(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
+	o.publishTen().stop()
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.insertMany("order", 11, 5, 3)
+	testkit.Exec(t, o.dsn, `delete from outbox_events where seq > 10`)
+	o.says(3, "5 rows were deleted", "recover", "--offline")
+	o.exec(`create table flushed ()`)
+	must.OK(t, server.Kill9(t.Context()))
+	startAgain(t, server)
+	o = o.at(server)
+	o.insertMany("order", 16, 5, 3)
+	o.says(3, "nothing tells how many rows were deleted", "recover", "--offline")
+}
