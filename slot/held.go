@@ -1,9 +1,14 @@
 package slot
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 )
 
@@ -62,4 +67,32 @@ func heldError(text string) *Error {
 		HintText: "start that standby; or, unless it is a newer primary than this server, take its slot out of synchronized_standby_slots, and reload the server. " +
 			"A promoted server may still name its own old slot there: take that out",
 	}
+}
+
+// lagsAfter is how long a standby of synchronized_standby_slots may lack WAL before it is named.
+const lagsAfter = 30 * time.Second
+
+// awaitedWAL is a position of the primary that the standbys have to reach, and when it was read.
+type awaitedWAL struct {
+	lsn   pglogrepl.LSN
+	since time.Time
+}
+
+// findLaggingStandby sets Info.HeldBack. Of a standby that is connected and hangs, the server gives no warning before its wal_sender_timeout.
+func (m *Monitor) findLaggingStandby(ctx context.Context, conn *pgx.Conn, info *Info) error {
+	if info.Failover == nil || !*info.Failover || m.awaited.lsn > info.CurrentLSN { // the last: this is another server
+		m.awaited = awaitedWAL{}
+		return nil
+	}
+	var name string
+	switch err := conn.QueryRow(ctx, lackingSQL, m.opt.Slot, m.awaited.lsn.String()).Scan(&name, nil); {
+	case errors.Is(err, pgx.ErrNoRows):
+		m.awaited = awaitedWAL{info.CurrentLSN, m.now()}
+	case err != nil:
+		return describe("look at the standbys", err)
+	case m.now().Sub(m.awaited.since) > lagsAfter:
+		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q lacks WAL that was written before %s", name, m.awaited.since.UTC().Format(time.RFC3339)))
+		info.HeldBack.HintText = "if it runs, look at its disk, its network and its log; else " + info.HeldBack.HintText
+	}
+	return nil
 }

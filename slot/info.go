@@ -52,6 +52,7 @@ type Info struct {
 	// PrimaryLSN is how far the primary of a standby was; zero: not known, or it is one itself.
 	PrimaryLSN pglogrepl.LSN
 	Standstill *Standstill // nil: the standby moves, or has all
+	HeldBack   *Error      // a standby of synchronized_standby_slots lags, so the server sends nothing; only a Monitor sets it
 
 	ServerTime    time.Time
 	ServerVersion int // server_version_num

@@ -65,6 +65,7 @@ type Monitor struct {
 	requests    chan request
 	serverMoved chan struct{} // a token: the connection is not to the relay's server
 	follower    follower      // its loop's
+	awaited     awaitedWAL    // its loop's
 
 	mu             sync.Mutex
 	latest         Observation
@@ -255,6 +256,9 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 	}
 	info, err := Inspect(ctx, conn, m.opt.Slot)
 	if err != nil {
+		return failed(err)
+	}
+	if err := m.findLaggingStandby(ctx, conn, info); err != nil {
 		return failed(err)
 	}
 	if err := m.follow(ctx, conn, info); err != nil {

@@ -21,6 +21,8 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, def *
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
 		e.HintText += ". So that they come before newer ones, first: grant select on " + def.quoted() + " to " + role
+	} else { // an administrator may be asking
+		e.HintText += ". If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones"
 	}
 	return e
 }

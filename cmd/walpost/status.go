@@ -412,6 +412,9 @@ func (s *statusView) problems() problems {
 	if p := s.lateProblem(); p != nil {
 		list = append(list, p)
 	}
+	if p := s.behindProblem(); p != nil {
+		list = append(list, p)
+	}
 	if s.info.SyncStandby {
 		list = append(list, &problem{text: slot.SyncStandbyText, hint: slot.SyncStandbyHint})
 	}
@@ -426,6 +429,23 @@ func (s *statusView) problems() problems {
 	}
 	list = append(list, standbyProblems(s.standbys)...)
 	return s.live.addTo(list)
+}
+
+// farBehind is the age of an event from which the alert WalpostEventsLate pages.
+const farBehind = 5 * time.Minute
+
+// behindProblem tells of events that are late, though the relay knows of no fault. It names the side that they wait for.
+func (s *statusView) behindProblem() *problem {
+	l := s.live
+	if l == nil || !l.streaming || l.Reason != nil || l.LagSeconds == nil || *l.LagSeconds <= farBehind.Seconds() {
+		return nil
+	}
+	hint := fmt.Sprintf("it publishes %.0f events a second: nothing, if the lag shrinks; else look at the load of the brokers, and at the network", l.PublishedSec)
+	if l.InFlight == 0 && s.info.ActivePID != nil {
+		hint = fmt.Sprintf("no event waits for Kafka now. PostgreSQL may be reading much WAL, as of a large transaction, which ends by itself. "+
+			"This tells what it waits for: select wait_event from pg_stat_activity where pid = %d", *s.info.ActivePID)
+	}
+	return &problem{fmt.Sprintf("the relay is up to %s behind", time.Duration(*l.LagSeconds)*time.Second), hint, true}
 }
 
 // lateProblem tells of events that wait, where the relay that has the slot cannot be asked why.

@@ -60,6 +60,8 @@ func TestStatusTellsBeforeTheRelay(t *testing.T) {
 		count int
 	}{
 		"nothing new":                    {liveStatus{publication: now.Mark()}, 0},
+		"a minute behind":                {liveStatus{streaming: true, LagSeconds: new(60.0)}, 0},
+		"an hour behind, for no reason":  {liveStatus{streaming: true, LagSeconds: new(3600.0)}, 1},
 		"no session yet":                 {liveStatus{}, 0},
 		"the publication was altered":    {liveStatus{publication: before.Mark()}, 1},
 		"a gap that is not written yet":  {liveStatus{publication: now.Mark(), Reason: &gap, Detail: &detail, unwritten: true}, 1},

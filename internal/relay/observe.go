@@ -75,6 +75,9 @@ func (r *Relay) Snapshot() Snapshot {
 	if h, ok := stream.(interface{ HeldBack() error }); ok {
 		heldBack = h.HeldBack()
 	}
+	if i := observed.Info; heldBack == nil && i != nil && i.HeldBack != nil && i.Ahead(s.Received) {
+		heldBack = i.HeldBack
+	}
 	if h, ok := r.opt.Store.(interface{ HeldBack() error }); ok {
 		commitWaits = h.HeldBack()
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
@@ -378,6 +379,26 @@ func TestSynchronizedStandbyAway(t *testing.T) {
 		r.stop()
 		o.noRepeats("order", 20)
 	}
+}
+
+// TestSynchronizedStandbyHangs: the standby stays connected, so the server gives no warning. The relay names it all the same.
+func TestSynchronizedStandbyHangs(t *testing.T) {
+	t.Parallel()
+	o, primary := privateOutbox(t, pgserver.Options{Major: 18, Settings: map[string]string{"wal_sender_timeout": "1h"}})
+	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
+	r := o.publishTen("--poll-interval", "1s")
+	receiver := query[int](o.at(standby), `select pid from pg_stat_wal_receiver`)
+	must.OK(t, syscall.Kill(receiver, syscall.SIGSTOP))
+	goOn := func() { _ = syscall.Kill(receiver, syscall.SIGCONT) }
+	defer goOn()
+	o.insertMany("order", 11, 10, 3)
+	if s := r.awaitReason("standby_missing"); !strings.Contains(value(s.Detail), "lacks WAL") {
+		t.Errorf("detail %q", value(s.Detail))
+	}
+	goOn()
+	r.awaitPublished(20)
+	r.awaitReady()
+	r.stop()
 }
 
 // TestFailoverSlot: with failover slots and a DSN of both servers, the relay goes on
