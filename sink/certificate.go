@@ -1,37 +1,63 @@
 package sink
 
 import (
-	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net"
+	"slices"
 	"time"
+
+	"go.uber.org/zap"
 )
 
-// A broker does not say why it refuses a client certificate. Its dates are one reason that we can see. They are
-// looked at only after a refusal: the clock of this machine may be wrong.
+// A broker does not say why it refuses a client certificate. So the error says what we can see of it. A certificate
+// that looks wrong is shown all the same: the clock of this machine may be wrong.
 
-// datesError is a failure of TLS with a client certificate that is not valid now.
-type datesError struct {
+// certificateError says what is wrong with the client certificate.
+type certificateError struct {
 	words string
-	err   error
+	err   error // the broker's refusal; nil: there was none yet
 }
 
-func (e *datesError) Error() string {
+func (e *certificateError) Error() string {
+	if e.err == nil {
+		return "the client certificate " + e.words + ": the brokers may refuse the next connection"
+	}
 	return "the client certificate " + e.words + ": " + e.err.Error()
 }
 
 // Unwrap gives the cause.
-func (e *datesError) Unwrap() error { return e.err }
+func (e *certificateError) Unwrap() error { return e.err }
+
+// Hint says what to do.
+func (*certificateError) Hint() string {
+	return "put a valid client certificate into kafka.tls.cert_file, followed by each intermediate certificate up to the CA that the broker's truststore has, and its key into key_file; " +
+		"walpost reads these files again within a minute, and needs no restart"
+}
+
+// flaw says why no broker takes a certificate now; empty: nothing tells.
+func flaw(c *x509.Certificate) string {
+	forClients := func(u x509.ExtKeyUsage) bool { return u == x509.ExtKeyUsageClientAuth || u == x509.ExtKeyUsageAny }
+	switch {
+	case time.Now().After(c.NotAfter):
+		return "expired at " + c.NotAfter.UTC().Format(time.RFC3339)
+	case time.Now().Before(c.NotBefore):
+		return "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
+	case len(c.ExtKeyUsage) > 0 && !slices.ContainsFunc(c.ExtKeyUsage, forClients):
+		return "lacks the extended key usage clientAuth"
+	}
+	return ""
+}
 
 // certified is a connection that knows which certificate it has shown. It belongs to one goroutine.
 type certified struct {
 	net.Conn
-	shown *x509.Certificate // nil: none
+	shown *tls.Certificate // nil: none
 }
 
-// withTLS is tls.Client with errors that name the dates of the client certificate.
+// withTLS is tls.Client with errors that describe the client certificate.
 func withTLS(conn net.Conn, config *tls.Config) net.Conn {
 	get := config.GetClientCertificate
 	if get == nil {
@@ -40,8 +66,8 @@ func withTLS(conn net.Conn, config *tls.Config) net.Conn {
 	c, config := &certified{}, config.Clone()
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		pair, err := get(request)
-		if err == nil {
-			c.shown = pair.Leaf
+		if err == nil && pair.Leaf != nil {
+			c.shown = pair
 		}
 		return pair, err
 	}
@@ -62,18 +88,16 @@ func (c *certified) Write(b []byte) (int, error) {
 }
 
 func (c *certified) explain(err error) error {
-	switch {
-	case err == nil || c.shown == nil || !isTLS(err):
-	case time.Now().After(c.shown.NotAfter):
-		return &datesError{fmt.Sprint("expired at ", c.shown.NotAfter.UTC().Format(time.RFC3339)), err}
-	case time.Now().Before(c.shown.NotBefore):
-		return &datesError{fmt.Sprint("is not valid before ", c.shown.NotBefore.UTC().Format(time.RFC3339)), err}
+	if err == nil || c.shown == nil || !isTLS(err) {
+		return err
 	}
-	return err
+	leaf := c.shown.Leaf
+	refused := fmt.Sprintf("of %q, issued by %q and sent with %d more of its chain, is refused", leaf.Subject, leaf.Issuer, len(c.shown.Certificate)-1)
+	return &certificateError{cmp.Or(flaw(leaf), refused), err}
 }
 
 // clientCertificate is the one that a new connection would show; nil: there is none, or it cannot be read.
-func (s *Security) clientCertificate() []byte {
+func (s *Security) clientCertificate() *x509.Certificate {
 	if s.TLS == nil {
 		return nil
 	}
@@ -82,20 +106,35 @@ func (s *Security) clientCertificate() []byte {
 		return nil
 	}
 	pair, err := get(&tls.CertificateRequestInfo{})
-	if err != nil || len(pair.Certificate) == 0 {
+	if err != nil {
 		return nil
 	}
-	return pair.Certificate[0]
+	return pair.Leaf
 }
 
-// followCertificate makes the connections anew when the client certificate is another one than before, and gives the present one.
-// A connection keeps the principal of its handshake for ever, and that one may have no rights.
-func (k *Kafka) followCertificate(before []byte) []byte {
+// followCertificate makes the connections anew when the client certificate is another one than before, and gives the one that they have.
+// A connection keeps the principal of its handshake for ever, and that one may have no rights. It also outlives its certificate.
+// So a flaw is told now, and not at the next restart of a broker. Connections that work are not ended for a certificate with a flaw.
+func (k *Kafka) followCertificate(before *x509.Certificate) *x509.Certificate {
 	now := k.opt.Security.clientCertificate()
-	if now == nil || bytes.Equal(now, before) {
+	if now == nil {
 		return before
 	}
-	k.log.Info("the client certificate has changed: the connections to Kafka are made anew")
+	var wrong error
+	if words := flaw(now); words != "" {
+		wrong = &certificateError{words: words}
+	}
+	k.mu.Lock()
+	told := k.certificate != nil
+	k.certificate = wrong
+	k.mu.Unlock()
+	if wrong != nil && !told {
+		k.log.Warn("the client certificate is not valid", zap.Error(wrong), zap.String("hint", classify(wrong).hint))
+	}
+	if wrong != nil || now.Equal(before) {
+		return before
+	}
+	k.log.Info("the client certificate has changed: the connections to Kafka are made anew", zap.Stringer("subject", now.Subject))
 	k.transport.CloseIdleConnections()
 	return now
 }

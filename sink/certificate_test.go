@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestExpiredClientCertificate: where a server refuses the certificate, the error has the date that is at fault.
+// TestExpiredClientCertificate: where a server refuses the certificate, the error says what may be at fault.
 func TestExpiredClientCertificate(t *testing.T) {
 	t.Parallel()
 	broker := httptest.NewUnstartedServer(nil)
@@ -25,14 +25,16 @@ func TestExpiredClientCertificate(t *testing.T) {
 	past, future := time.Date(2001, 2, 3, 0, 0, 0, 0, time.UTC), time.Date(2999, 2, 3, 0, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		from, to   time.Time
+		usage      []x509.ExtKeyUsage
 		text, hint string
 	}{
-		{past, past, "expired at 2001-02-03", "needs no restart"},
-		{future, future, "not valid before 2999-02-03", "needs no restart"},
-		{past, future, "remote error", "the CA"},
+		{past, past, nil, "expired at 2001-02-03", "needs no restart"},
+		{future, future, nil, "not valid before 2999-02-03", "needs no restart"},
+		{past, future, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, "clientAuth", "needs no restart"},
+		{past, future, nil, "0 more of its chain, is refused: remote error", "intermediate certificate up to the CA"},
 	} {
 		pair := broker.TLS.Certificates[0]
-		pair.Leaf = &x509.Certificate{NotBefore: c.from, NotAfter: c.to}
+		pair.Leaf = &x509.Certificate{NotBefore: c.from, NotAfter: c.to, ExtKeyUsage: c.usage}
 		config := broker.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		conn, err := dialer(nil, Security{TLS: config}, &freezes{})(t.Context(), "tcp", broker.Listener.Addr().String())

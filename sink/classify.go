@@ -152,7 +152,7 @@ func classify(err error) verdict {
 	var quota *quotaError
 	var wrong *responsecheck.Error
 	var foreign *foreignError
-	var dates *datesError
+	var certificate *certificateError
 	switch {
 	case errors.As(err, &foreign):
 		return foreignCluster
@@ -168,8 +168,11 @@ func classify(err error) verdict {
 		}
 		return verdict{class: Unknown, reason: "KAFKA_ERROR_" + strconv.Itoa(int(ke)), maybeStored: true,
 			hint: "look at the broker's log for this answer, and please report it"}
-	case errors.As(err, &dates):
-		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "put a valid certificate into kafka.tls.cert_file, and its key into key_file; a relay that runs reads these files again within a minute, and needs no restart"}
+	case errors.Is(err, errNoBrokers):
+		return verdict{class: Passing, reason: "no_brokers", refresh: true,
+			hint: "nothing if it has just started; else its controller does not reach it: check advertised.listeners of that broker, and look at the controller's log"}
+	case errors.As(err, &certificate):
+		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: certificate.Hint()}
 	case isTLS(err):
 		return verdict{class: Permanent, reason: "tls", maybeStored: true, hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file, from an issuer that its truststore has"}
 	case errors.As(err, &dns):

@@ -102,6 +102,7 @@ type Kafka struct {
 	brokers      map[int32]*broker
 	brokerAddrs  []string // addresses of the brokers, as the cluster gave them last
 	cluster      string   // the cluster's id; empty: not known yet
+	certificate  error    // see Status.Certificate
 	namedCluster string   // the id of the cluster to which the configured addresses led last; empty: not known
 	producer     producer // new batches are written with it; not known until the cluster gave one
 	owned        producer // what the cluster has for our transactional id; its epoch may be newer
@@ -404,6 +405,7 @@ func (k *Kafka) Status() Status {
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
 		Deleted:            k.deleted,
+		Certificate:        k.certificate,
 		Missing:            k.missing(),
 	}
 	if err := k.moved(); err != nil {
@@ -517,7 +519,7 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 		return
 	}
 	if h.noteLogged(v, h.Attempts) {
-		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.Error(err), zap.String("hint", v.hint))
+		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.String("error", errorText(err)), zap.String("hint", v.hint))
 	}
 	h.Class, h.Reason = v.class, v.reason
 	h.Err = failure("", -1, v, errorText(err))

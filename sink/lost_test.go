@@ -361,3 +361,27 @@ func TestLostWithItsPartition(t *testing.T) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 }
+
+// TestBrokerThatKnowsNothing: a broker that its controller cannot reach names no broker, and no topic. That does not say that they are deleted.
+func TestBrokerThatKnowsNothing(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	r := newRig(t, c, nil).start(t)
+	r.send(t, "t", ByKey, "a")
+	r.drained(t)
+	var reached atomic.Bool
+	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		return req.ResponseKind(), nil, !reached.Load()
+	})
+	r.until(t, "the reason", func() bool {
+		s := r.Status()
+		if len(s.Missing) > 0 {
+			t.Fatalf("missing: %q", s.Missing)
+		}
+		return len(s.Holds) > 0 && s.Holds[0].Reason == "no_brokers"
+	})
+	reached.Store(true)
+	r.send(t, "t", ByKey, "a")
+	r.drained(t)
+}

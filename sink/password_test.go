@@ -2,6 +2,7 @@ package sink
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log"
 	"net/http"
@@ -93,6 +94,9 @@ func TestReplacedClientCertificate(t *testing.T) {
 		pairs[i], err = tls.LoadX509KeyPair(files.ClientCert, files.ClientKey)
 		must.OK(t, err)
 	}
+	expired := pairs[0]
+	expired.Leaf = &x509.Certificate{}
+	files := append(pairs[:], expired)
 	var inFile atomic.Int32
 	var principal atomic.Value
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.TLS(&tls.Config{
@@ -104,7 +108,7 @@ func TestReplacedClientCertificate(t *testing.T) {
 	}))
 	r := newRig(t, c, func(o *Options) {
 		o.Security.TLS = &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return &pairs[inFile.Load()], nil
+			return &files[inFile.Load()], nil
 		}}
 	})
 	r.timing.rights = 20 * time.Millisecond
@@ -113,9 +117,14 @@ func TestReplacedClientCertificate(t *testing.T) {
 	r.start(t)
 	r.send(t, "t", ByKey, "a")
 	r.drained(t)
+	inFile.Store(2)
+	r.until(t, "a word about the expired certificate", func() bool { return r.Status().Certificate != nil })
+	if logged.FilterMessageSnippet("certificate has changed").Len() > 0 {
+		t.Error("connections that work were ended for it")
+	}
 	inFile.Store(1)
 	r.until(t, "new connections with the new principal", func() bool {
-		return logged.FilterMessageSnippet("certificate has changed").Len() == 1 && principal.Load() == "right"
+		return logged.FilterMessageSnippet("certificate has changed").Len() == 1 && principal.Load() == "right" && r.Status().Certificate == nil
 	})
 	r.send(t, "t", ByKey, "a")
 	r.drained(t)

@@ -129,6 +129,8 @@ type Status struct {
 	// ClockAhead is this machine's clock minus that of a broker which has refused the time of a
 	// record in the last hour. Nil: none has.
 	ClockAhead *time.Duration
+	// Certificate says that the client certificate is not valid. Connections that were made before still work.
+	Certificate error
 }
 
 // MaxHolds bounds the list in Status.

@@ -310,6 +310,9 @@ func (k *Kafka) metadata(ctx context.Context, topics []string) (*metadata.Respon
 	if !ok {
 		return nil, fmt.Errorf("metadata: unexpected answer %T", answer)
 	}
+	if len(resp.Brokers) == 0 {
+		return nil, errNoBrokers
+	}
 	resp.ClusterID = clusterID(resp)
 	if err := k.identify(ctx, resp.ClusterID); err != nil {
 		return nil, err
@@ -321,6 +324,9 @@ func (k *Kafka) metadata(ctx context.Context, topics []string) (*metadata.Respon
 	}
 	return resp, nil
 }
+
+// errNoBrokers is the answer of a broker that its controller has told nothing yet. It calls every topic unknown.
+var errNoBrokers = errors.New("the broker that answers knows no broker, not even itself")
 
 // askEvery is how often a missing topic is asked for.
 const askEvery = time.Second

@@ -139,7 +139,11 @@ func mend(r checkpoint.QuarantineReason) string {
 	switch r.Reason {
 	case sink.Unavailable:
 		_, hint := r.Words()
-		return hint + "; these events are published by themselves then"
+		hint += "; these events are published by themselves then"
+		if strings.Contains(hint, "min.insync.replicas") && !strings.Contains(hint, "restart") { // the detail is that of one partition
+			hint += ". If some still wait a minute after a lower setting, restart walpost: Kafka shows what it has stored only after a write"
+		}
+		return hint
 	case sink.TopicMissing:
 		why, hint, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
 		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way

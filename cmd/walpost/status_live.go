@@ -129,7 +129,7 @@ func liveFrom(s *admin.Status) *liveStatus {
 		Instance: s.Instance, State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint,
 		LagSeconds: s.LagSeconds, InFlight: int64(s.InFlight.Events), Partitions: s.InFlight.Partitions,
 		Published: s.Published.Events, PublishedSec: s.Published.PerSecond, Protection: s.Protection,
-		troubles: []*admin.Trouble{s.Cleanup, s.Clock, s.Headers}, publication: text(s.Publication), unwritten: slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID == 0 }),
+		troubles: []*admin.Trouble{s.Cleanup, s.Clock, s.Headers, s.Certificate}, publication: text(s.Publication), unwritten: slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID == 0 }),
 		streaming: s.Slot.Streaming, cluster: text(s.KafkaCluster), wal: s.WALGuard,
 	}
 	if p := s.Poison; p != nil {

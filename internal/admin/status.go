@@ -51,6 +51,7 @@ type Status struct {
 	ClockSkew     *float64          `json:"clock_skew_seconds"`
 	Clock         *Trouble          `json:"clock_wrong"`    // a broker has refused the time of events
 	Headers       *Trouble          `json:"headers_absent"` // events lack headers, because their columns are gone
+	Certificate   *Trouble          `json:"certificate"`    // the client certificate for Kafka is not valid
 	WALGuard      *WALGuard         `json:"wal_guard"`      // null before the first look, and where the relay polls
 	PollError     *string           `json:"poll_error"`
 	PolledAt      *time.Time        `json:"polled_at"`
@@ -256,6 +257,9 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 	out.Maintenance = MaintenanceFrom(s.Maintenance)
 	if s.CleanupErr != nil {
 		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(complete(cli.Hint(s.CleanupErr)))}
+	}
+	if err := s.Sink.Certificate; err != nil {
+		out.Certificate = &Trouble{Detail: text(err.Error()), Hint: text(complete(cli.Hint(err)))}
 	}
 	if s.ClockErr != nil {
 		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(complete(cli.Hint(s.ClockErr)))}

@@ -298,7 +298,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	defer cancel()
 	var err error
 	if len(found) > 0 {
-		q.log.Info("events in quarantine are in Kafka: the database was restored since", zap.Int("events", len(found)))
+		q.log.Info("events in quarantine are in Kafka already: an answer of a broker was lost, or the database was restored", zap.Int("events", len(found)))
 		if err = q.opt.Quarantine.Store.Found(ctx, found); err != nil {
 			return err
 		}
