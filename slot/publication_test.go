@@ -60,15 +60,15 @@ func TestCheckPublication(t *testing.T) {
 			},
 			"no inserts": {
 				"updates", publication, ErrPublication, `publication "updates" does not publish inserts`,
-				`alter publication "updates" set (publish = 'insert'); rows written meanwhile are shown as a gap`,
+				`alter publication "updates" set (publish = 'insert'); rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
 			},
 			"not in it": {
 				"Pub-1", Table{"public", "other"}, ErrPublication, `table public.other is not in publication "Pub-1"`,
-				`alter publication "Pub-1" add table "public"."other"; rows written meanwhile are shown as a gap`,
+				`alter publication "Pub-1" add table "public"."other"; rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
 			},
 			"only a partition": {
 				"leaf", Table{"public", "parts"}, ErrPublication, `table public.parts is not in publication "leaf"`,
-				`alter publication "leaf" add table "public"."parts"; rows written meanwhile are shown as a gap`,
+				`alter publication "leaf" add table "public"."parts"; rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
 			},
 			"no table": {
 				"Pub-1", Table{"public", "Events"}, ErrTable, `table public."Events" does not exist`,
@@ -80,7 +80,7 @@ func TestCheckPublication(t *testing.T) {
 			},
 			"unlogged partition": {
 				"everything", Table{"public", "mixed"}, ErrTable, `partition public.mixed_1 of public.mixed is unlogged: rows that are written to it never reach the WAL`,
-				`alter table "public"."mixed_1" set logged; rows written meanwhile are shown as a gap`,
+				`alter table "public"."mixed_1" set logged; rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
 			},
 			"foreign partition": {
 				"everything", Table{"public", "far"}, ErrTable, `partition public.far_1 of public.far is a foreign table: rows that are written to it never reach the WAL`,

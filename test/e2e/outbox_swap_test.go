@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
 // TestSwapByTheBook runs the statements of docs/retention.md that put another table in the place of the
@@ -161,7 +162,7 @@ func TestCopiedRows(t *testing.T) {
 	})
 	t.Run("published later", func(t *testing.T) {
 		t.Parallel()
-		o := newOutbox(t, 0)
+		o, _ := privateOutbox(t, pgserver.Options{FsyncOff: true}) // an open transaction of another test would put the first rows into the gap
 		r := o.publishTen("--poll-interval", "1s")
 		o.expire("order")
 		o.statements(successor + `; begin; ` + swap + `; commit`)
