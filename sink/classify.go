@@ -56,8 +56,8 @@ const (
 var codes = map[int16]verdict{
 	2:   {class: Permanent, reason: "CORRUPT_MESSAGE", hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
 	3:   {class: Passing, reason: TopicMissing, maybeStored: true, refresh: true, hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
-	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition; its replicas are on none that runs. " + WithoutLeader},
-	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", maybeStored: true, refresh: true, hint: "nothing, unless it lasts: then look at the log of the broker that should lead the partition"},
+	5:   {class: Passing, reason: NoLeader, refresh: true, hint: "start the broker that leads the partition. " + WithoutLeader},
+	6:   {class: Passing, reason: "NOT_LEADER_OR_FOLLOWER", maybeStored: true, refresh: true, hint: "nothing, unless it lasts: then look whether the address of its leader (advertised.listeners) leads to another broker, and at the leader's log"},
 	7:   {class: Passing, reason: "REQUEST_TIMED_OUT", maybeStored: true, trouble: true, hint: "look at the brokers that follow the partition: they do not copy it in time"},
 	8:   {class: Passing, reason: "BROKER_NOT_AVAILABLE", refresh: true, hint: "start the broker, or wait until another one leads the partition"},
 	9:   {class: Passing, reason: "REPLICA_NOT_AVAILABLE", refresh: true, hint: "start the brokers that follow the partition"},
@@ -195,8 +195,12 @@ const closedNowAndThen = "nothing if it passes: a broker closes a connection tha
 
 const silentBroker = "look whether the broker hangs, or the network drops its packets (if it is only slow, raise kafka.request_timeout)"
 
+// lacksListener is for a broker that the cluster does not name. It names only those that have the listener at which it was asked.
+const lacksListener = "give it a listener of the same name as the one that walpost uses (listeners, advertised.listeners)"
+
 // WithoutLeader ends a hint for a partition without a leader, where its brokers are not known. toLeader names them.
-const WithoutLeader = "kafka-topics.sh --describe --unavailable-partitions names the brokers of a partition without a leader. Only if their data is gone for good, " +
+const WithoutLeader = "kafka-topics.sh --describe --unavailable-partitions names the brokers of a partition without a leader. " +
+	"If the leader runs, " + lacksListener + ". Only if their data is gone for good, " +
 	"start an empty broker with the same id, and let it lead (kafka-leader-election.sh --election-type unclean)"
 
 const connectionLimit = "; or the broker allows no more connections: raise its max.connections or max.connections.per.ip"

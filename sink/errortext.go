@@ -78,6 +78,8 @@ func (k *Kafka) withAddresses(v verdict) verdict {
 		if strings.Contains(v.hint, silentBroker) {
 			away = ": " + silentBroker + "; or start the one that is away"
 		}
+	case verdictOf(kafka.NotLeaderForPartition).reason:
+		away = ": nothing while a leader changes, but each address must lead to its own broker"
 	case foreignCluster.reason:
 		away = ", and another cluster answers there: make them lead to this one again"
 	default:
@@ -110,5 +112,5 @@ func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) 
 	if len(away) < len(replicas) { // an empty leader would make the others drop what they have
 		instead = "let a replica that runs lead " + election
 	}
-	return "start " + brokersNamed(away) + ": no other has all of the partition; only if that data is gone for good, " + instead + then
+	return "start " + brokersNamed(away) + ": no other has all of the partition; if it runs, " + lacksListener + "; only if that data is gone for good, " + instead + then
 }

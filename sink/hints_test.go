@@ -57,6 +57,7 @@ func TestWayOut(t *testing.T) {
 		"a request that gets no answer":     {classify(context.DeadlineExceeded).hint, "hangs"},
 		"the only replica is gone for good": {toLeader(Partition{"t", 2}, []int32{3}, running), "empty broker with the same id"},
 		"the last in sync is gone for good": {toLeader(Partition{"t", 2}, []int32{1, 3}, running), "--election-type unclean --topic t --partition 2"},
+		"the leader lacks the listener":     {toLeader(Partition{"t", 2}, []int32{3}, running), "a listener of the same name"},
 		"an empty broker does not lead":     {toLeader(Partition{"t", 2}, []int32{3}, running), "--election-type unclean --topic t --partition 2"},
 		"the broker is back, and empty":     {toLeader(Partition{"t", 2}, []int32{1}, running), "--election-type unclean --topic t --partition 2"},
 		"a limit of connections":            {classify(io.EOF).hint, "max.connections"},

@@ -3,6 +3,8 @@ package sink
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -99,16 +101,23 @@ func TestReplacedClientCertificate(t *testing.T) {
 	files := append(pairs[:], expired)
 	var inFile atomic.Int32
 	var principal atomic.Value
+	var untrusted atomic.Bool
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.TLS(&tls.Config{
-		Certificates: pairs[:1], ClientAuth: tls.RequireAnyClientCert,
+		Certificates: pairs[:1], ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12, // the refusal is in the handshake then
 		VerifyConnection: func(s tls.ConnectionState) error {
+			if untrusted.Load() && s.PeerCertificates[0].Subject.CommonName == "right" {
+				return errors.New("not in the truststore")
+			}
 			principal.Store(s.PeerCertificates[0].Subject.CommonName)
 			return nil
 		},
 	}))
 	r := newRig(t, c, func(o *Options) {
 		o.Security.TLS = &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return &files[inFile.Load()], nil
+			if i := inFile.Load(); i >= 0 {
+				return &files[i], nil
+			}
+			return nil, errors.New("no pair")
 		}}
 	})
 	r.timing.rights = 20 * time.Millisecond
@@ -117,11 +126,15 @@ func TestReplacedClientCertificate(t *testing.T) {
 	r.start(t)
 	r.send(t, "t", ByKey, "a")
 	r.drained(t)
-	inFile.Store(2)
-	r.until(t, "a word about the expired certificate", func() bool { return r.Status().Certificate != nil })
+	untrusted.Store(true)
+	for file, want := range map[int32]string{2: "expired", -1: "no pair", 1: "is refused"} {
+		inFile.Store(file)
+		r.until(t, want, func() bool { return strings.Contains(fmt.Sprint(r.Status().Certificate), want) })
+	}
 	if logged.FilterMessageSnippet("certificate has changed").Len() > 0 {
 		t.Error("connections that work were ended for it")
 	}
+	untrusted.Store(false)
 	inFile.Store(1)
 	r.until(t, "new connections with the new principal", func() bool {
 		return logged.FilterMessageSnippet("certificate has changed").Len() == 1 && principal.Load() == "right" && r.Status().Certificate == nil

@@ -16,11 +16,11 @@ const looksBetween = 20
 // watchRights looks now and then whether the protections still have their rights. One that is taken
 // away while we run changes nothing before the next start, and would be noticed only there.
 func (k *Kafka) watchRights(ctx context.Context) error {
-	certificate := k.opt.Security.clientCertificate()
+	certificate, _ := k.opt.Security.clientCertificate()
 	for turn := 1; retry.Wait(ctx, retry.Jittered(k.timing.rights/looksBetween)) == nil; turn++ {
 		all := turn%looksBetween == 0
 		if all {
-			certificate = k.followCertificate(certificate)
+			certificate = k.followCertificate(ctx, certificate)
 			k.lookFence(ctx)
 		}
 		k.lookAt(ctx, k.written(all))
