@@ -60,7 +60,7 @@ func TestCheckPublication(t *testing.T) {
 			},
 			"no inserts": {
 				"updates", publication, ErrPublication, `publication "updates" does not publish inserts`,
-				`alter publication "updates" set (publish = 'insert'); rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
+				`alter publication "updates" set (publish = 'insert'); rows written meanwhile are shown as a gap`,
 			},
 			"not in it": {
 				"Pub-1", Table{"public", "other"}, ErrPublication, `table public.other is not in publication "Pub-1"`,
@@ -80,7 +80,7 @@ func TestCheckPublication(t *testing.T) {
 			},
 			"unlogged partition": {
 				"everything", Table{"public", "mixed"}, ErrTable, `partition public.mixed_1 of public.mixed is unlogged: rows that are written to it never reach the WAL`,
-				`alter table "public"."mixed_1" set logged; rows written meanwhile are shown as a gap. If the relay has another role, grant SELECT on the table to it first, so that they come before newer ones`,
+				`alter table "public"."mixed_1" set logged; rows written meanwhile are shown as a gap`,
 			},
 			"foreign partition": {
 				"everything", Table{"public", "far"}, ErrTable, `partition public.far_1 of public.far is a foreign table: rows that are written to it never reach the WAL`,

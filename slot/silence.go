@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -21,11 +23,18 @@ import (
 // cutOff is the silence after which a server that cannot be reached counts as gone.
 const cutOff = 20 * time.Second
 
+// SilentSenderHint is for a walsender that has the slot and sends nothing, while its server answers.
+func SilentSenderHint(pid int32) string {
+	return fmt.Sprintf("look at the walsender, process %d on the server. If it works, it decodes a large transaction: wait. If it does not: select pg_terminate_backend(%[1]d). "+
+		"If it stays even then, it waits for a disk or is stopped (ps -o stat,wchan -p %[1]d): mend that, or restart PostgreSQL. The relay goes on by itself", pid)
+}
+
 // silenceReader notes since when a Read has been waiting for data.
 type silenceReader struct {
 	io.Reader
-	since atomic.Int64 // 0: no Read is waiting
-	asks  atomic.Bool
+	since  atomic.Int64 // 0: no Read is waiting
+	asks   atomic.Bool
+	logged time.Time // belongs to the goroutine that has set asks
 }
 
 func (h *silenceReader) Read(p []byte) (int, error) {
@@ -65,7 +74,13 @@ func (s *Stream) endIfDead() {
 		switch {
 		case err != nil && silence > cutOff && pg.IsUnreachable(err):
 			why = "it cannot be reached"
-		case err != nil || info.ActivePID != nil && *info.ActivePID == s.pid:
+		case err != nil:
+			return
+		case info.ActivePID != nil && *info.ActivePID == s.pid:
+			if silence > cutOff && time.Since(s.silence.logged) > time.Minute {
+				s.silence.logged = time.Now()
+				s.log.Warn("PostgreSQL answers, but its walsender sends nothing", zap.Duration("for", silence), zap.String("hint", SilentSenderHint(s.pid)))
+			}
 			return
 		}
 		s.EndFor(&pg.Error{

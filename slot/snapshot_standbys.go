@@ -22,10 +22,10 @@ select slot_name::text, active from pg_replication_slots
  order by active limit 1`
 
 // AwaitStandbys waits until the standbys of synchronized_standby_slots have all that the snapshot sees: else a failover could
-// take back what is in Kafka. It does not wait for one that is away, because an open snapshot holds up vacuum. Then
+// take back what is in Kafka. It does not wait for one that is away or hangs, because an open snapshot holds up vacuum. Then
 // the error is a pg.ErrNoStandby.
 func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
-	for {
+	for began := time.Now(); ; {
 		var name string
 		var connected bool
 		switch err := s.conn.QueryRow(ctx, lackingSQL, s.opt.Slot, s.history.LSN.String()).Scan(&name, &connected); {
@@ -33,10 +33,14 @@ func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
 			return nil
 		case err != nil:
 			return pg.Describe(err)
-		case !connected:
+		case !connected || time.Since(began) > lagsAfter:
+			why := "nobody reads"
+			if connected {
+				why = "the standby hangs or lags that reads"
+			}
 			return &pg.Error{
 				Err:      pg.ErrNoStandby,
-				Text:     fmt.Sprintf("the relay publishes no rows that a standby of synchronized_standby_slots lacks: nobody reads slot %q", name),
+				Text:     fmt.Sprintf("the relay publishes no rows that a standby of synchronized_standby_slots lacks: %s slot %q", why, name),
 				HintText: heldError("").HintText,
 			}
 		}

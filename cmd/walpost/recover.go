@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -483,14 +484,14 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 	}
 }
 
-// held names a standby for which the relay waits; nil: there is none, or the relay cannot be asked.
+// held names a standby, or a fault of Kafka, for which the relay waits; nil: there is none, or the relay cannot be asked.
 func (r *recovering) held(ctx context.Context) error {
 	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
 	if err != nil {
 		return nil
 	}
 	live := r.app.askRelay(ctx, r.cfg, info)
-	if live == nil || !slices.Contains([]string{"standby_missing", "standby_behind"}, text(live.Reason)) {
+	if live == nil || !slices.Contains([]string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", sink.Unavailable}, text(live.Reason)) {
 		return nil
 	}
 	if list := live.problems(); len(list) > 0 {

@@ -457,9 +457,13 @@ func (s *statusView) lateProblem() *problem {
 	if s.live != nil {
 		hint = "the instance that answers here only waits for the slot; ask the one that has it: "
 	}
+	hint += holder(s.info) + `. "walpost status" tells it on that machine, and so does its log`
+	if pid := s.info.ActivePID; pid != nil {
+		hint += ". If that relay has ended, " + slot.SilentSenderHint(*pid)
+	}
 	return &problem{
 		text:   fmt.Sprintf("events of slot %q wait: only what was committed before %s is known to be published", s.info.Name, s.late.UTC().Format(time.RFC3339)),
-		hint:   hint + holder(s.info) + `. "walpost status" tells it on that machine, and so does its log`,
+		hint:   hint,
 		passes: true,
 	}
 }

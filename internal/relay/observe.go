@@ -331,6 +331,9 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 	case !s.blocked && (!t.initial && s.LastServerMessage.IsZero() && now.Sub(s.Since) > silence ||
 		!s.LastServerMessage.IsZero() && now.Sub(s.LastServerMessage) > silence):
 		s.tell("postgres_silent", fmt.Sprintf("no message from PostgreSQL for %s", silence), "look at that server, and at what is between the two; the connection is made anew by itself")
+		if s.SlotErr == nil && now.Sub(s.SlotAt) < silence && s.Slot != nil && s.Slot.ActivePID != nil {
+			s.Detail, s.Hint = s.Detail+" or more, though it answers queries", slot.SilentSenderHint(*s.Slot.ActivePID)
+		}
 	case events > 0 && now.Sub(later(t.lastAck, s.OldestPending.Add(-s.ClockSkew), s.Since)) > silence:
 		s.tell("kafka_silent", fmt.Sprintf("events are pending and Kafka acknowledged none for %s", silence), "look at the log of the brokers")
 		if s.Sink.Unsent != "" {

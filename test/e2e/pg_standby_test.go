@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -387,10 +388,7 @@ func TestSynchronizedStandbyHangs(t *testing.T) {
 	o, primary := privateOutbox(t, pgserver.Options{Major: 18, Settings: map[string]string{"wal_sender_timeout": "1h"}})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
 	r := o.publishTen("--poll-interval", "1s")
-	receiver := query[int](o.at(standby), `select pid from pg_stat_wal_receiver`)
-	must.OK(t, syscall.Kill(receiver, syscall.SIGSTOP))
-	goOn := func() { _ = syscall.Kill(receiver, syscall.SIGCONT) }
-	defer goOn()
+	goOn := freeze(t, query[int](o.at(standby), `select pid from pg_stat_wal_receiver`))
 	o.insertMany("order", 11, 10, 3)
 	if s := r.awaitReason("standby_missing"); !strings.Contains(value(s.Detail), "lacks WAL") {
 		t.Errorf("detail %q", value(s.Detail))
@@ -399,6 +397,34 @@ func TestSynchronizedStandbyHangs(t *testing.T) {
 	r.awaitPublished(20)
 	r.awaitReady()
 	r.stop()
+}
+
+// TestWalsenderHangs: the server answers, and has the slot in use. No new connection helps, so the relay names the process.
+func TestWalsenderHangs(t *testing.T) {
+	t.Parallel()
+	o, _ := privateOutbox(t, pgserver.Options{FsyncOff: true})
+	r := o.publishTen("--poll-interval", "1s")
+	sender := query[int](o, `select active_pid from pg_replication_slots where slot_name = $1`, o.slot)
+	goOn := freeze(t, sender)
+	o.insertMany("order", 11, 10, 3)
+	if s := r.awaitReason("postgres_silent"); !strings.Contains(value(s.Hint), fmt.Sprintf("pg_terminate_backend(%d)", sender)) {
+		t.Errorf("hint %q", value(s.Hint))
+	}
+	o.exec(`select pg_terminate_backend($1)`, sender)
+	goOn()
+	r.awaitPublished(20)
+	r.awaitReady()
+	r.stop()
+	o.noRepeats("order", 20)
+}
+
+// freeze stops one process of a private server, until goOn or the end of the test.
+func freeze(t *testing.T, pid int) (goOn func()) {
+	t.Helper()
+	must.OK(t, syscall.Kill(pid, syscall.SIGSTOP))
+	goOn = sync.OnceFunc(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+	t.Cleanup(goOn)
+	return goOn
 }
 
 // TestFailoverSlot: with failover slots and a DSN of both servers, the relay goes on
