@@ -437,7 +437,10 @@ type Executor interface {
 func (s *Store) NoteGap(ctx context.Context, g Gap) error {
 	return s.do(ctx, "note a gap", func(conn *pgx.Conn) error {
 		g.Detail = storable(conn, g.Detail)
-		return s.withSyncCommit(ctx, conn, func(ctx context.Context) error { return NoteGap(ctx, conn, s.slot, g) })
+		if err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error { return NoteGap(ctx, conn, s.slot, g) }); err != nil {
+			return err
+		}
+		return s.forgetTopicIDs(ctx, conn, g.Lost)
 	})
 }
 

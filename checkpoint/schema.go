@@ -24,15 +24,15 @@ func Statements() []string {
 
 // Upgrade may be run any number of times.
 func Upgrade() []string {
-	return append([]string{addOwner, addProducers, addHistory, addOlderOffsets, addAhead, addInstallation, createGap, addGapRecent, createQuarantine, addNumber, addReference, dropIndexOfKeys, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion, addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic, createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}, addSnapshot...)
+	return append([]string{addOwner, addProducers, addHistory, addOlderOffsets, addTopicID, addAhead, addInstallation, createGap, addGapRecent, createQuarantine, addNumber, addReference, dropIndexOfKeys, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion, addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic, createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}, addSnapshot...)
 }
 
 // Current is an SQL condition: the tables have what this release needs. Each of the
 // statements of Upgrade is known by one thing that it makes.
 const Current = `((select count(*) = 17 from pg_attribute
           where attrelid = to_regclass('walpost.checkpoint') and attname in ('epoch', 'producers', 'newer_before', 'snapshot', 'ahead_epoch', 'in_doubt', 'compare_to', 'advanced', 'written_by', 'in_vain', 'deleted', 'counted_in', 'releasing', 'parts', 'dropped', 'topic', 'database_id') and not attisdropped)
-        and (select count(*) = 1 from pg_attribute
-          where attrelid = to_regclass('walpost.checkpoint_offset') and attname = 'first_offset' and not attisdropped)
+        and (select count(*) = 2 from pg_attribute
+          where attrelid = to_regclass('walpost.checkpoint_offset') and attname in ('first_offset', 'topic_id') and not attisdropped)
         and (select count(*) = 6 from pg_attribute
           where attrelid = to_regclass('walpost.gap') and attname in ('recent', 'rows_read', 'deleted', 'counted_in', 'parts', 'dropped') and not attisdropped)
         and (select count(*) = 3 from pg_attribute
@@ -169,5 +169,6 @@ const createOffsets = `create table if not exists walpost.checkpoint_offset (
   older_offset bigint,
   newer_offset bigint,
   first_offset bigint,
+  topic_id     text,
   primary key (slot, topic, partition)
 ) with (fillfactor = 50)`

@@ -70,6 +70,8 @@ type Checkpoint struct {
 	// leaves what is stored.
 	Unpublished *time.Duration
 
+	// TopicIDs are the ids that topics with records had in KafkaCluster, by their names; see KeepTopicIDs.
+	TopicIDs map[string]string
 	// SavedAt is when the position was saved; zero for one that an older release left.
 	SavedAt time.Time
 	// Owner is the instance that has claimed it last.
@@ -145,7 +147,7 @@ select publication, tables, saved_at, owner, epoch,
   from walpost.checkpoint c where slot = $1`
 
 const loadOffsets = `
-select topic, partition, log_offset, coalesce((to_jsonb(o) ->> 'older_offset')::bigint, log_offset)
+select topic, partition, log_offset, coalesce((to_jsonb(o) ->> 'older_offset')::bigint, log_offset), coalesce(to_jsonb(o) ->> 'topic_id', '')
   from walpost.checkpoint_offset o where slot = $1`
 
 // claim waits for a save that is under way, and every save that comes later finds
@@ -452,8 +454,15 @@ func (s *Store) load(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 	}
 	var p Partition
 	var offset, older int64
-	if _, err = pgx.ForEachRow(rows, []any{&p.Topic, &p.Number, &offset, &older}, func() error {
+	var topicID string
+	if _, err = pgx.ForEachRow(rows, []any{&p.Topic, &p.Number, &offset, &older, &topicID}, func() error {
 		c.Offsets[p], c.Older[p] = offset, older
+		if id, ok := strings.CutPrefix(topicID, c.KafkaCluster+" "); ok {
+			if c.TopicIDs == nil {
+				c.TopicIDs = make(map[string]string)
+			}
+			c.TopicIDs[p.Topic] = id
+		}
 		return nil
 	}); err != nil {
 		return nil, err

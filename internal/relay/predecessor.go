@@ -188,6 +188,9 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	case failed != nil:
 		return r.sinkError(ctx, failed)
 	}
+	if !moved {
+		r.compareTopicIDs(ctx, c)
+	}
 	r.kafkaLost(ctx, h.LSN)
 	r.quarantine.lacksOlder.Store(!rows && aside != nil && len(aside.Open) > 0 && (r.wentBack || r.compare.wanted()))
 	if err := r.quarantine.begin(ctx, aside); err != nil {

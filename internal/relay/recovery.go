@@ -114,6 +114,7 @@ type recovery struct {
 	saved        atomic.Uint64 // the position of the checkpoint, as this process has written it
 	confirmLimit atomic.Uint64 // no position beyond it may be confirmed; or noLimit, or confirmNone
 	maintenance  maintenance
+	topicIDs     topicIDs
 
 	// Only run uses these:
 	deletions deletions
@@ -517,6 +518,7 @@ func (r *recovery) run(ctx context.Context) error {
 			continue
 		}
 		r.noteInVain(ctx)
+		r.keepTopicIDs(ctx)
 		r.maintenance.look(ctx, r.env)
 		r.countDeleted(ctx)
 		unwritten := r.gaps.unwritten()

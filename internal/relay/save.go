@@ -147,6 +147,9 @@ func (r *recovery) writeLocked(ctx context.Context, mark pglogrepl.LSN, offsets 
 		return err
 	}
 	r.noteWritten()
+	if progress {
+		r.topicIDs.due.Store(true)
+	}
 	maps.DeleteFunc(r.unsaved, func(p checkpoint.Partition, offset int64) bool {
 		saved, ok := saving[p]
 		return ok && saved == offset

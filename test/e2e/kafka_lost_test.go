@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,7 +97,7 @@ func TestI9FromGivesUpNothingUnsaid(t *testing.T) {
 	o.says(0, "older rows are left out", "recover", "--offline")
 }
 
-// TestI9SharedTopicMadeAnewBeforeTheStop: another producer has filled the new topic beyond the old end. The next relay could not tell.
+// TestI9SharedTopicMadeAnewBeforeTheStop: another producer has filled the new topic beyond the old end. The relay sees it when it stops.
 func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, 0)
@@ -108,4 +109,50 @@ func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
 	}
 	r.stop()
 	o.says(3, "Kafka has lost records", "status")
+}
+
+// TestTopicIDTellsOfALoss: the topic is made anew and filled beyond its old end while no relay runs. Only its id tells (I9). Once the gap is
+// filled, the new id counts.
+func TestTopicIDTellsOfALoss(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	awaitID := func() (id string) {
+		testkit.Await(t, "the id in the checkpoint", func() bool {
+			id = query[string](o, `select coalesce(min(topic_id), '') from walpost.checkpoint_offset`)
+			return id != ""
+		})
+		return id
+	}
+	r := o.publishTen()
+	first, before := awaitID(), o.read("order")
+	r.stop()
+	o.makeAnew("order")
+	for _, was := range slices.Repeat(before, 3) {
+		o.produce(was.Partition, &topic.Record{Topic: was.Topic, Key: []byte("another"), Value: []byte("{}"), Time: was.Time})
+	}
+	r = o.start()
+	o.wantGap(r, "kafka_lost")
+	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	if awaitID() == first {
+		t.Error("the checkpoint has the old id")
+	}
+	r.stop()
+	r = o.start()
+	r.awaitReady()
+	r.stop()
+}
+
+// TestTablesWithoutTopicIDs: until "walpost init" has added the column, the relay keeps its checkpoint, and notes what Kafka loses.
+func TestTablesWithoutTopicIDs(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.exec(`alter table walpost.checkpoint_offset drop column topic_id`)
+	o.publishTen().stop()
+	o.makeAnew("order")
+	r := o.start()
+	o.wantGap(r, "kafka_lost")
+	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	r.stop()
+	o.must("init")
+	o.exec(`select topic_id from walpost.checkpoint_offset`)
 }

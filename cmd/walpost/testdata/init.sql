@@ -154,6 +154,7 @@ create table if not exists walpost.checkpoint_offset (
   older_offset bigint,
   newer_offset bigint,
   first_offset bigint,
+  topic_id     text,
   primary key (slot, topic, partition)
 ) with (fillfactor = 50);
 create table if not exists walpost.gap (
