@@ -54,13 +54,16 @@ func TestI9DeletedRowsOfAnotherLife(t *testing.T) {
 			before := count(server)
 			must.OK(t, s.KeepDeleted(t.Context(), before))
 			must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.SlotMissing, Detail: tc.after}))
+			if deletes := gaps(t, s)[0].Deletes; deletes != (tc.after != "nothing") {
+				t.Errorf("%d, before %s: deletes %t", major, tc.after, deletes)
+			}
 			testkit.Exec(t, dsn, "delete from outbox where n in (select n from outbox limit 1)")
 			testkit.Await(t, "the server to have counted", func() bool { return count(server).Rows == before.Rows+1 })
 			must.OK(t, tc.do())
 			testkit.Await(t, "the server", func() bool { _, err := s.Gaps(t.Context()); return err == nil })
 			gap := gaps(t, s)[0]
 			rows, known := gap.DeletedSince(count(server))
-			if known != tc.known || known && rows != 1 || gap.Deletes != (tc.after != "nothing") {
+			if known != tc.known || known && rows != 1 || !gap.Deletes { // the gap keeps what was counted
 				t.Errorf("%d, after %s: %d rows were deleted, known %t, deletes %t", major, tc.after, rows, known, gap.Deletes)
 			}
 			if _, err := checkpoint.CloseGap(t.Context(), testkit.Connect(t, dsn), "orders", gap.ID, "done"); err != nil {

@@ -13,7 +13,9 @@ import (
 func (o *outbox) makeAnew(aggregateType string) {
 	o.t.Helper()
 	o.deleteTopic(aggregateType)
-	o.createTopic(aggregateType)
+	testkit.Await(o.t, "the new topic", func() bool { // with ZooKeeper, the name is taken for a moment longer
+		return topic.Create(o.t.Context(), o.brokers, topic.Spec{Name: o.topic(aggregateType), Partitions: 0}) == nil
+	})
 	testkit.Await(o.t, "the end of the old records", func() bool {
 		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
 		return err == nil && have == 0
