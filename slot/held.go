@@ -85,7 +85,7 @@ func (m *Monitor) findLaggingStandby(ctx context.Context, conn *pgx.Conn, info *
 		return nil
 	}
 	var name string
-	switch err := conn.QueryRow(ctx, lackingSQL, m.opt.Slot, m.awaited.lsn.String()).Scan(&name, nil); {
+	switch err := conn.QueryRow(ctx, lackingSQL, m.opt.Slot, m.awaited.lsn.String()).Scan(&name, nil, nil); {
 	case errors.Is(err, pgx.ErrNoRows):
 		m.awaited = awaitedWAL{info.CurrentLSN, m.now()}
 	case err != nil:

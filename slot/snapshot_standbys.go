@@ -15,28 +15,30 @@ import (
 // lackingSQL finds a standby of synchronized_standby_slots that lacks WAL below $2, first one that is away. As for the
 // stream, the setting counts only for a failover slot on a primary. Before 17 there is neither the setting nor that column.
 const lackingSQL = `
-select slot_name::text, active from pg_replication_slots
+select slot_name::text, active, coalesce(restart_lsn, '0/0')::text from pg_replication_slots
  where slot_type = 'physical' and coalesce(restart_lsn, '0/0') < $2::text::pg_lsn and not pg_is_in_recovery()
    and slot_name::text = any (regexp_split_to_array(lower(current_setting('synchronized_standby_slots', true)), '[\s,"]+'))
    and exists (select from pg_replication_slots s where s.slot_name = $1 and to_jsonb(s) ->> 'failover' = 'true')
- order by active limit 1`
+ order by active, restart_lsn limit 1`
 
 // AwaitStandbys waits until the standbys of synchronized_standby_slots have all that the snapshot sees: else a failover could
 // take back what is in Kafka. It does not wait for one that is away or hangs, because an open snapshot holds up vacuum. Then
 // the error is a pg.ErrNoStandby.
 func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
-	for began := time.Now(); ; {
-		var name string
+	for was, moved := "", time.Now(); ; {
+		var name, at string
 		var connected bool
-		switch err := s.conn.QueryRow(ctx, lackingSQL, s.opt.Slot, s.history.LSN.String()).Scan(&name, &connected); {
+		switch err := s.conn.QueryRow(ctx, lackingSQL, s.opt.Slot, s.history.LSN.String()).Scan(&name, &connected, &at); {
 		case errors.Is(err, pgx.ErrNoRows):
 			return nil
 		case err != nil:
 			return pg.Describe(err)
-		case !connected || time.Since(began) > lagsAfter:
+		case connected && at != was: // one that only lags would never reach a newer snapshot either
+			was, moved = at, time.Now()
+		case !connected || time.Since(moved) > lagsAfter:
 			why := "nobody reads"
 			if connected {
-				why = "the standby hangs or lags that reads"
+				why = "the standby hangs that reads"
 			}
 			return &pg.Error{
 				Err:      pg.ErrNoStandby,
