@@ -10,13 +10,14 @@ COPY . .
 ARG TARGETOS TARGETARCH
 ARG VERSION= REVISION=
 # HTTP/2 is left out: nothing that walpost talks to needs it.
-# Code of commands is not inlined: no event passes it on its way through the relay, and the binary has to stay below 25 MB.
+# Code of commands, and of the answer to a scrape, is not inlined: no event passes it on its way through the relay, and the binary has to stay below 25 MB.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH \
     go build -trimpath -tags nethttpomithttp2 \
     -gcflags=-l -gcflags=./internal/setup=-l -gcflags=./internal/config=-l -gcflags=./internal/drill=-l -gcflags=github.com/spf13/...=-l \
     -gcflags=./internal/cli=-l -gcflags=./internal/admin=-l -gcflags=./internal/retention=-l -gcflags=./internal/debezium/connectorconfig=-l \
     -gcflags=./internal/debezium/takeover=-l -gcflags=go.yaml.in/...=-l -gcflags=net/http=-l \
+    -gcflags=google.golang.org/protobuf/...=-l -gcflags=github.com/prometheus/procfs/...=-l -gcflags=github.com/prometheus/common/...=-l \
     -ldflags "-s -w -funcalign=16 -X main.version=$VERSION -X main.revision=$REVISION" \
     -o /out/walpost ./cmd/walpost && .ci/licenses > /out/LICENSES && mkdir -p -m 1777 /out/root/tmp
 
