@@ -127,10 +127,13 @@ func TestReplacedClientCertificate(t *testing.T) {
 	r.send(t, "t", ByKey, "a")
 	r.drained(t)
 	untrusted.Store(true)
-	for file, want := range map[int32]string{2: "expired", -1: "no pair", 1: "is refused"} {
+	named := func(file int32, want string) {
 		inFile.Store(file)
 		r.until(t, want, func() bool { return strings.Contains(fmt.Sprint(r.Status().Certificate), want) })
 	}
+	named(2, "expired")
+	named(-1, "no pair")
+	named(1, "is refused") // last: the file must not change while the sink tries it
 	if logged.FilterMessageSnippet("certificate has changed").Len() > 0 {
 		t.Error("connections that work were ended for it")
 	}

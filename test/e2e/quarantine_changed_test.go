@@ -265,13 +265,13 @@ func TestDecisionsOutlastTheConfiguration(t *testing.T) {
 				t.Errorf("the event %s has its first payload", record.Key)
 			}
 		}
-		if slices.Sort(keys); !slices.Equal(keys, want) {
+		if !slices.Equal(keys, want) {
 			t.Errorf("published: %q, want %q", keys, want)
 		}
 	}
 	refill()
 	o.awaitQuarantined("refused", 2)
-	published("corrected", "first", "replaced")
+	published("first", "replaced", "corrected")
 	o.must("quarantine", "discard", number("discarded"), number("large again"), "--reason", "secret")
 	o.must("recover", "--give-up", "the row was written again")
 	r.stop()
@@ -279,7 +279,7 @@ func TestDecisionsOutlastTheConfiguration(t *testing.T) {
 	o.statements(`alter table outbox_events disable trigger user; ` + // the table is append-only
 		`update outbox_events set payload = payload::jsonb || '{"mended": true}' where aggregate_id = 'large again'`)
 	refill()
-	published("corrected", "first", "large again", "replaced")
+	published("first", "replaced", "large again", "corrected")
 	o.awaitQuarantined("refused", 0)
 	r.stop()
 }
