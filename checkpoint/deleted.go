@@ -138,14 +138,7 @@ func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err 
 // keepDeletesOfGaps notes in the open gaps that rows are deleted. A crash or a promotion takes the server's number away,
 // and must not take the doubt with it (I9).
 func (s *Store) keepDeletesOfGaps(ctx context.Context, conn *pgx.Conn) error {
-	err := optional(ctx, conn, func() error {
-		_, err := run(ctx, conn, `update walpost.gap set deletes = true where slot = $1 and closed_at is null and not deletes`, s.slot)
-		return err
-	})
-	if errors.Is(err, ErrNoStore) { // then this role closes no gap either
-		return nil
-	}
-	return err
+	return runIfUsable(ctx, conn, `update walpost.gap set deletes = true where slot = $1 and closed_at is null and not deletes`, s.slot)
 }
 
 func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint32) (d Deletions, err error) {

@@ -514,6 +514,18 @@ func run(ctx context.Context, db Executor, sql string, args ...any) (n int64, er
 	return n, noStore(err)
 }
 
+// runIfUsable is run for a statement that may be left out: where the tables are of an older release, or the role lacks the right.
+func runIfUsable(ctx context.Context, conn *pgx.Conn, sql string, args ...any) error {
+	err := optional(ctx, conn, func() error {
+		_, err := run(ctx, conn, sql, args...)
+		return err
+	})
+	if errors.Is(err, ErrNoStore) {
+		return nil
+	}
+	return err
+}
+
 // NoteGap is the method of that name, on a connection of the caller.
 func NoteGap(ctx context.Context, db Executor, slot string, g Gap) error {
 	var known []byte // offsets that are older than those of now

@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -47,12 +46,5 @@ func (s *Store) forgetTopicIDs(ctx context.Context, conn *pgx.Conn, lost map[Par
 		return nil
 	}
 	names := column(slices.Collect(maps.Keys(lost)), func(p *Partition) string { return p.Topic })
-	err := optional(ctx, conn, func() error {
-		_, err := run(ctx, conn, `update walpost.checkpoint_offset set topic_id = null where slot = $1 and topic = any ($2)`, s.slot, names)
-		return err
-	})
-	if errors.Is(err, ErrNoStore) { // tables of an older release
-		return nil
-	}
-	return err
+	return runIfUsable(ctx, conn, `update walpost.checkpoint_offset set topic_id = null where slot = $1 and topic = any ($2)`, s.slot, names)
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/segmentio/kafka-go/protocol/metadata"
 	"go.uber.org/zap"
 )
 
@@ -172,9 +171,7 @@ func (k *Kafka) followCertificate(ctx context.Context, before *x509.Certificate)
 func (k *Kafka) tryCertificate(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
 	defer cancel()
-	t := k.transport.make(k.opt.RequestTimeout)
-	defer t.CloseIdleConnections()
-	_, err := t.RoundTrip(ctx, k.transport.now.Load().addr, &metadata.Request{TopicNames: []string{}})
+	_, err := k.askAnew(ctx, k.transport.now.Load().addr)
 	if refused, ok := errors.AsType[*certificateError](err); ok {
 		return refused
 	}

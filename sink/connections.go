@@ -247,15 +247,20 @@ func (k *Kafka) moved() *DeliveryError {
 	return failure("", -1, movedAway, fmt.Sprintf("kafka.brokers leads to the cluster %s now, and walpost goes on publishing to %s, which still answers", k.namedCluster, k.cluster))
 }
 
+// askAnew asks for the cluster's metadata on a connection of its own.
+func (k *Kafka) askAnew(ctx context.Context, addr net.Addr) (kafka.Response, error) {
+	t := k.transport.make(k.opt.RequestTimeout)
+	defer t.CloseIdleConnections()
+	return t.RoundTrip(ctx, addr, &metadata.Request{TopicNames: []string{}})
+}
+
 // clustersAt asks at each address for the id of the cluster. It is empty where no broker answers.
 func (k *Kafka) clustersAt(ctx context.Context, addrs []string) []string {
 	ids := make([]string, len(addrs))
 	var asked sync.WaitGroup
 	for i, addr := range addrs {
 		asked.Go(func() {
-			t := k.transport.make(k.opt.RequestTimeout)
-			defer t.CloseIdleConnections()
-			answer, err := t.RoundTrip(ctx, kafka.TCP(addr), &metadata.Request{TopicNames: []string{}})
+			answer, err := k.askAnew(ctx, kafka.TCP(addr))
 			if resp, ok := answer.(*metadata.Response); err == nil && ok {
 				ids[i] = clusterID(resp)
 			}
