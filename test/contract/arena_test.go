@@ -151,8 +151,7 @@ func (a *arena) publish(events int, flags ...string) {
 		if !run.Running() {
 			a.t.Fatalf("walpost has ended:\n%s", run.output())
 		}
-		count, err := topic.Count(a.t.Context(), a.brokers, a.topic)
-		return err == nil && count >= int64(events)
+		return topic.Has(a.t.Context(), a.brokers, a.topic, events)
 	})
 	must.OK(a.t, run.Signal(syscall.SIGTERM))
 	run.must(0)

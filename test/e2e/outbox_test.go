@@ -227,8 +227,7 @@ func (o *outbox) read(aggregateType string) []topic.Record {
 func (o *outbox) awaitCount(aggregateType string, n int) {
 	o.t.Helper()
 	testkit.Await(o.t, fmt.Sprintf("%d records in %s", n, o.topic(aggregateType)), func() bool {
-		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
-		return err == nil && have >= int64(n)
+		return topic.Has(o.t.Context(), o.brokers, o.topic(aggregateType), n)
 	})
 }
 

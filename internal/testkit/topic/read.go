@@ -108,6 +108,15 @@ func Count(ctx context.Context, brokers []string, name string) (int64, error) {
 	return n, nil
 }
 
+// Has says whether a topic has n records or more. Count alone cannot tell: the marker of each fence takes an offset, too.
+func Has(ctx context.Context, brokers []string, name string, n int) bool {
+	if offsets, err := Count(ctx, brokers, name); err != nil || offsets < int64(n) {
+		return false
+	}
+	records, err := Read(ctx, brokers, name)
+	return err == nil && len(records) >= n
+}
+
 func ranges(ctx context.Context, client *kafka.Client, brokers []string, name string) ([]Range, error) {
 	var found []Range
 	var fatal error
