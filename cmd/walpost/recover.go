@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
@@ -461,6 +462,9 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 	}
 	for asked := time.Now(); ; {
 		said, done, err := r.progress(ctx, p)
+		if done {
+			r.awaitStream(ctx, p)
+		}
 		if err != nil || done {
 			return said, err
 		}
@@ -480,6 +484,30 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 				Code: cli.Failure, Err: fmt.Errorf("the gaps are still open after %s", r.flags.wait),
 				HintText: `the request stays: a relay that runs or starts does it; "walpost status" tells`,
 			}
+		}
+	}
+}
+
+// awaitStream waits until the relay that has filled the gaps streams again. It gave the slot back while it read the
+// table, and "walpost status" would say in that moment that no relay runs.
+func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
+	if r.app.running != nil || r.cfg.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, betweenSessions)
+	defer cancel()
+	for {
+		info, err := slot.Inspect(context.WithoutCancel(ctx), r.conn, r.cfg.Postgres.Slot)
+		if err != nil {
+			return
+		}
+		live := fetchLive(ctx, r.cfg.Admin.Listen, info)
+		if info.Active && (live == nil || live.streaming && !live.stillLooking()) {
+			return
+		}
+		p.Note("waiting until the relay streams again")
+		if retry.Wait(ctx, 100*time.Millisecond) != nil {
+			return
 		}
 	}
 }

@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // TestKilledInARefill: the relay is killed when it has published half of a gap. The next one publishes the rest, and nothing twice. Together
@@ -69,4 +72,25 @@ func TestPlanCountsARenamedTable(t *testing.T) {
 	if plan := o.must("recover", "--plan"); !regexp.MustCompile(`all rows \(10\).* in public.archive, which had its name`).MatchString(plan) {
 		t.Errorf("plan:\n%s", plan)
 	}
+}
+
+// TestRecoverWaitsForTheStream: the relay has filled the gap, and is slow to take the slot again. recover waits for that, so
+// that the status after it does not say that no relay runs.
+func TestRecoverWaitsForTheStream(t *testing.T) {
+	t.Parallel()
+	o := afterTen(t, kafkaMajor)
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	recovering := o.startArgs(nil, append([]string{"recover"}, o.flags()...)...)
+	recovering.awaitSaid("waiting for a relay")
+	stall := newFile(t)
+	r := o.startBinary(failpoints(t), []string{failpoint.Env + "=relay.before-open=stall:" + stall + "@2"}) // the first session finds the gap
+	recovering.awaitSaid("waiting until the relay streams again")
+	must.OK(t, os.Remove(stall))
+	if code := recovering.wait(); code != 0 {
+		t.Fatalf("recover: exit %d", code)
+	}
+	o.must("status")
+	r.stop()
+	o.noRepeats("order", 20)
 }
