@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -52,6 +53,23 @@ func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) 
 		}
 	}
 	return unknown
+}
+
+// UnknownTopics gives those of the topics that do not exist. It is for commands, whose principal may have fewer rights than
+// the relay's: a topic that we may not describe is not among them.
+func (k *Kafka) UnknownTopics(ctx context.Context, names []string) (unknown []string, err error) {
+	for _, piece := range pieces(names) {
+		cluster, err := k.metadata(ctx, piece)
+		if err != nil {
+			return nil, err
+		}
+		for i := range cluster.Topics {
+			if t := &cluster.Topics[i]; kafka.Error(t.ErrorCode) == kafka.UnknownTopicOrPartition {
+				unknown = append(unknown, t.Name)
+			}
+		}
+	}
+	return unknown, nil
 }
 
 // noteDeleted notes what a look of the running sink has found: topics that are deleted, and the ends of others. The mutex is held.

@@ -42,7 +42,8 @@ checkpoint, not by the age of a row; each other slot of the database must have c
 it, too. The newest published rows stay as well: they are the proof that lets the relay
 fill a gap by itself. No row is deleted while events wait for a topic that had records
 and is missing now, while nobody has decided on rows from before "walpost init", or while
-the relay at admin.listen has yet to look at Kafka after its start.
+the relay at admin.listen has yet to look at Kafka after its start. Where no relay answers
+there, cleanup itself asks the configured brokers whether the topics still have their records.
 
 --forget-topic says that a missing topic was deleted on purpose. It deletes no row itself.
 Later runs delete the rows of that topic like all others, and its events are gone then.
@@ -100,12 +101,13 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
+	ask := a.askingRelayOrKafka(ctx, conn, cfg)
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(a.stderr, nil)
 		defer p.End()
 		s := wire.Retaining(cfg, conn)
 		s.Plan, s.Wait = plan, f.wait
-		s.Ask = askingRelay(ctx, cfg)
+		s.Ask = ask
 		s.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
 		results, err := s.Sweep(ctx, tables)
 		switch {
@@ -157,7 +159,7 @@ func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags
 		return err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	had, err := retention.HadRecords(ctx, conn, slot, f.forget, askingRelay(ctx, cfg)())
+	had, err := retention.HadRecords(ctx, conn, slot, f.forget, a.askingRelayOrKafka(ctx, conn, cfg)())
 	if err != nil {
 		return setupExit(pg.Describe(err))
 	}
@@ -178,19 +180,6 @@ func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags
 		}
 		return "cleanup keeps no rows for topic " + f.forget + " any more", nil
 	})
-}
-
-// askingRelay asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
-func askingRelay(ctx context.Context, cfg *config.Config) func() retention.Live {
-	var live retention.Live
-	var at time.Time
-	return func() retention.Live {
-		if time.Since(at) >= time.Second {
-			live = wire.LiveOf(askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot))
-			at = time.Now()
-		}
-		return live
-	}
 }
 
 // blocked is the error for a table of which no row can be deleted: the operator has to know.

@@ -15,12 +15,26 @@ import (
 // topicMissing is sink.TopicMissing, as the quarantine stores it. This package must not import sink.
 const topicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
 
-// Live is what a running relay knows, and the database does not.
+// Live is what the database does not know. A running relay tells it, or Kafka itself.
 type Live struct {
 	// Missing are the topics that Kafka does not know: it had them before, or their events wait in the relay.
 	Missing []string
+	// Lost is a topic that lacks records, of which no relay has made a gap yet; empty: none is known.
+	Lost string
 	// Waits says why no row may be deleted at the moment; empty: the relay knows no reason.
 	Waits string
+}
+
+// blocks says why no row may be deleted, apart from missing topics; empty: rows may be.
+func (l *Live) blocks() (why, hint string) {
+	switch {
+	case l.Lost != "":
+		return "topic " + l.Lost + " lacks records that it had, and no relay has noted that as a gap yet: the rows may be the last copy of its events",
+			`start or restart "walpost run", which notes the gap; "walpost recover" then publishes the events from the table`
+	case l.Waits != "":
+		return l.Waits, `the next cleanup goes on when the relay has done that; if it lasts, "walpost status" says why`
+	}
+	return "", ""
 }
 
 // missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.

@@ -127,7 +127,7 @@ type Sweeper struct {
 	Wait time.Duration
 	// Ahead is how many partitions there are to be for times to come.
 	Ahead int
-	// Ask gives what only the running relay knows; may be nil. It is called before each deletion.
+	// Ask gives what the database does not know; may be nil. It is called before each deletion.
 	Ask func() Live
 	// Show tells how many blocks are done with; may be nil.
 	Show func(table string, done, of int64)
@@ -352,11 +352,11 @@ func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads
 	case waits != 0:
 		r.Blocked, r.HintText = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
 	case err == nil:
-		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks || live.Waits == "" {
+		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks {
 			return lacks, err
 		}
-		r.Blocked, r.HintText = live.Waits, `the next cleanup goes on when the relay has done that; if it lasts, "walpost status" says why`
-		return true, nil
+		r.Blocked, r.HintText = live.blocks()
+		return r.Blocked != "", nil
 	}
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }

@@ -316,6 +316,47 @@ func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {
 	r.stop()
 }
 
+// TestI9CleanupWithoutARelay: no relay runs that could tell of a deleted topic. The command asks Kafka itself, and each
+// of its hints leads to a cleanup that deletes the rows.
+func TestI9CleanupWithoutARelay(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	for _, name := range []string{"order", "cart", "tick"} {
+		o.createTopic(name)
+	}
+	o.insertOld("order", 1, 10, 3)
+	o.insertOld("cart", 1, 10, 3)
+	r := o.start("--poll-interval", "1s")
+	o.awaitDeletable(20)
+	r.stop()
+	cleanup, before := []string{"cleanup", "--retention-published", "24h"}, o.rows()
+	refuses := func(words string) {
+		t.Helper()
+		if o.says(3, words, cleanup...); o.rows() != before {
+			t.Fatalf("%d of %d rows are left", o.rows(), before)
+		}
+	}
+	o.deleteTopic("cart")
+	refuses("--forget-topic " + o.topic("cart"))
+	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
+	o.deleteTopic("order")
+	o.createTopic("order")
+	refuses("topic " + o.topic("order") + " lacks records that it had")
+
+	unasked := *o
+	unasked.brokers = []string{"127.0.0.1:1"}
+	unasked.says(0, "it is not checked whether the topics still have their records", append(cleanup, "--plan")...)
+
+	o.createTopic("cart") // recover publishes all rows that Kafka lacks
+	r = o.start("--poll-interval", "1s")
+	o.wantGap(r, "kafka_lost")
+	o.must("recover", "--wait", "1m")
+	o.noRepeats("order", 10)
+	o.awaitDeletable(20)
+	r.stop()
+	o.says(0, "20 rows are deleted", cleanup...)
+}
+
 // replayWhatIsLeft: cleanup has deleted the old rows but for so many. A replay of their time says that it is not complete.
 func (o *outbox) replayWhatIsLeft(rows int) {
 	o.t.Helper()
