@@ -342,6 +342,17 @@ func TestOutcomeOfAMovedEvent(t *testing.T) {
 	q.same("outcome", checkpoint.Outcome{Waiting: 1}, o)
 }
 
+// TestOutcomeBesideAHeldEvent: the event that is only held has no detail. That must not hide why the other one is refused.
+func TestOutcomeBesideAHeldEvent(t *testing.T) {
+	t.Parallel()
+	refused, held := waits("a1", "refused"), waits("a2", "behind")
+	refused.Detail, held.Detail = "too large", ""
+	q := newQuarantine(t, refused, held)
+	o, err := checkpoint.OutcomeOf(t.Context(), testkit.Connect(t, q.dsn), "orders", []int64{1, 2})
+	must.OK(q, err)
+	q.same("outcome", checkpoint.Outcome{Refused: 2, Behind: 1, Detail: "too large"}, o)
+}
+
 // TestDueInTurn: what an operator asks for comes first, and then what waits for longest. An event that
 // cannot be sent is tried less and less often.
 func TestDueInTurn(t *testing.T) {

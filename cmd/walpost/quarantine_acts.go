@@ -260,14 +260,17 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 				HintText: hint + "; the relay tries them again by itself",
 			}
 		}
-		if o.Waiting == 0 && o.Refused > 0 && o.Detail == "" {
+		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
 			return 0, &cli.Exit{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are held behind another event of their key", o.Published, o.Refused),
 				HintText: `"walpost quarantine list" shows that event: they follow when it is published or discarded`,
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
-			return 0, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused, oneLine(o.Detail))}
+			return 0, &cli.Exit{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused-o.Behind, oneLine(o.Detail)),
+				HintText: `"walpost status" names each reason, and the command that mends it`,
+			}
 		}
 		p.Show("events", int64(len(numbers)-o.Waiting), int64(len(numbers)))
 		outcome = fmt.Sprintf("%d events are published; what was held behind them follows", len(numbers))
