@@ -378,8 +378,14 @@ func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
 // Everything in flight is delivered before that. It was committed once, even if the server does
 // not have it any more.
 func (r *Relay) forgetPositions(cause error) {
-	r.log.Warn("beginning again at the slot's own position: the database may lack events that are in Kafka", zap.Error(cause),
-		zap.Stringer("published_up_to", r.tracker.Mark()), zap.Time("newest_event", r.status.newestEvent()))
+	newest := zap.Time("newest_event", r.status.newestEvent())
+	if r.opt.Polls { // the cause speaks of positions, and those of a polled table are none of the WAL
+		r.log.Warn("beginning again at the stored cursor: another instance has moved it, or the database was restored and may lack events that are in Kafka", newest)
+		r.log.Debug("why the relay begins again", zap.Error(cause))
+	} else {
+		r.log.Warn("beginning again at the slot's own position: the database may lack events that are in Kafka", zap.Error(cause),
+			zap.Stringer("published_up_to", r.tracker.Mark()), newest)
+	}
 	r.refills.taken.Store(0)
 	r.gaps.requestRefillAt(time.Time{}) // the last request was for the gaps of the database before
 	r.skipTo, r.refilledTo = 0, 0       // they are positions of the WAL of before
