@@ -178,7 +178,7 @@ func classify(err error) verdict {
 	case errors.As(err, &dns):
 		return verdict{class: Passing, reason: "dns", refresh: true, hint: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return verdict{class: Passing, reason: "connection_refused", refresh: true, hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it"}
+		return verdict{class: Passing, reason: "connection_refused", refresh: true, hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it; if it has left for good, name other brokers in kafka.brokers, and restart walpost"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return verdict{class: Passing, reason: "connection", maybeStored: true, refresh: true,
 			hint: "if this lasts, " + silentBroker + "; if it has never answered, " + wrongListener}

@@ -104,8 +104,8 @@ func toLeader(p Partition, replicas []int32, brokers []metadata.ResponseBroker) 
 	switch {
 	case len(replicas) == 0:
 		return noLeader.hint
-	case len(away) == 0: // the cluster says the same of a disk that has failed, and of a new one
-		return "look at the disk of " + brokersNamed(replicas) + ": it has failed, or does not have the partition any more; bring the data back, and restart the broker; " +
+	case len(away) == 0: // the cluster says the same of a broker that stops, of a disk that has failed, and of a new one
+		return "nothing while a broker stops or starts. If it lasts, look at the disk of " + brokersNamed(replicas) + ": it has failed, or does not have the partition any more; bring the data back, and restart the broker; " +
 			"only if that data is gone for good, let a replica lead without it " + election + then
 	}
 	instead := "start an empty broker with the same id, let it lead if it does not by itself " + election

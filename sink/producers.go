@@ -224,6 +224,13 @@ func (k *Kafka) newSession(ctx context.Context) error {
 			k.log.Info("the transactional id is taken again", zap.String("transactional_id", id), zap.Error(err))
 			next, err = f.init(ctx, producer{id: -1, epoch: -1})
 		}
+		if IsFenced(err) && recovery != nil && k.coordinatorWentBack(ctx, id, own) && recovery.stillClaimed(ctx) {
+			k.log.Warn("the transaction coordinator has lost its newest state, as on a disk that was set back: the transactional id is taken again", zap.String("transactional_id", id))
+			// Partitions that have lost nothing refuse a lower epoch than they have seen.
+			for next, err = f.init(ctx, producer{id: -1, epoch: -1}); err == nil && next.id == own.id && next.epoch <= own.epoch; {
+				next, err = f.init(ctx, next)
+			}
+		}
 		if f.giveUp(err) {
 			next, err = f.plain(ctx)
 		}
@@ -343,6 +350,21 @@ func (k *Kafka) stillOurs(ctx context.Context, id string, own producer) error {
 		return nil
 	}
 	return err
+}
+
+// epochsBack is how many older epochs coordinatorWentBack tries. A start takes two, and a relay that runs one each hour.
+const epochsBack = 200
+
+// coordinatorWentBack tells why the coordinator refuses our epoch. Another relay would have raised it, so an older epoch that
+// is accepted shows that the coordinator has lost the newer ones. This changes nothing, see stillOurs.
+func (k *Kafka) coordinatorWentBack(ctx context.Context, id string, own producer) bool {
+	for older := own; older.epoch > max(own.epoch-epochsBack, 0); {
+		older.epoch--
+		if err := k.stillOurs(ctx, id, older); err == nil || classify(err).class != Fenced {
+			return err == nil
+		}
+	}
+	return false
 }
 
 // maybeOurs is stillOurs before askProducer with the same pair. Where the answer to such

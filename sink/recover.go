@@ -491,6 +491,7 @@ func (e *FencedError) Error() string {
 // Hint says what to do.
 func (e *FencedError) Hint() string {
 	return "the other instance relays now; if it should not, stop it and start this one again. " +
+		"If no other one runs, Kafka has lost what it knew of the id, as on a disk that was set back: start this one again. " +
 		`If it relays another database, the two servers were made from one disk image, and their slots have one name: "walpost init --copy" gives this one an id of its own`
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 
@@ -237,6 +238,26 @@ func (c *Cluster) Replace(ctx context.Context) error {
 		return err
 	}
 	return c.StartAgain(ctx)
+}
+
+// Snapshot copies the data of a broker that is frozen meanwhile. setBack kills the broker, and puts the copy in the place of
+// its data. StartAgain starts it then.
+func (c *Cluster) Snapshot(i int) (setBack func(context.Context) error, err error) {
+	if err := c.Pause(i); err != nil {
+		return nil, err
+	}
+	data := c.brokers[i].data
+	copied := data + "-snapshot"
+	// cp keeps the holes of the index files, which have 10 MB each.
+	if err := errors.Join(exec.Command("cp", "-R", data, copied).Run(), c.Resume(i)); err != nil {
+		return nil, fmt.Errorf("copy the data of broker %d: %w", i, err)
+	}
+	return func(ctx context.Context) error {
+		if err := c.Kill9(ctx, i); err != nil {
+			return err
+		}
+		return errors.Join(os.RemoveAll(data), os.Rename(copied, data))
+	}, nil
 }
 
 // Kill9 kills a broker with SIGKILL and returns when it is gone.
