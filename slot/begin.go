@@ -39,6 +39,31 @@ type Found struct {
 	// Unused says that the slot was never read from, and that the server's statistics
 	// would know if it had been since that time.
 	Unused func(since time.Time) (bool, error)
+	// Started says that the server was started since that time. Only then its files can be others. Nil: it was not.
+	Started func(since time.Time) (bool, error)
+}
+
+// FoundOn is Found for a command, which has no replication connection. It takes the server to be on that timeline.
+func FoundOn(ctx context.Context, conn *pgx.Conn, info *Info, timeline int32) Found {
+	synced := info.Synced != nil && *info.Synced
+	return Found{
+		SystemID: info.SystemID, Timeline: timeline, WALEnd: info.CurrentLSN, Slot: info.position(), Synced: synced, Info: info,
+		Unused: func(since time.Time) (bool, error) {
+			if synced { // it was read on the old primary
+				return false, nil
+			}
+			return unused(ctx, conn, info, since)
+		},
+		Started: func(since time.Time) (bool, error) { return started(ctx, conn, since) },
+	}
+}
+
+func started(ctx context.Context, conn *pgx.Conn, since time.Time) (is bool, err error) {
+	err = conn.QueryRow(ctx, `select pg_postmaster_start_time() > $1`, since).Scan(&is)
+	if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege { // then it cannot be told
+		return false, describe("ask when the server was started", err)
+	}
+	return is, nil
 }
 
 // position is zero where the slot has none.
@@ -54,8 +79,9 @@ func (s *Stream) found(ctx context.Context, side *pgx.Conn, info *Info, id pglog
 	return Found{
 		SystemID: id.SystemID, Timeline: id.Timeline, WALEnd: id.XLogPos,
 		Slot: info.position(), Synced: info.Synced != nil && *info.Synced, Info: info, Published: s.tables,
-		Ended:  func(timeline int32) (pglogrepl.LSN, bool, error) { return timelineEnd(ctx, s.conn, id, timeline) },
-		Unused: func(since time.Time) (bool, error) { return unused(ctx, side, info, since) },
+		Ended:   func(timeline int32) (pglogrepl.LSN, bool, error) { return timelineEnd(ctx, s.conn, id, timeline) },
+		Unused:  func(since time.Time) (bool, error) { return unused(ctx, side, info, since) },
+		Started: func(since time.Time) (bool, error) { return started(ctx, side, since) },
 	}
 }
 

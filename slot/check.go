@@ -51,6 +51,13 @@ func CheckSlot(info *Info, database string) error {
 		return unfit("is a synchronized copy on a standby", "connect to the primary: list all hosts of the cluster in --dsn")
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
+	case info.BeyondWAL:
+		return &Error{
+			Kind: ErrLost,
+			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
+				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
+			HintText: recoverHint,
+		}
 	}
 	return nil
 }
@@ -78,6 +85,8 @@ func lostSlot(info *Info) *Error {
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
-		HintText: first + `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`,
+		HintText: first + recoverHint,
 	}
 }
+
+const recoverHint = `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`

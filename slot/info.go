@@ -39,6 +39,8 @@ type Info struct {
 	LimitBytes        *int64 // max_slot_wal_keep_size; nil when unlimited
 	Failover          *bool
 	Synced            *bool
+	// BeyondWAL says that a primary has not written the slot's position yet. The slot comes from another history.
+	BeyondWAL bool
 
 	// CurrentLSN is pg_current_wal_lsn, or the replay position of a standby.
 	CurrentLSN pglogrepl.LSN

@@ -149,7 +149,11 @@ func inspectSlot(ctx context.Context, conn *pgx.Conn, info *Info) error {
 		return err
 	}
 	info.ConfirmedFlushLSN, info.LagBytes, err = distance(confirmed, info.CurrentLSN)
-	return err
+	if err != nil || info.InRecovery || info.Active || info.position() <= info.CurrentLSN {
+		return err
+	}
+	// CurrentLSN was read before the slot, which may have moved meanwhile.
+	return conn.QueryRow(ctx, `select $1::pg_lsn > pg_current_wal_insert_lsn()`, *confirmed).Scan(&info.BeyondWAL)
 }
 
 // distance parses an LSN and says how far it lags current. The slot was

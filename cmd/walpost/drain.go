@@ -188,7 +188,7 @@ func (r *slotRun) moveToEnd(ctx context.Context) (err error) {
 		return nil // the next relay has the slot already
 	}
 	for _, last := range []bool{false, true} {
-		if err := r.look(ctx); err != nil || !r.counted || r.events > 0 || r.to <= r.from || last && r.to > r.from+ownWAL {
+		if err := r.look(ctx); err != nil || !r.counted || r.events > 0 || r.passed != nil || r.to <= r.from || last && r.to > r.from+ownWAL {
 			return err
 		}
 		advance := func() error {

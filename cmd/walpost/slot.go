@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -109,6 +110,8 @@ type slotRun struct {
 	noPublication bool // there is no publication, so that the server cannot tell what are events
 	// altered says that the publication is not what the last relay has left: PostgreSQL may leave out events.
 	altered error
+	// passed is what the slot has passed before this command, and no relay has published or noted; nil: nothing is known.
+	passed  *checkpoint.Gap
 	foreign bool     // walpost does not know the slot
 	bare    bool     // there are no tables of walpost
 	tables  []string // with events, each with their number
@@ -231,7 +234,27 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = sentBefore(r.info, left, end)
 	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: "given up: " + r.flags.reason}
+	if err := r.lookBehind(ctx, left); err != nil {
+		return err
+	}
 	return r.count(ctx, left)
+}
+
+// lookBehind finds out whether the slot was advanced or made anew since the last relay. Where only a comparison with Kafka can
+// tell, as after a kill, --leave-gap leaves that to the refill.
+func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) error {
+	if r.passed = nil; left == nil || left.SystemID != r.info.SystemID { // the next relay notes another cluster in any case
+		return nil
+	}
+	found := slot.FoundOn(ctx, r.conn, r.info, left.Timeline)
+	gap, maybe, err := relay.PassedOver(left, found)
+	if err != nil {
+		return setupExit(err)
+	}
+	if r.passed = gap; maybe && r.flags.gap {
+		r.passed = &checkpoint.Gap{From: max(left.LSN, left.Began), To: found.Slot, Detail: "it is not known whether a relay has moved the slot there"}
+	}
+	return nil
 }
 
 // sentBefore is where a relay of the slot would go on. The WAL ends at end.

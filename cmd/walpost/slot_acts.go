@@ -39,6 +39,19 @@ func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 
 // givenUp says what is given up; empty: nothing.
 func (r *slotRun) givenUp(ctx context.Context) string {
+	waiting := r.waiting(ctx)
+	if r.passed == nil {
+		return waiting
+	}
+	passed := fmt.Sprintf("any events committed between %s and %s (%s)", r.passed.From, r.passed.To, r.passed.Detail)
+	if waiting == "" {
+		return passed
+	}
+	return passed + ", and " + waiting
+}
+
+// waiting says which events the slot would still send; empty: none.
+func (r *slotRun) waiting(ctx context.Context) string {
 	switch {
 	case r.events > 0:
 		return fmt.Sprintf("%s committed between %s and %s (%s)", plural(int(r.events), "event"), r.from, r.to, strings.Join(r.tables, ", "))
@@ -74,6 +87,8 @@ func (r *slotRun) refuse(given string) error {
 	}
 	hint := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
 	switch {
+	case r.passed != nil:
+		hint = `add --leave-gap: "walpost recover" then publishes them from the table; or give them up with --skip-undelivered --reason WHY`
 	case r.noPublication && r.foreign:
 		hint = "name the slot's publication with --publication, and they are counted; or give them up with --skip-undelivered --reason WHY"
 	case r.noPublication:
@@ -347,7 +362,11 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 		return err
 	}
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
-		err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, r.from, r.skipped, func() error {
+		from := r.from
+		if r.passed != nil {
+			from = r.passed.From
+		}
+		err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, from, r.skipped, func() error {
 			outcome, err = act(ctx)
 			return err
 		})

@@ -18,7 +18,7 @@ import (
 )
 
 // A relay that was killed can have confirmed more than its checkpoint says. A slot that an operator has
-// advanced looks the same. So the next relay compares the events that were committed since the
+// advanced looks the same, and so does one that is newer than the data of a restored server. So the next relay compares the events that were committed since the
 // checkpoint with Kafka. It waits until the stream has brought all that it will bring.
 //
 // What a comparison finds, and what follows:
@@ -194,9 +194,9 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case err != nil && noRight(err):
 		r.log.Warn("not known whether somebody has advanced the slot before this start", zap.Error(err), zap.String("hint", pg.Hint(err, `"walpost verify" compares the events with Kafka`)))
 	case err != nil || missing > 0:
-		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, or Kafka has lost them", missing)
+		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, it is newer than the data of a restored server, or Kafka has lost them", missing)
 		if err != nil {
-			gap.Detail = "the last relay was killed, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
+			gap.Detail = "the last relay was killed, or the server was started after it, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
 			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))
 		}
 		r.gaps.note(gap)
@@ -213,7 +213,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 }
 
 // advancedHint is for a start at which the relay cannot compare the events.
-const advancedHint = `nothing, unless an operator has called pg_replication_slot_advance since the last relay was killed; "walpost slot advance" keeps a record`
+const advancedHint = `nothing, unless an operator has called pg_replication_slot_advance since the last relay, or has restored the server with a newer slot; "walpost slot advance" keeps a record`
 
 // rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
 func (r *Relay) rowsAreDeleted(ctx context.Context) bool {

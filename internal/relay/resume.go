@@ -59,8 +59,8 @@ type sessionStart struct {
 	// that has the WAL which this process has read can do that.
 	proof bool
 	gap   *checkpoint.Gap // what the stream will not bring
-	// maybeAdvanced says that the slot is further than the checkpoint. Either a relay was killed
-	// before it could write the checkpoint, or an operator has advanced the slot.
+	// maybeAdvanced says that the slot is further than the checkpoint. Either a relay has moved it there,
+	// or an operator has, or it comes from another history of the server.
 	maybeAdvanced bool
 }
 
@@ -102,7 +102,9 @@ func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 			own.gap = b.gapUntil(found, checkpoint.SlotMoved, "the slot was made anew before anything was published from the old one")
 		}
 		// A relay without rights has published what it read. Another program has not.
-		own.maybeAdvanced = err == nil && !unused && b.wasKilled(found)
+		if err == nil && !unused {
+			own.maybeAdvanced, err = b.unproven(found)
+		}
 		return own, err
 	case b.checkpointStart(found) > 0:
 		return sessionStart{from: c.LSN, delivered: true}, nil
@@ -120,16 +122,39 @@ func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 	if err == nil && reason != "" {
 		own.gap = b.gapUntil(found, reason, why)
 	}
-	own.maybeAdvanced = err == nil && reason == "" && b.wasKilled(found)
+	if err == nil && reason == "" {
+		own.maybeAdvanced, err = b.unproven(found)
+	}
 	return own, err
 }
 
-// wasKilled says whether the last relay has left nothing that tells how far it moved the slot.
-func (b *priorState) wasKilled(found slot.Found) bool {
-	return !b.alone() && // else it was this process
-		!endedAt(found.Slot) &&
-		!b.stored.SavedAt.IsZero() && // else an older release has left the checkpoint
-		!b.gapKnown(found) // else there is a gap already
+// unproven says that nothing tells whether a relay has moved the slot from the checkpoint to its position.
+func (b *priorState) unproven(found slot.Found) (bool, error) {
+	c := b.stored
+	switch {
+	case b.alone(): // it was this process
+		return false, nil
+	case c.SavedAt.IsZero(): // an older release has left the checkpoint
+		return false, nil
+	case b.gapKnown(found):
+		return false, nil
+	case !endedAt(found.Slot): // the last relay was killed
+		return true, nil
+	// A relay has left the slot there. But a server that was promoted or restored may have the slot of a later relay than
+	// the one that wrote this checkpoint. Its position is then one of another WAL.
+	case c.Timeline != 0 && c.Timeline != found.Timeline:
+		return true, nil
+	case found.Started == nil:
+		return false, nil
+	}
+	return found.Started(c.SavedAt)
+}
+
+// PassedOver tells a command what the next relay would make of the slot: a gap that it would note, or whether it would compare
+// the events with Kafka. A command that moves the checkpoint has to ask first, because nothing tells afterwards (I9).
+func PassedOver(stored *checkpoint.Checkpoint, found slot.Found) (gap *checkpoint.Gap, maybe bool, err error) {
+	start, err := (&priorState{stored: stored}).decideStart(found)
+	return start.gap, start.maybeAdvanced, err
 }
 
 // checkpointStart is the position of the checkpoint, if the slot's own is not newer; else zero. A crash
@@ -181,7 +206,7 @@ func (b *priorState) continueProcess(found slot.Found) (sessionStart, error) {
 	case b.stored != nil && b.stored.WentBack:
 		return sessionStart{}, &startOverError{back: true, why: "the database lacks what this process has written to walpost.quarantine: it was restored"}
 	case younger:
-		return sessionStart{}, startOver("the slot was made after the server was promoted at %s", promoted)
+		return sessionStart{}, startOver("the slot %s the server was promoted at %s", pastPromotion(found), promoted)
 	case found.Slot > b.maxConfirmed:
 		return sessionStart{}, &startOverError{moved: true, why: fmt.Sprintf(
 			"the slot is at %s, beyond %s which this process confirmed last: another instance, or an operator, moved it or made it anew", found.Slot, b.maxConfirmed)}
@@ -216,7 +241,7 @@ func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error
 	case err != nil:
 		return "", "", err
 	case younger:
-		return checkpoint.SlotMissing, fmt.Sprintf("the slot was made after the server was promoted at %s", promoted), nil
+		return checkpoint.SlotMissing, fmt.Sprintf("the slot %s the server was promoted at %s", pastPromotion(found), promoted), nil
 	case endedAt(found.Slot):
 		return "", "", nil // a relay has left it there, and it was not moved since
 	case c.Timeline != found.Timeline && found.Synced:
@@ -247,14 +272,22 @@ func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error
 	return checkpoint.SlotMoved, "the slot was made after the last event was published", nil
 }
 
-// madeAfterPromotion says whether a slot is younger than the end of a timeline, and was not
-// there on it.
+// pastPromotion says in words how a slot has come there.
+func pastPromotion(found slot.Found) string {
+	if found.Synced {
+		return "was synchronized further than the WAL that was replayed when"
+	}
+	return "was made after"
+}
+
+// madeAfterPromotion says whether a slot is beyond the end of a timeline. Then it was not there on that timeline, or the
+// standby has not replayed all WAL that the slot had passed, as with a recovery target.
 func madeAfterPromotion(timeline int32, found slot.Found) (promoted pglogrepl.LSN, is bool, err error) {
 	if timeline == found.Timeline || timeline == 0 {
 		return 0, false, nil
 	}
 	promoted, ok, err := found.Ended(timeline)
-	return promoted, err == nil && ok && found.Slot > promoted && !found.Synced, err
+	return promoted, err == nil && ok && found.Slot > promoted, err
 }
 
 func (b *priorState) gapUntil(found slot.Found, reason, detail string) *checkpoint.Gap {

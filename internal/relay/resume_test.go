@@ -46,6 +46,9 @@ func TestI9WhereASessionBegins(t *testing.T) {
 	with := func(f slot.Found, change func(*slot.Found)) slot.Found { change(&f); return f }
 	unused := func(f *slot.Found) { f.Unused = func(since time.Time) (bool, error) { return since.Equal(saved), nil } }
 	promoted := func(f *slot.Found) { f.Timeline = 2 }
+	restarted := func(f *slot.Found) {
+		f.Started = func(since time.Time) (bool, error) { return since.Equal(saved), nil }
+	}
 	synced := func(f *slot.Found) { f.Timeline, f.Synced = 2, true }
 	for _, tt := range []struct {
 		name      string
@@ -70,6 +73,9 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "the last relay came to its end, and the slot is there", before: priorState{stored: ahead(0x200, 0)}, found: found(0x200), want: sessionStart{from: 0x200, delivered: true}},
 		{name: "the last relay came to its end, and the slot was moved", before: priorState{stored: ahead(0x200, 0)}, found: found(0x201), want: sessionStart{from: 0x201}, gap: checkpoint.SlotMoved},
 		{name: "the last relay came to its end, and left the slot behind its checkpoint", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), unused), want: sessionStart{from: 0x2fd}},
+		{name: "a relay has left the slot, and the server was started since", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), restarted), want: sessionStart{from: 0x2fd, maybeAdvanced: true}},
+		{name: "a relay has left the slot, and the server was promoted since", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), synced), want: sessionStart{from: 0x2fd, maybeAdvanced: true}},
+		{name: "a relay has left the slot beyond what the standby has replayed", before: priorState{stored: ahead(0x200, 0x80)}, found: with(found(0x50fd), synced), want: sessionStart{from: 0x50fd}, gap: checkpoint.SlotMissing},
 		{name: "the last relay was killed, and may have moved the slot", before: priorState{stored: ahead(0x200, 0x80)}, found: found(0x280), want: sessionStart{from: 0x280, maybeAdvanced: true}},
 		{name: "the last relay was killed, and cannot have moved it so far", before: priorState{stored: ahead(0x200, 0x80)}, found: found(0x281), want: sessionStart{from: 0x281}, gap: checkpoint.SlotMoved},
 		{name: "an older release left it, the slot is too far", before: priorState{stored: stored(0x100)}, found: with(found(0x101+formerAhead), func(f *slot.Found) { f.WALEnd = f.Slot }), want: sessionStart{from: 0x101 + formerAhead}, gap: checkpoint.SlotMoved},

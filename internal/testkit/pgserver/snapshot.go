@@ -58,6 +58,8 @@ func (s *Server) copyFrozen(ctx context.Context, to string, user proc.User, with
 type Restoration struct {
 	// WithoutSlots leaves the replication slots out, as a base backup does.
 	WithoutSlots bool
+	// NewestSlots keeps the slots that the server has now, as when a backup is unpacked over the old directory.
+	NewestSlots bool
 	// Until is an LSN such as 0/3000148. The server then recovers from the
 	// snapshot to there, with the WAL that it has written since, and begins a
 	// new timeline. All WAL since the snapshot has to be there still.
@@ -91,6 +93,12 @@ func (s *Server) restore(ctx context.Context, from *Snapshot, how Restoration) e
 	}
 	if err := copyData(filepath.Join(from.dir, "data"), data, s.user, without...); err != nil {
 		return err
+	}
+	if how.NewestSlots {
+		slots := filepath.Join(data, "pg_replslot")
+		if err := errors.Join(os.RemoveAll(slots), os.Rename(filepath.Join(replaced, "pg_replslot"), slots)); err != nil {
+			return err
+		}
 	}
 	if how.Until == "" {
 		return errors.Join(s.StartAgain(ctx), os.RemoveAll(replaced))

@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+)
+
+// restoredWithNewerSlot gives an outbox whose server was restored, and has kept the slot that a later relay has left in good order.
+// Ten events are committed since, below the position of that slot.
+func restoredWithNewerSlot(t *testing.T) *outbox {
+	t.Helper()
+	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor})
+	o.publishTen().stop()
+	snapshot, err := server.Snapshot(t.Context())
+	must.OK(t, err)
+	r := o.start()
+	o.exec(`select pg_logical_emit_message(true, 'noise', repeat('x', 1000000))`)
+	o.awaitConfirmed()
+	r.stop()
+	// PostgreSQL writes the position of a slot to disk when that is advanced, and only from 17 on at a shutdown.
+	o.awaitSlotFree()
+	o.exec(`select pg_replication_slot_advance($1, confirmed_flush_lsn) from pg_replication_slots where slot_name = $1`, o.slot)
+	o.exec(`checkpoint`)
+	must.OK(t, server.Restore(t.Context(), snapshot, pgserver.Restoration{NewestSlots: true}))
+	o.reconnect()
+	o.insertMany("order", 11, 10, 3)
+	if !query[bool](o, `select confirmed_flush_lsn > pg_current_wal_insert_lsn() from pg_replication_slots where slot_name = $1`, o.slot) {
+		t.Fatal("the slot is not beyond the WAL")
+	}
+	return o
+}
+
+func (o *outbox) outgrowSlot() {
+	o.exec(`select pg_logical_emit_message(true, 'noise', repeat('x', 2000000))`)
+}
+
+// TestI9SlotBeyondTheWAL: the slot is lost, and recover mends that, also when the WAL has grown past the slot meanwhile.
+func TestI9SlotBeyondTheWAL(t *testing.T) {
+	t.Parallel()
+	o := restoredWithNewerSlot(t)
+	o.says(3, "newer than its data", "status")
+	o.says(4, `"walpost recover" makes the slot anew`, "run", "--admin-listen", "off")
+	o.outgrowSlot()
+	o.must("recover", "--offline")
+	o.noRepeats("order", 20)
+}
+
+// TestI9SlotOfAnotherHistory: the WAL has grown past the slot before a relay starts. The slot looks as after any stop.
+func TestI9SlotOfAnotherHistory(t *testing.T) {
+	t.Parallel()
+	o := restoredWithNewerSlot(t)
+	o.outgrowSlot()
+	r := o.start()
+	o.wantGap(r, "slot_moved")
+	o.recovers(r, 20)
+	r.stop()
+}
+
+// TestI9DropOfASlotMadeAnew: the slot was made anew while events waited, and no relay has seen that. The command that
+// drops it must not make the checkpoint say that those events are published.
+func TestI9DropOfASlotMadeAnew(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.publishTen().stop()
+	o.insertMany("order", 11, 10, 3)
+	o.dropSlot()
+	o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
+	o.awaitOlderTransactions()
+	o.says(4, "add --leave-gap", "slot", "drop", "--reason", "made anew")
+	o.must("slot", "drop", "--leave-gap", "--reason", "made anew")
+	o.must("recover", "--offline")
+	o.noRepeats("order", 20)
+}
+
+// TestI9BrokerSetBack: the disk of the only broker is set back. Its coordinator then refuses the relay's epoch, as
+// if another relay had taken over. The relay goes on, and notes what Kafka has lost.
+func TestI9BrokerSetBack(t *testing.T) {
+	t.Parallel()
+	cluster := privateKafka(t, kafkaserver.Options{})
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	o.publishTen().stop()
+	setBack, err := cluster.Snapshot(0)
+	must.OK(t, err)
+	r := o.start() // with a higher epoch
+	o.insertMany("order", 11, 10, 3)
+	r.awaitPublished(10)
+	o.awaitConfirmed()
+	must.OK(t, setBack(t.Context()))
+	o.insertMany("order", 21, 10, 3)
+	must.OK(t, cluster.StartAgain(t.Context()))
+	r.awaitPublished(20)
+	o.wantGap(r, "kafka_lost")
+	o.recovers(r, 30)
+	if !strings.Contains(r.logText(), "the transaction coordinator has lost its newest state") {
+		t.Error("the coordinator has not refused the relay")
+	}
+	r.stop()
+}
