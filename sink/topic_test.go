@@ -512,10 +512,10 @@ func TestToLeader(t *testing.T) {
 	t.Parallel()
 	running := []metadata.ResponseBroker{{NodeID: 1}, {NodeID: 2}}
 	for want, replicas := range map[string][]int32{
-		"look at the disk of broker 1:": {1},
-		"start broker 3:":               {1, 3},
-		"start brokers 3, 4:":           {3, 4},
-		"start the broker that leads":   nil,
+		"nothing while a broker stops or starts. If it lasts, look at the disk of broker 1:": {1},
+		"start broker 3:":             {1, 3},
+		"start brokers 3, 4:":         {3, 4},
+		"start the broker that leads": nil,
 	} {
 		if hint := toLeader(Partition{"t", 0}, replicas, running); !strings.HasPrefix(hint, want) {
 			t.Errorf("replicas %v: %q, want %q", replicas, hint, want)
