@@ -26,7 +26,8 @@ slot has confirmed that. It prints the position in the WAL and exits with 0. Use
 before an upgrade, a move to another server, or "walpost slot drop".
 
 Events in quarantine stay there: drain says how many, and exits with 0 all the same.
-It exits with 3 while a gap is open.
+It exits with 3 while a gap is open. After a kill it waits until the relay has found
+out whether somebody has advanced the slot.
 
 Where a relay runs, that one does it, and goes on afterwards. Else drain takes the
 slot, relays as "walpost run" does, with the same options, and leaves the slot at the
@@ -102,6 +103,9 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		at := *info.ConfirmedFlushLSN
 		switch {
 		case at >= end:
+			if err := r.awaitCompared(ctx, p, min(wait, comparesWithin)); err != nil {
+				return "", err
+			}
 			return r.published(ctx, end.String())
 		case time.Since(began) > wait:
 			late := &cli.Exit{
@@ -131,6 +135,34 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		}
 	}
 }
+
+// comparesWithin is how long drain waits for a comparison. The relay tries one for ten minutes where it lacks a right.
+const comparesWithin = 2 * time.Minute
+
+// awaitCompared waits until the relay knows whether the slot was advanced before its start. It notes the gap first, if there is one.
+func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
+	for began := time.Now(); ; {
+		left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
+		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+			return setupExit(pg.Describe(err))
+		}
+		if left == nil || left.Advanced == nil {
+			return nil
+		}
+		if time.Since(began) > wait {
+			return &cli.Exit{
+				Code: cli.Findings, Err: errors.New("the slot is drained, but " + notKnownYet + notCompared),
+				HintText: `let "walpost run" run until its log says what it has found, which takes ten minutes if it may not read the tables or topics; then run this again`,
+			}
+		}
+		p.Note("the relay looks whether the slot was advanced before its start")
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+const notCompared = "no relay has found out yet whether the slot was advanced past events"
 
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) problems {

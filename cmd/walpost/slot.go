@@ -251,7 +251,12 @@ func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 	if err != nil {
 		return setupExit(err)
 	}
-	if r.passed = gap; maybe && r.flags.gap {
+	switch {
+	case gap != nil:
+		r.passed = gap
+	case left.Advanced != nil:
+		r.passed = &checkpoint.Gap{From: left.Advanced.From, To: left.Advanced.To, Detail: notCompared + `; "walpost drain" does that`}
+	case maybe && r.flags.gap:
 		r.passed = &checkpoint.Gap{From: max(left.LSN, left.Began), To: found.Slot, Detail: "it is not known whether a relay has moved the slot there"}
 	}
 	return nil
