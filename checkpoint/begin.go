@@ -53,6 +53,19 @@ func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication stri
 	return err
 }
 
+// NoteUnpublished adds a list to the mark of the publication: see slot.Published.Unpublished. A relay that
+// holds saves no checkpoint, and may never have claimed it.
+func (s *Store) NoteUnpublished(ctx context.Context, list []byte) error {
+	const sql = `
+update walpost.checkpoint set ` + setWrittenBy + `,
+       publication = jsonb_set(publication::jsonb, '{Unpublished}', coalesce(publication::jsonb -> 'Unpublished', '[]') || $2::text::jsonb)::text
+ where slot = $1 and publication <> '' and not coalesce(publication::jsonb -> 'Unpublished', '[]') @> $2::text::jsonb`
+	return s.do(ctx, "note a table that is not published", func(conn *pgx.Conn) error {
+		_, err := run(ctx, conn, sql, s.slot, string(list))
+		return err
+	})
+}
+
 // Publication is the mark that Own or a relay has left; empty: none.
 func Publication(ctx context.Context, db Executor, slot string) (mark string, err error) {
 	rows, err := db.Query(ctx, `select coalesce(max(publication), '') from walpost.checkpoint where slot = $1`, slot)

@@ -63,6 +63,13 @@ func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definiti
 	if before == nil {
 		return nil, nil
 	}
+	read := &Published{}
+	for _, def := range tables {
+		read.Tables = append(read.Tables, PublishedTable{Table: def.Table, OID: def.OID})
+	}
+	if gone := read.Lacks(before.Unpublished); gone != nil {
+		replaced = Replaced(gone)
+	}
 	for _, was := range before.Tables {
 		if was.Named == "" || !slices.ContainsFunc(tables, func(def *Definition) bool { return def.OID == was.OID && def.Table == was.Table }) {
 			continue

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,10 +20,13 @@ func (p *Published) Changed(now *Published) error {
 		return nil // logical messages come whatever it publishes
 	}
 	changed := p.difference(now)
+	var replaced []Table
+	if gone := now.Lacks(p.Unpublished); gone != nil {
+		changed, replaced = cmp.Or(changed, gone), Replaced(gone)
+	}
 	if changed == nil {
 		return nil
 	}
-	var replaced []Table
 	for _, was := range p.Tables {
 		if slices.ContainsFunc(now.Tables, was.hadAnotherName) || !now.AllTables && slices.ContainsFunc(now.Tables, was.schemaSwapped) {
 			replaced = append(replaced, was.Table)

@@ -40,6 +40,8 @@ type Error struct {
 	At pglogrepl.LSN
 	// MessageEnd is the end of the logical message that the server could not send; zero: it failed on something else.
 	MessageEnd pglogrepl.LSN
+	// Unpublished is the outbox table that the publication lacks; nil: the error is another one.
+	Unpublished *Unpublished
 }
 
 func (e *Error) Error() string {

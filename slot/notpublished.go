@@ -3,17 +3,43 @@ package slot
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
 )
 
+// Unpublished is a table that was seen with the name of an outbox table, and outside of the publication.
+type Unpublished struct {
+	Table
+	OID uint32
+}
+
+// Lacks names those of the tables that are not published now: they have been dropped or renamed. The catalogue
+// keeps no trace of a table that had the name between two others. Nil: it has them all.
+func (p *Published) Lacks(seen []Unpublished) *Error {
+	var replaced []Table
+	for _, was := range seen {
+		if !slices.ContainsFunc(p.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) && !slices.Contains(replaced, was.Table) &&
+			slices.ContainsFunc(p.Tables, func(t PublishedTable) bool { return t.Table == was.Table }) { // else it is not configured any more
+			replaced = append(replaced, was.Table)
+		}
+	}
+	if replaced == nil {
+		return nil
+	}
+	return &Error{
+		Kind: ErrTable, Text: fmt.Sprintf("a table %s was not in publication %q, and was then dropped or renamed", replaced[0], p.Name),
+		HintText: changedHint, Err: &ReplacedError{replaced},
+	}
+}
+
 // notPublished is the error of a table that is not in the publication. A relay that may not read the table cannot fill the gap
 // at once, and newer events would come first. So the hint has the grant, too.
 func notPublished(ctx context.Context, conn *pgx.Conn, publication string, def *Definition) *Error {
 	e := &Error{
-		Kind: ErrPublication,
+		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
 		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
 		HintText: "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted() +
 			"; rows written meanwhile are shown as a gap",

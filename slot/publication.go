@@ -94,6 +94,8 @@ type Published struct {
 	SystemID string `json:"-"`
 	// Looked is the last look at which it was so, in a Mark.
 	Looked *Looked `json:",omitempty"`
+	// Unpublished are tables that a relay has seen since, in a Mark.
+	Unpublished []Unpublished `json:",omitempty"`
 }
 
 // OIDs are those of the tables.

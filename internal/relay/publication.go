@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,6 +38,8 @@ type publication struct {
 	expected   *slot.Published // what sessions must agree with
 	growing    *checkpoint.Gap // see passedover.go
 	uncompared string          // the mark that the checkpoint keeps until there is expected; see Relay.sinceLastLook
+	// unpublished are tables that had the name of an outbox table outside of the publication, since expected was set.
+	unpublished []slot.Unpublished
 }
 
 // changed is called by the monitor when the publication is as it must be,
@@ -48,6 +51,11 @@ func (p *publication) changed(change slot.PublicationChange) {
 		return
 	}
 	gap := checkpoint.Gap{To: change.After, Reason: checkpoint.PublicationChanged, Detail: change.Err.Error(), Lengthened: change.Again, Tables: replacedIn(change.Err)}
+	p.mu.Lock()
+	if gone := change.Now.Lacks(p.unpublished); gone != nil && !change.Again {
+		gap.Tables = append(gap.Tables, replacedIn(gone)...)
+	}
+	p.mu.Unlock()
 	if before := change.Before; before != nil {
 		gap.From, gap.PublishedBefore = before.CurrentLSN, before.OldestXID
 	} else {
@@ -71,7 +79,33 @@ func (p *publication) changed(change slot.PublicationChange) {
 func (p *publication) set(expected *slot.Published) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.expected, p.uncompared = expected, ""
+	p.expected, p.uncompared, p.unpublished = expected, "", nil
+}
+
+// noteUnpublished keeps the table that an error of a session names as not published. Another table can take its place before
+// the publication is mended, or the relay is started again. Then only this tells that rows are missing (I9).
+func (p *publication) noteUnpublished(ctx context.Context, failed error) {
+	e, ok := errors.AsType[*slot.Error](failed)
+	if !ok || e.Unpublished == nil {
+		return
+	}
+	p.mu.Lock()
+	if !slices.Contains(p.unpublished, *e.Unpublished) {
+		p.unpublished = append(p.unpublished, *e.Unpublished)
+	}
+	list, err := json.Marshal(p.unpublished)
+	p.mu.Unlock()
+	store, keeps := p.opt.Store.(interface {
+		NoteUnpublished(ctx context.Context, list []byte) error
+	})
+	if keeps && err == nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
+		defer cancel()
+		err = store.NoteUnpublished(ctx, list)
+	}
+	if err != nil {
+		p.log.Debug("the next relay is not told of a table that is not published", zap.Error(err))
+	}
 }
 
 func (p *publication) keepUncompared(mark string) {
@@ -229,10 +263,12 @@ func (p *publication) state() string {
 // mark describes the publication, for the next relay to compare.
 func (p *publication) mark() string {
 	p.mu.Lock()
-	now, uncompared := p.expected, p.uncompared
+	now, uncompared, unpublished := p.expected, p.uncompared, p.unpublished
 	p.mu.Unlock()
 	if now != nil {
-		return now.MarkAt(p.monitor.Latest().Good)
+		marked := *now
+		marked.Unpublished = unpublished
+		return marked.MarkAt(p.monitor.Latest().Good)
 	}
 	return uncompared
 }

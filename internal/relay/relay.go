@@ -359,7 +359,11 @@ func (r *Relay) sessions(intake, delivery context.Context) error {
 			continue
 		}
 		if broken := r.confirmer.publicationError(); broken != nil {
-			err = broken // the stream was closed for this
+			r.publication.noteUnpublished(intake, err) // the session may have found another table than the monitor did
+			err = broken                               // the stream was closed for this
+			r.publication.noteUnpublished(intake, err)
+		} else if r.publication.current() == nil {
+			r.publication.noteUnpublished(intake, err)
 		}
 		r.skipTo = r.skipTarget(intake, err)
 		if r.skipTo > r.tracker.Mark() {

@@ -242,6 +242,12 @@ func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error
 		return "", "", err
 	case younger:
 		return checkpoint.SlotMissing, fmt.Sprintf("the slot %s the server was promoted at %s", pastPromotion(found), promoted), nil
+	case endedAt(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
+		// A relay writes its last checkpoint, in which nothing is ahead, before it leaves the slot there.
+		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {
+			return "", "", err
+		}
+		return checkpoint.SlotMoved, "the slot is newer than the checkpoint of the relay that has left it, as after a restore", nil
 	case endedAt(found.Slot):
 		return "", "", nil // a relay has left it there, and it was not moved since
 	case c.Timeline != found.Timeline && found.Synced:

@@ -74,6 +74,8 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "the last relay came to its end, and the slot was moved", before: priorState{stored: ahead(0x200, 0)}, found: found(0x201), want: sessionStart{from: 0x201}, gap: checkpoint.SlotMoved},
 		{name: "the last relay came to its end, and left the slot behind its checkpoint", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), unused), want: sessionStart{from: 0x2fd}},
 		{name: "a relay has left the slot, and the server was started since", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), restarted), want: sessionStart{from: 0x2fd, maybeAdvanced: true}},
+		{name: "a relay has left the slot, and the server lacks its last checkpoint", before: priorState{stored: ahead(0x200, 0x800)}, found: with(found(0x2fd), restarted), want: sessionStart{from: 0x2fd}, gap: checkpoint.SlotMoved},
+		{name: "a relay has left the slot, and the next one was killed after its claim", before: priorState{stored: ahead(0x200, 0x800)}, found: found(0x2fd), want: sessionStart{from: 0x2fd}},
 		{name: "a relay has left the slot, and the server was promoted since", before: priorState{stored: ahead(0x200, 0)}, found: with(found(0x2fd), synced), want: sessionStart{from: 0x2fd, maybeAdvanced: true}},
 		{name: "a relay has left the slot beyond what the standby has replayed", before: priorState{stored: ahead(0x200, 0x80)}, found: with(found(0x50fd), synced), want: sessionStart{from: 0x50fd}, gap: checkpoint.SlotMissing},
 		{name: "the last relay was killed, and may have moved the slot", before: priorState{stored: ahead(0x200, 0x80)}, found: found(0x280), want: sessionStart{from: 0x280, maybeAdvanced: true}},

@@ -77,6 +77,49 @@ func TestI9DropOfASlotMadeAnew(t *testing.T) {
 	o.noRepeats("order", 20)
 }
 
+// TestI9DrainAfterAnAdvance: the slot was advanced after a kill. drain does not say that everything is published.
+func TestI9DrainAfterAnAdvance(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	r := o.publishTen()
+	o.awaitAhead()
+	r.kill()
+	o.insertMany("order", 11, 5, 3)
+	o.advance()
+	o.says(3, "may be missing", "drain")
+	o.must("recover", "--offline")
+	o.says(0, "is published", "drain")
+	o.noRepeats("order", 15)
+}
+
+// TestI9TableBetweenTwoSwaps: a table takes the place of the outbox, and is not published. A third one takes its place, and is.
+// The relay has seen the second one, so it knows that rows are missing, also after a kill.
+func TestI9TableBetweenTwoSwaps(t *testing.T) {
+	t.Parallel()
+	for _, killed := range []bool{false, true} {
+		o := newOutbox(t, 0)
+		r := o.publishTen("--poll-interval", "1s")
+		o.statements(`begin; alter table outbox_events rename to o1; create table outbox_events (like o1 including all); commit`)
+		o.insertMany("order", 11, 5, 3)
+		r.awaitSaid(`"holding"`)
+		if killed {
+			r.kill()
+		}
+		o.statements(`begin; alter table outbox_events rename to o2; create table outbox_events (like o1 including all); alter publication PUB add table outbox_events; commit`)
+		if killed {
+			r = o.start("--poll-interval", "1s")
+		}
+		o.wantGap(r, "publication_changed")
+		_, hint, _ := strings.Cut(o.says(3, "public.o2 may have had that name", "recover", "--wait", "1m"), "publish its rows: ")
+		hint, _, _ = strings.Cut(hint, "; then")
+		o.exec(strings.Replace(hint, "THAT_TABLE", "o2", 1))
+		o.awaitCount("order", 15)
+		o.must("recover", "--give-up", "its rows are copied")
+		r.awaitReady()
+		r.stop()
+	}
+}
+
 // TestI9BrokerSetBack: the disk of the only broker is set back. Its coordinator then refuses the relay's epoch, as
 // if another relay had taken over. The relay goes on, and notes what Kafka has lost.
 func TestI9BrokerSetBack(t *testing.T) {
