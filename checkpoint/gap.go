@@ -437,7 +437,13 @@ type Executor interface {
 func (s *Store) NoteGap(ctx context.Context, g Gap) error {
 	return s.do(ctx, "note a gap", func(conn *pgx.Conn) error {
 		g.Detail = storable(conn, g.Detail)
-		if err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error { return NoteGap(ctx, conn, s.slot, g) }); err != nil {
+		if err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
+			if conn.PgConn().TxStatus() == 'T' {
+				return NoteGap(ctx, conn, s.slot, g)
+			}
+			// A gap without its partitions would be refilled with no row, and closed.
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return NoteGap(ctx, tx, s.slot, g) })
+		}); err != nil {
 			return err
 		}
 		return s.forgetTopicIDs(ctx, conn, g.Lost)

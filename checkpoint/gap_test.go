@@ -510,6 +510,22 @@ func TestI9ClosedWhereRead(t *testing.T) {
 	}
 }
 
+// TestI9LostIsNotedAsAWhole: the relay may end between the two statements that note a loss. The first one does not stay alone.
+func TestI9LostIsNotedAsAWhole(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	s := newStore(t, dsn, "orders")
+	claim(t, s, "first")
+	_, err := testkit.Connect(t, dsn).Exec(t.Context(), `alter table walpost.gap add check (offsets is null or offsets::text not like '%refused%')`)
+	must.OK(t, err)
+	if s.NoteGap(t.Context(), checkpoint.Gap{To: 0x200, Reason: checkpoint.KafkaLost, Lost: map[checkpoint.Partition]int64{{Topic: "refused"}: 0}}) == nil {
+		t.Fatal("the second statement has not failed")
+	}
+	if open := gaps(t, s); len(open) > 0 {
+		t.Errorf("a gap without its partitions: %+v", open)
+	}
+}
+
 // TestI9LostDuringTheRefill: another topic loses records, or the same one again, and a recover that waits requests the gap once more.
 // The refill that is under way has not published them.
 func TestI9LostDuringTheRefill(t *testing.T) {
