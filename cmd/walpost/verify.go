@@ -114,6 +114,15 @@ func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
+// windowOn is window by the server's clock, which has given the rows their times. This machine's may be hours behind.
+func (f *verifyFlags) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
+	var now time.Time
+	if err := conn.QueryRow(ctx, "select clock_timestamp()").Scan(&now); err != nil {
+		return from, to, setupExit(pg.Describe(err))
+	}
+	return f.window(now)
+}
+
 // noteSettle tells an operator who has named no end that the newest events were not compared.
 func (a *app) noteSettle(cmd *cobra.Command, f *verifyFlags) {
 	now := time.Now()
@@ -167,6 +176,8 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		if err := dayEnded(ctx, conn, opt.To); err != nil {
 			return nil, nil, err
 		}
+	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
+		return nil, nil, err
 	}
 	if opt.PublishedBefore, opt.Behind, err = publishedBefore(ctx, conn, cfg, f.wait); err != nil {
 		return nil, nil, err

@@ -80,7 +80,7 @@ func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (boo
 
 // DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.
 func DeletedTopicHint(topic, flags string) string {
-	return fmt.Sprintf(`if it is gone, create the topic again; within a minute "walpost status%s" shows a gap, and "walpost recover%[1]s" publishes its events from the table. `+
+	return fmt.Sprintf(`if it is gone, create the topic again; within a minute "walpost status%s" shows a gap, and "walpost recover%[1]s" publishes its events from the table (with source poll: "walpost replay"). `+
 		`If it is there, grant WRITE and READ on it to walpost's principal, which may be another one since a new client certificate. `+
 		`If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, flags, shell.Quote(topic))
 }
