@@ -433,23 +433,6 @@ type Executor interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
-// NoteGap makes a gap durable. One that is known already is not noted twice.
-func (s *Store) NoteGap(ctx context.Context, g Gap) error {
-	return s.do(ctx, "note a gap", func(conn *pgx.Conn) error {
-		g.Detail = storable(conn, g.Detail)
-		if err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
-			if conn.PgConn().TxStatus() == 'T' {
-				return NoteGap(ctx, conn, s.slot, g)
-			}
-			// A gap without its partitions would be refilled with no row, and closed.
-			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return NoteGap(ctx, tx, s.slot, g) })
-		}); err != nil {
-			return err
-		}
-		return s.forgetTopicIDs(ctx, conn, g.Lost)
-	})
-}
-
 // Gaps are those that are open.
 func (s *Store) Gaps(ctx context.Context) (gaps []Gap, err error) {
 	err = s.do(ctx, "read the gaps", func(conn *pgx.Conn) error {

@@ -14,6 +14,23 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
+// NoteGap makes a gap durable. One that is known already is not noted twice.
+func (s *Store) NoteGap(ctx context.Context, g Gap) error {
+	return s.do(ctx, "note a gap", func(conn *pgx.Conn) error {
+		g.Detail = storable(conn, g.Detail)
+		if err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
+			if conn.PgConn().TxStatus() == 'T' {
+				return NoteGap(ctx, conn, s.slot, g)
+			}
+			// A gap without its partitions would be refilled with no row, and closed.
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return NoteGap(ctx, tx, s.slot, g) })
+		}); err != nil {
+			return err
+		}
+		return s.forgetTopicIDs(ctx, conn, g.Lost)
+	})
+}
+
 // Same says that two notes are of one gap. A gap of named tables is not one of other tables, or of all. A note that only
 // moves the end of a gap names no tables.
 func (g Gap) Same(other Gap) bool {

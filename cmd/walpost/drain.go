@@ -142,11 +142,13 @@ const comparesWithin = 2 * time.Minute
 // awaitCompared waits until the relay knows whether the slot was advanced before its start. It notes the gap first, if there is one.
 func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
 	for began := time.Now(); ; {
+		live := r.app.askRelay(ctx, r.cfg, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
+		recovers := live != nil && text(live.Reason) == "recovering"
 		left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
 		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return setupExit(pg.Describe(err))
 		}
-		if left == nil || left.Advanced == nil {
+		if left == nil || left.Advanced == nil && !recovers {
 			return nil
 		}
 		if time.Since(began) > wait {
@@ -155,7 +157,9 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 				HintText: `let "walpost run" run until its log says what it has found, which takes ten minutes if it may not read the tables or topics; then run this again`,
 			}
 		}
-		p.Note("the relay looks whether the slot was advanced before its start")
+		if left.Advanced != nil {
+			p.Note("the relay looks whether the slot was advanced before its start")
+		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
