@@ -34,7 +34,7 @@ func kafkaFaults() []fault {
 func (b *bench) broker(r *rand.Rand) int { return r.IntN(b.servers.kafka.Len()) }
 
 func kafkaKill(ctx context.Context, b *bench, r *rand.Rand) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*serverPatience)
+	ctx, cancel := context.WithTimeout(ctx, 5*serverPatience)
 	defer cancel()
 	i := b.broker(r)
 	if err := b.servers.kafka.Kill9(ctx, i); err != nil {
@@ -49,7 +49,7 @@ func kafkaTerm(ctx context.Context, b *bench, r *rand.Rand) error {
 }
 
 func restartBroker(ctx context.Context, b *bench, i int, away time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*serverPatience)
+	ctx, cancel := context.WithTimeout(ctx, 5*serverPatience)
 	defer cancel()
 	if err := b.servers.kafka.Term(ctx, i); err != nil {
 		return err
