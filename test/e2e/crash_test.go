@@ -85,7 +85,7 @@ func zombie(o *outbox, quiet func()) {
 	first := o.start()
 	first.awaitReady()
 	o.insertMany("order", 1, 30_000, 997)
-	o.awaitCount("order", 3_000)
+	o.awaitUnderWay("order", 3_000)
 	first.signal(syscall.SIGSTOP)
 	second := o.start()
 	second.await("the takeover", func(s admin.Status) bool { return s.Slot.Streaming })

@@ -47,7 +47,7 @@ func TestTakeoverOfAnUnfinishedSnapshot(t *testing.T) {
 	o.runDebezium(connector, worker).wantExit(4, asked, "--snapshot none")
 
 	r := o.takeover(connector, worker, "--settle", "0s", "--snapshot", "initial")
-	o.awaitCount("order", published+rows/3)
+	o.awaitUnderWay("order", published+rows/3)
 	r.kill()
 	connector, worker = o.connectorFiles(nil) // snapshot.mode=no_data
 	r = o.runDebezium(connector, worker)
@@ -141,7 +141,7 @@ func TestTakeoverOfARealSnapshot(t *testing.T) {
 		dir := t.TempDir()
 		p := o.runRealDebezium(connector, dir, flush)
 		before := len(o.read("order"))
-		o.awaitCount("order", before+rows/5)
+		o.awaitUnderWay("order", before+rows/5)
 		if flush == "200" {
 			testkit.Await(t, "a stored position", func() bool { return fileSize(filepath.Join(dir, "offsets")) > 100 })
 		}

@@ -182,7 +182,7 @@ func TestDebeziumTakeover(t *testing.T) {
 				t.Errorf("%d records while Debezium has the slot, want %d", got, published)
 			}
 			release()
-			o.awaitCount("order", published+(backlog-published)/3)
+			o.awaitUnderWay("order", published+(backlog-published)/3)
 			r.kill()
 			r = o.runDebezium(connector, worker)
 			o.debeziumRows(backlog+1, rows-backlog, 97)

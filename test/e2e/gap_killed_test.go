@@ -27,7 +27,7 @@ func TestKilledInARefill(t *testing.T) {
 		t.Fatalf("plan:\n%s", plan)
 	}
 	r := o.startBinary(failpoints(t), []string{stallAt(rows / 2)})
-	o.awaitCount("order", rows/3)
+	o.awaitUnderWay("order", rows/3)
 	r.kill()
 	if missing := len(o.missing("order")); missing == 0 {
 		t.Fatal("the kill came too late")

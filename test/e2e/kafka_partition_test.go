@@ -309,7 +309,7 @@ func TestReadQuota(t *testing.T) {
 	r := o.start()
 	r.awaitReady()
 	o.insertMany("order", 1, rows, 997)
-	o.awaitCount("order", rows/2)
+	o.awaitUnderWay("order", rows/2)
 	r.kill()
 	resp, err := kafkaAdmin(t, o.brokers).AlterClientQuotas(testkit.Context(t), &kafka.AlterClientQuotasRequest{Entries: []kafka.AlterClientQuotaEntry{{
 		Entities: []kafka.AlterClientQuotaEntity{{EntityType: "client-id", EntityName: "walpost-" + o.slot}},

@@ -55,7 +55,7 @@ func kill9InTheMiddle(t *testing.T, o *outbox) (repeats int, last admin.Status) 
 			}
 		})
 		if round < kills {
-			o.awaitCount("order", written+perRound/4)
+			o.awaitUnderWay("order", written+perRound/4)
 			r.kill()
 		}
 		writer.Wait()

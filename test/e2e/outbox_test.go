@@ -231,6 +231,15 @@ func (o *outbox) awaitCount(aggregateType string, n int) {
 	})
 }
 
+// awaitUnderWay waits for about n records. It reads none, so a fault that follows still comes while the relay publishes.
+func (o *outbox) awaitUnderWay(aggregateType string, n int) {
+	o.t.Helper()
+	testkit.Await(o.t, fmt.Sprintf("%d offsets in %s", n, o.topic(aggregateType)), func() bool {
+		have, err := topic.Count(o.t.Context(), o.brokers, o.topic(aggregateType))
+		return err == nil && have >= int64(n)
+	})
+}
+
 // number is the n of a payload.
 func number(t *testing.T, r topic.Record) int {
 	t.Helper()

@@ -88,7 +88,7 @@ func TestSnapshotServerGone(t *testing.T) {
 		func() error { p.Cut(); return nil },
 		func() error { return server.Restart(ctx, pgserver.Fast) },
 	} {
-		o.awaitCount("order", (i+1)*rows/8)
+		o.awaitUnderWay("order", (i+1)*rows/8)
 		must.OK(t, gone())
 		must.OK(t, server.StartAgain(ctx))
 		r.awaitSaid("no replication stream")

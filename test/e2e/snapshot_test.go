@@ -192,7 +192,7 @@ func TestSnapshotInterrupted(t *testing.T) {
 	o.insertMany("order", 1, rows, 997)
 	for _, at := range []int{rows / 5, rows / 2} {
 		r := o.start("--snapshot", "initial")
-		o.awaitCount("order", at)
+		o.awaitUnderWay("order", at)
 		r.kill()
 	}
 	first, second := o.start("--snapshot", "initial"), o.start("--snapshot", "initial")
