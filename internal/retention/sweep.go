@@ -355,8 +355,10 @@ func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads
 		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks {
 			return lacks, err
 		}
-		r.Blocked, r.HintText = live.blocks()
-		return r.Blocked != "", nil
+		if why, hint := live.blocks(); why != "" { // else r keeps what the rule has said
+			r.Blocked, r.HintText = why, hint
+			return true, nil
+		}
 	}
 	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
 }
