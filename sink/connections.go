@@ -37,12 +37,15 @@ func newConnections(addrs []string, answer time.Duration, make func(time.Duratio
 }
 
 // RoundTrip implements kafka.RoundTripper. The address is the connections' own affair.
-func (c *connections) RoundTrip(ctx context.Context, _ net.Addr, request kafka.Request) (kafka.Response, error) {
+func (c *connections) RoundTrip(ctx context.Context, _ net.Addr, request kafka.Request) (response kafka.Response, err error) {
 	t := c.now.Load()
 	if ours := c.ours.Load(); ours != nil {
 		request = guard(request, *ours)
 	}
-	response, err := t.Transport.RoundTrip(ctx, t.addr, request)
+	err = limitRequest(ctx, func(call context.Context) (err error) {
+		response, err = t.Transport.RoundTrip(call, t.addr, request)
+		return err
+	})
 	if c.now.Load() != t {
 		t.CloseIdleConnections() // it was replaced meanwhile
 	}

@@ -60,7 +60,11 @@ func (k *Kafka) listBounds(ctx context.Context, partitions []Partition) (first, 
 	if err != nil {
 		return nil, nil, err
 	}
-	first, last = k.askLeaders(ctx, l, earliest), k.askLeaders(ctx, l, latest)
+	first = k.askLeaders(ctx, l, earliest)
+	maps.DeleteFunc(l.lead, func(_ int32, led []Partition) bool { // a leader that hangs is waited for once
+		return !slices.ContainsFunc(led, func(p Partition) bool { return first[p].err == nil })
+	})
+	last = k.askLeaders(ctx, l, latest)
 	for p, o := range first {
 		if o.err != nil {
 			last[p] = o

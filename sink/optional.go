@@ -78,6 +78,7 @@ func (p *patience) failing(last *time.Time) time.Duration {
 	switch {
 	case !served:
 		p.spent = 0
+	case p.k.responseTimeout.grewSince(*last): // the protection has not failed: the sink has waited too briefly
 	case !last.IsZero():
 		p.spent += now.Sub(from)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // TestSlowAnswers: a broker that always needs longer than it is given gets more time.
@@ -27,6 +29,52 @@ func TestSlowAnswers(t *testing.T) {
 	r.check(t, "t")
 }
 
+// TestTailOfASlowBroker: each response comes within the most that a broker is given, and those of one step together do not.
+// The tries that the limit needs to grow take longer than a protection may fail.
+func TestTailOfASlowBroker(t *testing.T) {
+	t.Parallel()
+	const configured = 100 * time.Millisecond
+	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.SleepOutOfOrder())
+	predecessor(t, c, 4)
+	c.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		c.SleepControl(func() { <-time.After(timeoutGrowth*configured/2 + configured/2) })
+		return nil, nil, false
+	})
+	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.RequestTimeout = true, configured })
+	r.responseTimeout.noteIfSlow(2 * configured)
+	r.start(t)
+	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
+	if tail := r.Status().Protection.Tail; tail != "" {
+		t.Errorf("protection is off: %s", tail)
+	}
+	r.sendAll(t, 4)
+	r.nothingSent(t)
+}
+
+// TestPatienceWithASlowBroker: while the limit of a slow broker grows, no protection has failed. A broker that only hangs gets no such time.
+func TestPatienceWithASlowBroker(t *testing.T) {
+	t.Parallel()
+	for slow, want := range map[bool]time.Duration{false: 50 * time.Second, true: 30 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			k := &Kafka{responseTimeout: newResponseTimeout(time.Second), lastAnswer: time.Now()}
+			if slow {
+				k.responseTimeout.noteIfSlow(time.Second + 1) // the limit is 4 s now, and grows twice more
+			}
+			p, failed := k.patience(), time.Time{}
+			p.failing(&failed)
+			for range 5 {
+				<-time.After(10 * time.Second)
+				k.responseTimeout.noteTimeout()
+				p.failing(&failed)
+			}
+			if got := p.soFar(); got != want {
+				t.Errorf("slow %t: %s are counted, want %s", slow, got, want)
+			}
+		})
+	}
+}
+
 // TestTimeForANewConnection: each response comes in time, and those of a SASL handshake together do not.
 func TestTimeForANewConnection(t *testing.T) {
 	t.Parallel()
@@ -42,7 +90,8 @@ func TestTimeForANewConnection(t *testing.T) {
 		timeout := newResponseTimeout(10 * s)
 		timeout.noteTimeout()
 		for _, took := range tt.responses {
-			timeout.noteResponse(took)
+			timeout.noteIfSlow(took)
+			timeout.noteIfQuick(took)
 		}
 		if got := timeout.allowed(); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)

@@ -240,7 +240,7 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 // again repeats a call while its failure passes.
 func (t *tail) again(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := t.k.responseTimeout.ask(ctx, call)
+		err := t.k.responseTimeout.askSeveral(ctx, call)
 		if err == nil {
 			t.ready()
 			return nil
@@ -301,7 +301,7 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 	from := s.from
 	for attempt := 1; from < s.to; {
 		var next int64
-		err := t.k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+		err := t.k.responseTimeout.askSeveral(ctx, func(call context.Context) (err error) {
 			next, err = fetch(call, from)
 			return err
 		})
