@@ -354,6 +354,12 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 
 func (r *recovering) do(ctx context.Context, _ string) (string, error) {
 	if r.slotErr != nil {
+		// A supervisor starts the relay again and again. A relay that found the slot and no request would stream newer events first.
+		if !r.cfg.Messages() {
+			if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, r.gaps, r.wanted); err != nil {
+				return "", setupExit(pg.Describe(err))
+			}
+		}
 		if err := r.makeSlot(ctx); err != nil {
 			return "", setupExit(err)
 		}
@@ -404,6 +410,9 @@ func (r *recovering) open(ctx context.Context) error {
 // from the slot that is gone: it may never have been read, or by a relay without the
 // rights for a checkpoint. Then all rows may be missing.
 func (r *recovering) noteUnknown(ctx context.Context) error {
+	if len(r.gaps) > 0 {
+		return nil // a relay may have filled them by now
+	}
 	gaps, err := checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
 	if err != nil || len(gaps) > 0 {
 		return err

@@ -94,3 +94,30 @@ func TestRecoverWaitsForTheStream(t *testing.T) {
 	r.stop()
 	o.noRepeats("order", 20)
 }
+
+// TestRecoverAsksBeforeTheSlot: a supervisor starts the relay as soon as there is a slot. The request has to be there
+// by then, or the relay streams newer events before those of the gap.
+func TestRecoverAsksBeforeTheSlot(t *testing.T) {
+	t.Parallel()
+	o := afterTen(t, kafkaMajor)
+	o.dropSlot()
+	o.insertMany("order", 11, 10, 3)
+	o.start().wait() // it notes the gap, and ends
+	other := testkit.Connect(t, o.dsn)
+	testkit.ExecOn(t, other, `begin; select pg_current_xact_id()`) // the new slot waits for it
+	recovering := o.startArgs(nil, append([]string{"recover"}, o.flags()...)...)
+	testkit.Await(t, "recover to make the slot", func() bool {
+		return query[bool](o, `select exists (select from pg_replication_slots where slot_name = $1)`, o.slot)
+	})
+	if !query[bool](o, `select requested_at is not null from walpost.gap`) {
+		t.Error("there is a slot, and no request")
+	}
+	testkit.ExecOn(t, other, `commit`)
+	recovering.awaitSaid("waiting for a relay")
+	r := o.start()
+	if code := recovering.wait(); code != 0 {
+		t.Fatalf("recover: exit %d", code)
+	}
+	r.stop()
+	o.noRepeats("order", 20)
+}
