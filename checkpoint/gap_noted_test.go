@@ -104,3 +104,20 @@ func TestI9WhatAGapHas(t *testing.T) {
 		}
 	}
 }
+
+// TestI9GapEndsAtTheNextSlot: a gap has an end, and then the slot is found gone. So that end is not where a slot begins.
+// An instance that was frozen during a promotion gave the gap the start of its old session.
+func TestI9GapEndsAtTheNextSlot(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	s := newStore(t, dsn, "orders")
+	claim(t, s, "first")
+	gap := checkpoint.Gap{From: 0x200, To: 0x200, Reason: checkpoint.SlotMissing, Detail: "gone", PublishedBefore: "700"}
+	must.OK(t, s.NoteGap(t.Context(), gap))
+	gap.To = 0
+	must.OK(t, s.NoteGap(t.Context(), gap))
+	must.OK(t, checkpoint.NewSlot(t.Context(), testkit.Connect(t, dsn), "orders", "8000", 0x900))
+	if list := gaps(t, s); len(list) != 1 || list[0].To != 0x900 {
+		t.Errorf("gaps: %+v", list)
+	}
+}

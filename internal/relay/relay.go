@@ -482,6 +482,7 @@ func (r *Relay) session(intake, delivery context.Context) error {
 	r.beginSession(stream, begin)
 	r.streamed = true
 	defer r.status.disconnected()
+	defer r.gaps.slotBegan(0) // the next slot may be another one
 	defer r.confirmer.detach()
 	if (left == nil || !replaced(left.Tables, stream.Published())) && r.refills.prepare(intake) {
 		stream.Abort()
