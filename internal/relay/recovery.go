@@ -546,7 +546,7 @@ func (r *recovery) run(ctx context.Context) error {
 		if r.gaps.refillable() && r.refills.request(ctx) {
 			r.gaps.refresh()
 		}
-		if len(r.refills.wantedGaps()) > 0 && r.refills.awaitOlder(ctx, 0) == nil {
+		if !r.refills.underWay.Load() && len(r.refills.wantedGaps()) > 0 && r.refills.awaitOlder(ctx, 0) == nil {
 			r.restartSession(errRefill)
 		}
 	}

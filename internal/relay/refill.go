@@ -98,6 +98,8 @@ func (r *Relay) refill(intake, delivery context.Context) error {
 	} else if err != nil {
 		return err
 	}
+	r.refills.underWay.Store(true)
+	defer r.refills.underWay.Store(false)
 	r.gaps.refresh() // for partitions that were written a moment ago
 	if err := r.gaps.update(intake); err != nil {
 		return err

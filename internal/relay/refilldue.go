@@ -30,6 +30,7 @@ type refills struct {
 	}
 
 	olderOpen        atomic.Bool   // a refill waits for older transactions, and the stream goes on
+	underWay         atomic.Bool   // a refill has its snapshot, or is about to take it
 	taken            atomic.Uint64 // the stream has brought everything below, see streamsFirst
 	readsReplacement atomic.Bool   // the rows that are streamed next are of a table that replaced another
 
