@@ -226,13 +226,13 @@ func TestReach(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	r := newRig(t, c, nil)
 	defer r.CloseIdle()
-	if err := r.Reach(r.ctx, time.Minute); err != nil {
+	if _, err := r.Reach(r.ctx, time.Minute); err != nil {
 		t.Error(err)
 	}
 	r.CloseIdle()
 	r.network.setDown(true)
 	var hinted interface{ Hint() string }
-	if err := r.Reach(r.ctx, 100*time.Millisecond); !errors.As(err, &hinted) || !strings.Contains(err.Error(), "connection refused") {
+	if _, err := r.Reach(r.ctx, 100*time.Millisecond); !errors.As(err, &hinted) || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -200,20 +200,19 @@ func (k *Kafka) ClusterID(ctx context.Context) (string, error) {
 	return id, err
 }
 
-// Reach says why the cluster does not answer. It is for commands, whose user waits.
-func (k *Kafka) Reach(ctx context.Context, within time.Duration) error {
+// Reach is ClusterID for commands, whose user waits. Its error says why the cluster does not answer.
+func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string, err error) {
 	call, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	_, err := k.ClusterID(call)
-	if err == nil || ctx.Err() != nil {
-		return err
+	if cluster, err = k.ClusterID(call); err == nil || ctx.Err() != nil {
+		return cluster, err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.sessionHold != nil {
-		return k.sessionHold.Err
+		return "", k.sessionHold.Err
 	}
-	return failure("", -1, classify(err), errorText(err))
+	return "", failure("", -1, classify(err), errorText(err))
 }
 
 // fence takes the transactional id over from the relay that had it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -25,7 +24,7 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 	if relay == nil {
 		var err error
 		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
-			cli.PrintNote(a.stderr, "no relay answers at admin.listen, and it is not checked whether the topics still have their records: "+err.Error())
+			ofKafka.Unknown = err.Error()
 		}
 	}
 	return func() retention.Live {
@@ -33,7 +32,7 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 			relay, at = askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
 		}
 		live := wire.LiveOf(relay)
-		live.Missing, live.Lost = append(live.Missing, ofKafka.Missing...), ofKafka.Lost
+		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
 		return live
 	}
 }
@@ -47,48 +46,30 @@ func (a *app) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	if left == nil {
 		return found, err
 	}
-	had, topics := hadRecords(left), make(map[string]bool)
+	had := hadRecords(left)
 	if len(had) == 0 || slices.ContainsFunc(left.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost }) {
 		return found, nil // such a gap keeps all rows
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
-		return found, errors.New("kafka.brokers is not set")
+		cli.PrintNote(a.stderr, "no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
+		return found, nil
 	}
 	kafka, err := a.kafkaToAsk(cfg)
 	if err != nil {
 		return found, err
 	}
 	defer kafka.CloseIdle()
-	if err := kafka.Reach(ctx, kafkaPatience); err != nil {
-		return found, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, publishPatience)
-	defer cancel()
-	switch cluster, err := kafka.ClusterID(ctx); {
+	switch cluster, err := kafka.Reach(ctx, publishPatience); {
 	case err != nil:
 		return found, err
 	case left.KafkaCluster != "" && cluster != left.KafkaCluster:
 		return found, fmt.Errorf("the last relay published to the Kafka cluster %s, and kafka.brokers leads to %s", left.KafkaCluster, cluster)
 	}
-	for p := range had {
-		topics[p.Topic] = true
-	}
-	if found.Missing, err = kafka.UnknownTopics(ctx, slices.Sorted(maps.Keys(topics))); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	defer cancel()
+	if found.Missing, err = kafka.UnknownTopics(ctx, topicsOf(had)); err != nil {
 		return found, err
 	}
-	ids, err := kafka.TopicIDs(ctx, slices.Collect(maps.Keys(left.TopicIDs)))
-	if err != nil {
-		return found, err
-	}
-	for name, id := range ids {
-		if id != left.TopicIDs[name] {
-			found.Lost = name
-			return found, nil
-		}
-	}
-	short, err := kafka.Lacks(ctx, had)
-	if short != nil {
-		found.Lost = short.Topic
-	}
+	found.Lost, err = lostTopic(ctx, kafka, had, left.TopicIDs)
 	return found, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
@@ -45,7 +46,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	short, err := askOnce(ctx, kafka, had)
+	lost, err := lostTopic(ctx, kafka, had, left.TopicIDs)
 	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
 		return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + e.Error()), HintText: e.Hint()}
 	}
@@ -55,21 +56,43 @@ func (r *recovering) unseen(ctx context.Context) error {
 			HintText: `check kafka.brokers and the login, and run this again; "walpost status" says how the relay is`,
 		}
 	}
-	if short != nil {
+	if lost != "" {
 		return &cli.Exit{
-			Code: cli.Findings, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet", short.Topic, short.Number),
+			Code: cli.Findings, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet", lost),
 			HintText: `run this again in a minute; if it says the same, start or restart "walpost run" first, and check that kafka.brokers here names the relay's cluster`,
 		}
 	}
 	return nil
 }
 
-// askOnce is sink.Kafka.Lacks for a limited time. It closes the connections.
-func askOnce(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]int64) (*sink.Partition, error) {
+// lostTopic names a topic that lacks records which it had; empty: none does. Such a topic has a partition that ends too early, or
+// it was made anew, and has another id than it had. lostTopic asks for a limited time, and closes the connections.
+func lostTopic(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]int64, hadIDs map[string]string) (string, error) {
 	defer kafka.CloseIdle()
 	ctx, cancel := context.WithTimeout(ctx, publishPatience)
 	defer cancel()
-	return kafka.Lacks(ctx, had)
+	short, err := kafka.Lacks(ctx, had)
+	if err != nil {
+		return "", err
+	}
+	if short != nil {
+		return short.Topic, nil
+	}
+	ids, err := kafka.TopicIDs(ctx, topicsOf(had))
+	for name, id := range ids {
+		if was, known := hadIDs[name]; known && id != was {
+			return name, nil
+		}
+	}
+	return "", err
+}
+
+func topicsOf(partitions map[sink.Partition]int64) []string {
+	topics := make(map[string]bool)
+	for p := range partitions {
+		topics[p.Topic] = true
+	}
+	return slices.Sorted(maps.Keys(topics))
 }
 
 // hadRecords are the partitions that had records, with the offsets up to which they had.
@@ -101,9 +124,9 @@ func (r *replaying) unnoted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if short, _ := askOnce(ctx, kafka, had); short != nil { // the replay itself says what does not answer
+	if lost, _ := lostTopic(ctx, kafka, had, r.left.TopicIDs); lost != "" { // the replay itself says what does not answer
 		return &cli.Exit{
-			Code: cli.Decision, Err: fmt.Errorf("topic %q partition %d lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", short.Topic, short.Number),
+			Code: cli.Decision, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", lost),
 			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,
 		}
 	}

@@ -21,6 +21,8 @@ type Live struct {
 	Missing []string
 	// Lost is a topic that lacks records, of which no relay has made a gap yet; empty: none is known.
 	Lost string
+	// Unknown says why Kafka has not told whether the topics have their records, where no relay tells it; empty: it is told.
+	Unknown string
 	// Waits says why no row may be deleted at the moment; empty: the relay knows no reason.
 	Waits string
 }
@@ -31,6 +33,9 @@ func (l *Live) blocks() (why, hint string) {
 	case l.Lost != "":
 		return "topic " + l.Lost + " lacks records that it had, and no relay has noted that as a gap yet: the rows may be the last copy of its events",
 			`start or restart "walpost run", which notes the gap; "walpost recover" then publishes the events from the table`
+	case l.Unknown != "":
+		return "no relay answers at admin.listen, and it is not known whether the topics still have their records: " + l.Unknown,
+			`run this again when Kafka answers, or give it the relay's --admin-listen or Kafka settings; where kafka.brokers is not set, it deletes without this check`
 	case l.Waits != "":
 		return l.Waits, `the next cleanup goes on when the relay has done that; if it lasts, "walpost status" says why`
 	}

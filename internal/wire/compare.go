@@ -74,7 +74,7 @@ func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(strin
 	if err != nil {
 		return nil, err
 	}
-	if err := kafka.Reach(ctx, max(answersWithin, 3*options.RequestTimeout)); err != nil {
+	if _, err := kafka.Reach(ctx, max(answersWithin, 3*options.RequestTimeout)); err != nil {
 		kafka.CloseIdle()
 		return nil, err
 	}

@@ -345,6 +345,10 @@ func TestI9CleanupWithoutARelay(t *testing.T) {
 
 	unasked := *o
 	unasked.brokers = []string{"127.0.0.1:1"}
+	if unasked.says(3, "where kafka.brokers is not set", cleanup...); o.rows() != before {
+		t.Fatalf("without an answer of Kafka, %d of %d rows are left", o.rows(), before)
+	}
+	unasked.brokers = nil
 	unasked.says(0, "it is not checked whether the topics still have their records", append(cleanup, "--plan")...)
 
 	o.createTopic("cart") // recover publishes all rows that Kafka lacks

@@ -132,6 +132,8 @@ func TestTopicIDTellsOfALoss(t *testing.T) {
 	for _, was := range slices.Repeat(before, 3) {
 		o.produce(was.Partition, &topic.Record{Topic: was.Topic, Key: []byte("another"), Value: []byte("{}"), Time: was.Time})
 	}
+	o.says(3, "lacks records that it had", "recover")
+	o.says(4, "a replay would hide it", "replay", "--from", "1h")
 	r = o.start()
 	o.wantGap(r, "kafka_lost")
 	o.says(0, "10 events are published", "recover", "--wait", "1m")
@@ -139,6 +141,7 @@ func TestTopicIDTellsOfALoss(t *testing.T) {
 		t.Error("the checkpoint has the old id")
 	}
 	r.stop()
+	o.must("recover")
 	r = o.start()
 	r.awaitReady()
 	r.stop()

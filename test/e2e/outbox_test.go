@@ -66,7 +66,10 @@ func bareOutbox(t *testing.T, dsn string, brokers []string) *outbox {
 func (o *outbox) flags() []string {
 	flags := []string{
 		"--slot", o.slot, "--publication", cmp.Or(o.publication, o.slot),
-		"--brokers", strings.Join(o.brokers, ","), "--topic", o.prefix + ".<aggregate_type>",
+		"--topic", o.prefix + ".<aggregate_type>",
+	}
+	if len(o.brokers) > 0 {
+		flags = append(flags, "--brokers", strings.Join(o.brokers, ","))
 	}
 	if o.polled {
 		flags = append(flags, "--source", "poll")
