@@ -64,3 +64,41 @@ func ForgetChanged(ctx context.Context, db Executor, table string, ids []string)
 	_, err := run(ctx, db, `update walpost.quarantine set value = null, headers = '[]' where source_table = $1 and event_id = any ($2) and `+formKept, table, ids)
 	return err
 }
+
+// ReplacedBefore is a record that Kafka has in place of an event: its id, topic, key, value and headers.
+type ReplacedBefore struct {
+	Quarantined
+	Was []byte // the SHA-256 of the event's value before, in hex
+}
+
+// replaceAgainSQL knows an event by its id and its value, because an id alone may be another event's after a restore. So it leaves
+// out a row that has made no record. It also leaves an event out if one with its id is published: the record is that one's.
+const replaceAgainSQL = `
+update walpost.quarantine q set topic = g.topic, key = g.key, value = g.value, value_bytes = null, value_sha256 = null, headers = g.headers::jsonb,
+       resolved_by = session_user, resolved_because = 'replaced as in Kafka: the database had lost that'
+  from unnest($2::bytea[], $3::bytea[], $4::text[], $5::bytea[], $6::bytea[], $7::text[]) as g (event_id, was, topic, key, value, headers)
+ where q.slot = $1 and q.` + openStates + ` and not q.` + releasing + ` and not q.is_row and convert_to(q.event_id, 'UTF8') = g.event_id
+   and convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was
+   and not exists (select from walpost.quarantine p where p.slot = $1 and p.state = 'published' and p.event_id = q.event_id)
+returning q.id`
+
+// ReplaceAgain repeats changes of an operator that the database has lost. It gives the IDs of these events. They are still to be published.
+func (s *Store) ReplaceAgain(ctx context.Context, list []ReplacedBefore) (ids []int64, err error) {
+	headers := make([]string, len(list))
+	for i := range list {
+		if headers[i], err = encodeHeaders(list[i].Headers); err != nil {
+			return nil, err
+		}
+	}
+	err = s.doJoins(ctx, "replace events in quarantine as Kafka has them", func(conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, replaceAgainSQL, s.slot,
+			column(list, func(r *ReplacedBefore) []byte { return []byte(r.EventID) }), column(list, func(r *ReplacedBefore) []byte { return r.Was }),
+			column(list, func(r *ReplacedBefore) string { return r.Topic }), column(list, func(r *ReplacedBefore) []byte { return r.Key }),
+			column(list, func(r *ReplacedBefore) []byte { return r.Value }), headers)
+		if err == nil {
+			ids, err = pgx.CollectRows(rows, pgx.RowTo[int64])
+		}
+		return err
+	})
+	return ids, err
+}

@@ -123,6 +123,7 @@ type Kafka struct {
 	atStart           map[Partition]written                            // our newest batches there
 	predecessorsWrote bool                                             // earlier relays have written to this cluster
 	replayed          uint64                                           // events from this Tag.Commit on are new; 0: not reached
+	replaced          []Replaced                                       // see TakeReplaced
 	replay            *replay                                          // events in Kafka that have not come again yet; nil: none
 	unmatched         *unmatched                                       // what the relay wants to know of them; nil: nothing
 	register          func(context.Context, map[Partition]int64) error // makes new partitions durable; nil: not needed

@@ -144,7 +144,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.producer, k.owned, k.sessionHold = session, session, nil
 	k.transactional = f.id
 	k.unanswered = false
-	k.replay, k.unmatched = nil, nil
+	k.replay, k.unmatched, k.replaced = nil, nil, tail.replaced.list
 	if tail.there.total > 0 {
 		k.replay = newReplay(tail.there, r.MaxIDs/4)
 		if compare {

@@ -41,6 +41,8 @@ type tail struct {
 	quota  time.Time // since when a quota keeps us from reading; zero: none does
 	search *tally    // what is looked for, in place of there; nil: all
 	found  int       // records found of search
+
+	replaced replacedRecords
 }
 
 const tailParallel = 4
@@ -382,6 +384,9 @@ func (r *reader) fetch(ctx context.Context, from int64) (next int64, err error) 
 		if w.marker == noMarker {
 			if !isFirst(rec) {
 				return nil
+			}
+			if r.own[w.ID] {
+				r.noteReplaced(&rec.Record)
 			}
 			s.content, s.time = r.hasher.submitted(&rec.Record), rec.Time
 		}

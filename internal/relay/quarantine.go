@@ -266,10 +266,14 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			not = append(not, was.ID)
 		}
 	}
-	wentBack := q.compare.wanted() // else no release was forgotten
+	replaced, err := q.replaceAgain(ctx, in)
+	if err != nil {
+		return err
+	}
+	wentBack := q.compare.wanted() || len(replaced) > 0 // else no release was forgotten
 	for _, o := range in.Open {
 		delivered, needed := q.sink.DeliveredDigest(o.Digest), true
-		if !delivered && o.Remade && wentBack {
+		if !delivered && (o.Remade || replaced[o.ID]) && wentBack {
 			var was *checkpoint.Quarantined
 			err := q.within(ctx, func(ctx context.Context) (err error) {
 				was, err = q.opt.Quarantine.Store.Waiting(ctx, o.ID)
@@ -296,7 +300,6 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	var err error
 	if len(found) > 0 {
 		q.log.Info("events in quarantine are in Kafka already: an answer of a broker was lost, or the database was restored", zap.Int("events", len(found)))
 		if err = q.opt.Quarantine.Store.Found(ctx, found); err != nil {
@@ -313,11 +316,11 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			err = q.opt.Quarantine.Store.Unreleased(ctx, not, 0)
 		}
 	}
-	stale := len(found)+len(unread)+len(there)+len(not) > 0 || !q.counted
+	stale := len(replaced)+len(found)+len(unread)+len(there)+len(not) > 0 || !q.counted
 	if err == nil && stale {
 		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}
-	if err == nil && len(there)+len(found) > 0 {
+	if err == nil && len(there)+len(found)+len(replaced) > 0 {
 		err = q.freed(ctx, in)
 	}
 	open := make(map[[16]byte]int64, len(in.Open))
@@ -368,6 +371,7 @@ func (q *quarantine) freed(ctx context.Context, before *checkpoint.InQuarantine)
 	if err != nil {
 		return err
 	}
+	q.rows, q.named = now.Decided, now.Named // a refill must not publish the rows of replaced events that were found
 	type group struct {
 		key checkpoint.KeyName
 		all bool

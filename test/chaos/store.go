@@ -36,7 +36,8 @@ func (j *judge) readStore(ctx context.Context) error {
 		if there, err := hasStore(ctx, db); err != nil || !there {
 			return err
 		}
-		rows, err := db.Query(ctx, `select event_id, state, `+releasing+`, coalesce(resolved_because, '') = $2 from walpost.quarantine where slot = any($1) order by id`,
+		rows, err := db.Query(ctx, `select event_id, state, `+releasing+`,
+			coalesce(resolved_because = $2 or resolved_because = 'found in Kafka' and resolved_by is not null, false) from walpost.quarantine where slot = any($1) order by id`,
 			j.bench.servers.stores(), replacedBecause)
 		if err != nil {
 			return err

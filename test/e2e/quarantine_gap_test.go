@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -128,6 +131,50 @@ func TestQuarantineRestored(t *testing.T) {
 	o.inOrder("doc", 4)
 	r.awaitReady()
 	r.stop()
+}
+
+// TestReplaceLostByARestore: an operator has replaced an event, and the database is restored to a time before that. The relay
+// takes the new form from Kafka. It does not publish the old one, nor the later events again, also when it reads the table.
+func TestReplaceLostByARestore(t *testing.T) {
+	t.Parallel()
+	for _, slotLost := range []bool{false, true} {
+		t.Run(fmt.Sprint("slot lost: ", slotLost), func(t *testing.T) {
+			t.Parallel()
+			o, server := privateOutbox(t, pgserver.Options{})
+			name := o.topic("doc")
+			testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: name, Partitions: 1})
+			r := o.start()
+			o.insertLarge("doc", "b", 1, 10)
+			o.insertLarge("doc", "a", 2, 3_000_000)
+			o.insertLarge("doc", "a", 3, 10)
+			o.awaitQuarantined("behind", 1)
+			o.awaitConfirmed()
+			snapshot, err := server.Snapshot(t.Context())
+			must.OK(t, err)
+			payload := filepath.Join(t.TempDir(), "small.json")
+			must.OK(t, os.WriteFile(payload, []byte(`{"n": 2}`), 0o600))
+			o.must("quarantine", "replace", query[string](o, `select id::text from walpost.quarantine where state = 'refused'`), "--payload", payload, "--reason", "cut")
+			o.awaitCount("doc", 3)
+			r.stop()
+			alterTopic(t, o.brokers, name, "max.message.bytes", "20000000") // Kafka would take the old form now
+			must.OK(t, server.Restore(t.Context(), snapshot, pgserver.Restoration{}))
+			o.reconnect()
+			o.insertLarge("doc", "a", 4, 10)
+			if slotLost {
+				o.dropSlot()
+				o.exec(`update walpost.checkpoint set published_before = (select min(xmin::text::xid8) from ` + o.table + `), written_by = pg_current_xact_id()`) // all rows are read
+				o.must("recover", "--offline")
+			}
+			r = o.start()
+			r.awaitReady()
+			o.retryAll()
+			o.awaitCount("doc", 4)
+			o.awaitConfirmed()
+			r.stop()
+			o.inOrder("doc", 4)
+			o.must("verify", "--settle", "0s")
+		})
+	}
 }
 
 // TestI2QuarantineRestoredUnderEventsInFlight: the restore takes event 3 out of a full quarantine, while the newer event 4 is in flight.
