@@ -57,6 +57,9 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 			e.HintText = `if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
 				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`
 		}
+		if pe.Code == "XX000" {
+			e.HintText += `. These steps also help after a restore that has left a slot which is newer than the data`
+		}
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == pgerrcode.ObjectNotInPrerequisiteState:
 		// One code and one routine (CreateDecodingContext) for all that can be wrong

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -11,8 +13,9 @@ import (
 )
 
 // restoredWithNewerSlot gives an outbox whose server was restored, and has kept the slot that a later relay has left in good order.
-// Ten events are committed since, below the position of that slot.
-func restoredWithNewerSlot(t *testing.T) *outbox {
+// Ten events are committed since, below the position of that slot. With unreadable, the slot's restart_lsn is in the WAL that the
+// restore has lost. Without, it may be: the server moves it when it likes.
+func restoredWithNewerSlot(t *testing.T, unreadable bool) *outbox {
 	t.Helper()
 	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor})
 	o.publishTen().stop()
@@ -21,6 +24,13 @@ func restoredWithNewerSlot(t *testing.T) *outbox {
 	r := o.start()
 	o.exec(`select pg_logical_emit_message(true, 'noise', repeat('x', 1000000))`)
 	o.awaitConfirmed()
+	if noise := query[string](o, `select pg_current_wal_lsn()::text`); unreadable {
+		testkit.Await(t, "a restart_lsn behind the noise", func() bool {
+			o.exec(`checkpoint`)
+			o.awaitConfirmed()
+			return query[bool](o, `select restart_lsn >= $2::text::pg_lsn from pg_replication_slots where slot_name = $1`, o.slot, noise)
+		})
+	}
 	r.stop()
 	// PostgreSQL writes the position of a slot to disk when that is advanced, and only from 17 on at a shutdown.
 	o.awaitSlotFree()
@@ -42,7 +52,7 @@ func (o *outbox) outgrowSlot() {
 // TestI9SlotBeyondTheWAL: the slot is lost, and recover mends that, also when the WAL has grown past the slot meanwhile.
 func TestI9SlotBeyondTheWAL(t *testing.T) {
 	t.Parallel()
-	o := restoredWithNewerSlot(t)
+	o := restoredWithNewerSlot(t, false)
 	o.says(3, "newer than its data", "status")
 	o.says(4, `"walpost recover" makes the slot anew`, "run", "--admin-listen", "off")
 	o.outgrowSlot()
@@ -51,14 +61,34 @@ func TestI9SlotBeyondTheWAL(t *testing.T) {
 }
 
 // TestI9SlotOfAnotherHistory: the WAL has grown past the slot before a relay starts. The slot looks as after any stop.
+// If the server can read from it, the relay finds the gap. Else the hint leads to the missing events.
 func TestI9SlotOfAnotherHistory(t *testing.T) {
 	t.Parallel()
-	o := restoredWithNewerSlot(t)
-	o.outgrowSlot()
-	r := o.start()
-	o.wantGap(r, "slot_moved")
-	o.recovers(r, 20)
-	r.stop()
+	for _, unreadable := range []bool{false, true} {
+		t.Run(fmt.Sprint("unreadable: ", unreadable), func(t *testing.T) {
+			t.Parallel()
+			o := restoredWithNewerSlot(t, unreadable)
+			o.outgrowSlot()
+			r := o.start()
+			s := r.await("a gap, or a slot that cannot be read", func(s admin.Status) bool {
+				return len(s.Gaps) > 0 && !unreadable || value(s.Reason) == "postgres_refuses"
+			})
+			if value(s.Reason) != "postgres_refuses" {
+				o.wantGap(r, "slot_moved")
+				o.recovers(r, 20)
+				r.stop()
+				return
+			}
+			if hint := value(s.Hint); !strings.Contains(hint, "after a restore") || !strings.Contains(hint, "slot drop --leave-gap") {
+				t.Errorf("hint %q", hint)
+			}
+			r.stop()
+			o.awaitSlotFree()
+			o.must("slot", "drop", "--leave-gap", "--reason", "restored")
+			o.must("recover", "--offline")
+			o.noRepeats("order", 20)
+		})
+	}
 }
 
 // TestI9DropOfASlotMadeAnew: the slot was made anew while events waited, and no relay has seen that. The command that
