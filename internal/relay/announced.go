@@ -55,6 +55,9 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	if p.refills.prepare(ctx) {
 		return errRefill
 	}
+	if ctx.Err() != nil { // the session has ended before it was known whether the gap comes first: the row comes again
+		return context.Cause(ctx)
+	}
 	p.refills.readsReplacement.Store(false)
 	return nil
 }
