@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -277,7 +278,7 @@ func fixedPartition(t *testing.T, h *harness) {
 
 // fill submits records of 8 KiB until Submit fails or Capacity is passed.
 func (h *harness) fill(ctx context.Context) (n int, err error) {
-	value := string(make([]byte, 8<<10))
+	value := strings.Repeat("v", 8<<10)
 	for n*len(value) < Capacity {
 		r := keyed("k", value, 1)
 		if err := h.sink.Submit(ctx, &r); err != nil {
