@@ -87,9 +87,9 @@ func checkDownloads(t *testing.T, repo, version string) {
 	}
 }
 
-// TestRelease: what .ci/release tags can be had with "go get" and "go install", and a
+// TestReleaseInstalls: what .ci/release tags can be had with "go get" and "go install", and a
 // service gets no more with it than it links.
-func TestRelease(t *testing.T) {
+func TestReleaseInstalls(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes a while: run without -short")

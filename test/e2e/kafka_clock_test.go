@@ -66,9 +66,9 @@ func TestCommitsAheadOfKafka(t *testing.T) {
 	}
 }
 
-// TestLateRepeat: a broker knows a batch again that comes with later times than it has stored. One that it
+// TestLateRepeatOnKafka: a broker knows a batch again that comes with later times than it has stored. One that it
 // did not get has the time at which it was sent again, and not the one of before the outage.
-func TestLateRepeat(t *testing.T) {
+func TestLateRepeatOnKafka(t *testing.T) {
 	t.Parallel()
 	const late = 2 * time.Second
 	for _, release := range []string{"", "2.8"} { // "": the newest

@@ -133,10 +133,10 @@ func TestFollowerGoneForGood(t *testing.T) {
 	o.inOrder("pair", 40)
 }
 
-// TestStoredWithTooFewReplicas: a partition has stored events, and then lacks a replica for long. Kafka neither
+// TestStoredWithTooFewReplicasOnKafka: a partition has stored events, and then lacks a replica for long. Kafka neither
 // answers for them nor shows them to a reader. They are set aside, and tried meanwhile. When the replica is back,
 // the relay finds them, and none comes twice.
-func TestStoredWithTooFewReplicas(t *testing.T) {
+func TestStoredWithTooFewReplicasOnKafka(t *testing.T) {
 	t.Parallel()
 	o, r, cluster, follower := withoutAFollower(t)
 	l := o.startLoad("order", 11, 10, 7)
