@@ -109,10 +109,11 @@ func kafkaExpired(ctx context.Context, b *bench, r *rand.Rand) error {
 		return err
 	}
 	<-b.first.signal(syscall.SIGTERM) // the next process begins to count anew
+	began := time.Now()
 	if err := b.caughtUp(ctx); err != nil {
 		return err
 	}
-	pause(ctx, aWeek)
+	pause(ctx, min(aWeek, latestFreeze-time.Since(began)))
 	err := withSecond(ctx, b, r, func() error {
 		for _, line := range b.lines() {
 			line.StallTo(proxy.ToServer)
@@ -139,14 +140,17 @@ func kafkaExpired(ctx context.Context, b *bench, r *rand.Rand) error {
 }
 
 // forgetful brokers remember an id for less than aWeek. A relay uses its id 5 to 10 seconds after
-// its start, and again 10 to 20 seconds later. So it is remembered when it freezes, and its
-// successor has at least 13 seconds to come.
+// its start, and again 10 to 20 seconds later. So it is remembered for at least 45 seconds. After latestFreeze, its
+// successor has 5 seconds to come.
 var forgetful = map[string]string{
 	"transactional.id.expiration.ms":                             "30000",
 	"transaction.remove.expired.transaction.cleanup.interval.ms": "500",
 }
 
-const aWeek = 32 * time.Second
+const (
+	aWeek        = 32 * time.Second
+	latestFreeze = 40 * time.Second // after the start of the relay, which may take long to catch up
+)
 
 // reconfigure restarts all brokers with other settings.
 func (b *bench) reconfigure(ctx context.Context, settings map[string]string) error {
