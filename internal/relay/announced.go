@@ -52,11 +52,8 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	if p.replaces(looking, c.Relation) {
 		p.refills.readsReplacement.Store(true)
 	}
-	if p.refills.prepare(ctx) {
-		return errRefill
-	}
-	if ctx.Err() != nil { // the session has ended before it was known whether the gap comes first: the row comes again
-		return context.Cause(ctx)
+	if err := p.refills.prepare(ctx); err != nil {
+		return err // the row comes again
 	}
 	p.refills.readsReplacement.Store(false)
 	return nil

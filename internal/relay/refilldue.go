@@ -13,6 +13,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
 )
 
 // refills decides when gaps are filled from the tables. Relay.refill fills them, between two sessions.
@@ -131,10 +133,16 @@ const (
 // request asks for a refill without an operator, if the tables are small. Reading a
 // large one takes long, and the stream would wait for it.
 func (r *refills) request(ctx context.Context) (requested bool) {
+	requested, _ = r.tryRequest(ctx)
+	return requested
+}
+
+// tryRequest is request, and also gives the error that it has logged.
+func (r *refills) tryRequest(ctx context.Context) (requested bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.gaps.mayRequestRefill() {
-		return false
+		return false, nil
 	}
 	r.gaps.requestRefillAt(r.now().Add(askInterval))
 	small, err := r.opt.TablesSmall(ctx)
@@ -159,31 +167,48 @@ func (r *refills) request(ctx context.Context) (requested bool) {
 		}
 		r.lastErr = err.Error()
 		r.log.Log(level, "the gap is not refilled yet", zap.Error(err))
-		return false
+		return false, err
 	}
 	r.lastErr = ""
-	return small
+	return small, nil
 }
 
-// prepare writes the gaps, and requests a refill of those that need no operator. It says whether
-// the session that has just begun is to be left for them: what is missing comes before what the stream brings.
-func (r *refills) prepare(ctx context.Context) bool {
+// prepare writes the gaps, and requests a refill of those that need no operator. errRefill says that the session
+// is to be left for them: what is missing comes before what the stream brings. Where the connection breaks, it asks
+// again for lookTimeout. After that, and after any other error, the stream goes on (I10).
+func (r *refills) prepare(ctx context.Context) error {
 	if r.opt.Refill == nil || r.recovery.disabled() || len(r.gaps.all()) == 0 {
-		return false
+		return nil
 	}
-	keep := func() bool {
-		err := r.gaps.update(ctx)
-		if err != nil {
-			r.log.Warn("gaps not written", zap.Error(err))
-		}
-		return err == nil
+	patience, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	err := r.lookAtGaps(ctx)
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pg.IsPassing(err) && retry.Wait(patience, backoff.Next()) == nil; {
+		r.gaps.requestRefillAt(time.Time{})
+		r.gaps.refresh()
+		err = r.lookAtGaps(ctx)
 	}
-	if !keep() {
-		return false
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx) // it is not known whether a gap comes first
+	case err != nil:
+		r.log.Warn("gaps not written or read: newer events may be published before those of a gap", zap.Error(err))
+	case len(r.dueGaps()) > 0:
+		return errRefill
 	}
-	r.request(ctx) // it waits for one that is under way
+	return nil
+}
+
+// lookAtGaps is one try of prepare. A refill that the server refuses is no error: other gaps may be due all the same.
+func (r *refills) lookAtGaps(ctx context.Context) error {
+	if err := r.gaps.update(ctx); err != nil {
+		return err
+	}
+	if _, err := r.tryRequest(ctx); pg.IsPassing(err) && !errors.Is(err, context.DeadlineExceeded) { // it waits for one that is under way
+		return err
+	}
 	r.gaps.refresh()
-	return keep() && len(r.dueGaps()) > 0
+	return r.gaps.update(ctx)
 }
 
 // comeFirst says whether gaps are filled before this session streams.

@@ -484,7 +484,8 @@ func (r *Relay) session(intake, delivery context.Context) error {
 	defer r.status.disconnected()
 	defer r.gaps.slotBegan(0) // the next slot may be another one
 	defer r.confirmer.detach()
-	if (left == nil || !replaced(left.Tables, stream.Published())) && r.refills.prepare(intake) {
+	// When the relay is to stop, the loop below ends the session in good order.
+	if (left == nil || !replaced(left.Tables, stream.Published())) && errors.Is(r.refills.prepare(intake), errRefill) {
 		stream.Abort()
 		return errRefill
 	}
