@@ -124,3 +124,9 @@ func (o *outbox) heals(r *relay, reason string) {
 		return code == 0
 	})
 }
+
+// awaitGapWritten waits until the database has a gap. The relay shows one at once, and writes it a moment later. Commands ask only the database.
+func (o *outbox) awaitGapWritten() {
+	o.t.Helper()
+	testkit.Await(o.t, "a gap", func() bool { return query[bool](o, `select count(*) > 0 from walpost.gap`) })
+}

@@ -127,7 +127,7 @@ func TestI9TwoStandbysPromoted(t *testing.T) {
 		c.onOld.at(c.old).insertMany("order", 101, 7, 1)
 		r := c.start()
 		r.awaitReason("two_primaries")
-		testkit.Await(t, "a gap", func() bool { return query[bool](c.onNew, `select count(*) > 0 from walpost.gap`) })
+		c.onNew.awaitGapWritten()
 		must.OK(t, c.old.Stop(t.Context(), pgserver.Fast))
 		r.awaitOldPrimary("a second primary at " + c.old.Addr())
 		c.giveUp(r)

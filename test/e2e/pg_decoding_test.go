@@ -32,8 +32,7 @@ func TestI9DecodingStandbyPromotedUnderTheRelay(t *testing.T) {
 			if old == "in use" {
 				o.insertMany("order", 101, 10, 3)
 				r.awaitReason("two_primaries")
-				// These commands ask only PostgreSQL, and the relay writes the gap there a moment later.
-				testkit.Await(t, "a gap", func() bool { return query[bool](now, `select count(*) > 0 from walpost.gap`) })
+				now.awaitGapWritten()
 				there.says(3, "the old primary at "+primary.Addr(), "status")
 				there.says(3, "the old primary at "+primary.Addr(), "drain")
 				return
