@@ -143,6 +143,11 @@ func TestNoStatementIsQuadratic(t *testing.T) {
 			must.OK(t, q.Keep(ctx, again))
 		}
 		must.OK(t, errors.Join(q.Reorder(ctx), q.Orphans(ctx), q.TryAgain(ctx, "t", 0), q.Forget(ctx)))
+		var overtaken []checkpoint.Overtaken
+		for _, o := range q.known().Open[:500] {
+			overtaken = append(overtaken, checkpoint.Overtaken{ID: o.ID})
+		}
+		ok(q.NoteOvertaken(ctx, overtaken))
 		ok(q.Due(ctx))
 		ok(q.HeldKeys(ctx, "t"))
 		ok(q.Quarantine(ctx))

@@ -275,14 +275,20 @@ func HeldBy(ctx context.Context, db Executor, slot string, q *Quarantined) (numb
 // its key may have gone before it.
 const LateHeader = "walpost-discarded"
 
+// replacedHeader marks a record of an event that an operator has changed.
+const replacedHeader = "walpost-replaced"
+
+// takenBack are the events that Retry publishes only where an operator names them: they are discarded, or may have been.
+const takenBack = `(` + discarded + ` or ` + changeable + ` and reason = '` + NewerInKafka + `' and $2::bigint[] is not null)`
+
 // retrySQL marks only the oldest event of a topic that takes nothing: all the others follow it.
 const retrySQL = `
-with chosen as materialized (select id, topic, state from walpost.quarantine where ` + changeable + `),
+with chosen as materialized (select id, topic, state from walpost.quarantine where ` + changeable + ` and reason <> '` + NewerInKafka + `'),
 back as (
   update walpost.quarantine set state = 'refused', retry_at = ` + atOnce + `, resolved_at = null, resolved_by = session_user,
-         resolved_because = 'it was discarded before: ' || coalesce(resolved_because, ''),
-         headers = headers || jsonb_build_array(jsonb_build_object('name', '` + LateHeader + `', 'text', to_char(resolved_at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"')))
-   where ` + discarded + ` returning coalesce(number, id) as number),
+         resolved_because = case when state = 'discarded' then 'it was discarded before: ' || coalesce(resolved_because, '') else 'it may have been discarded before' end,
+         headers = headers || jsonb_build_array(jsonb_build_object('name', '` + LateHeader + `', 'text', to_char(coalesce(resolved_at, now()) at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"')))
+   where ` + takenBack + ` returning coalesce(number, id) as number),
 again as (
   update walpost.quarantine set retry_at = ` + atOnce + ` where id in (
     select id from chosen where state = 'refused' union all select min(id) from chosen where state = 'topic' group by topic)
@@ -291,12 +297,12 @@ select number from back union all select number from again`
 
 // CountDiscarded counts the events that Retry takes back, and names their topics.
 func CountDiscarded(ctx context.Context, conn *pgx.Conn, slot string, s Selection) (n int64, topics []string, err error) {
-	err = conn.QueryRow(ctx, `select count(*), array_agg(distinct topic) filter (where topic <> '') from walpost.quarantine where `+discarded, s.args(slot)...).Scan(&n, &topics)
+	err = conn.QueryRow(ctx, `select count(*), array_agg(distinct topic) filter (where topic <> '') from walpost.quarantine where `+takenBack, s.args(slot)...).Scan(&n, &topics)
 	return n, topics, noStore(err)
 }
 
 // Retry lets the relay try the selected events again, and what is held behind them. So it does
-// with discarded ones that are named. It gives the numbers of those that tell how it went.
+// with discarded ones that are named. Those with the reason NewerInKafka have to be named, too. It gives the numbers of those that tell how it went.
 func Retry(ctx context.Context, db Beginner, slot string, s Selection) (numbers []int64, err error) {
 	return resolve(ctx, db, slot, retrySQL, s.args(slot)...)
 }
@@ -321,7 +327,7 @@ update walpost.quarantine q set topic = g.topic, partition = g.partition, key = 
            from (select g.changed and not q.is_row and exists (select from walpost.quarantine o where o.slot = q.slot and o.topic = g.topic and o.state = 'refused'
                           and coalesce(sha256(o.key), '') = coalesce(sha256(g.key), '') and o.id < q.id)) w (waits)),
        resolved_by = session_user, resolved_because = $10,
-       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
+       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', '` + replacedHeader + `', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
   from unnest($2::bigint[], $3::text[], $4::integer[], $5::bytea[], $6::bytea[], $7::boolean[], $8::text[], $9::timestamptz[])
        as g (id, topic, partition, key, value, changed, headers, record_time)
  where q.slot = $1 and q.id = any ($2) and q.id = g.id and q.state in ('refused', 'topic') and not q.` + releasing + ` returning coalesce(q.number, q.id)`

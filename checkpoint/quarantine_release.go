@@ -71,6 +71,11 @@ type Unpublished struct {
 	At Position
 }
 
+// Unpublished gives that much of an event.
+func (q *Quarantined) Unpublished() Unpublished {
+	return Unpublished{ID: q.ID, Digest: q.Digest, Key: NameOf(q.Topic, q.Key), NoTable: q.Table == "" && !q.Row, At: Position{q.Commit, q.Ordinal}}
+}
+
 // KeyName tells the keys of all topics apart, and takes little memory.
 type KeyName [16]byte
 

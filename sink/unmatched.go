@@ -56,15 +56,37 @@ func (k *Kafka) Unmatched(ctx context.Context, each func([]Unmatched) error) (re
 	if u.replay.there.total == 0 && !u.full {
 		return true, nil
 	}
+	return true, k.readAgain(ctx, u, u.full, each)
+}
+
+// EachInTail gives all events that our producers have written in the tails, whether they come again or not. It gives
+// none unless Recovery.Compare has asked for a comparison, and leaves out a partition that cannot be read.
+func (k *Kafka) EachInTail(ctx context.Context, each func(Unmatched)) error {
+	k.mu.Lock()
+	u := k.unmatched
+	k.mu.Unlock()
+	if u == nil {
+		return nil
+	}
+	return k.readAgain(ctx, u, true, func(list []Unmatched) error {
+		for i := range list {
+			each(list[i])
+		}
+		return nil
+	})
+}
+
+// readAgain reads the tails once more. It gives all of our events, or those that have not come again.
+func (k *Kafka) readAgain(ctx context.Context, u *unmatched, all bool, each func([]Unmatched) error) error {
 	defer k.disconnect()
 	t := &tail{k: k, broken: make(map[Partition]error)}
 	for p, s := range u.spans {
-		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, hasher: newHasher()}
+		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, all: all, hasher: newHasher()}
 		if err := t.scan(ctx, p, s, r.fetch, func() error { return r.give(each) }); err != nil {
-			return true, err
+			return err
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // finder reads the tail of one partition once more.
@@ -73,6 +95,7 @@ type finder struct {
 	ledPartition
 	kafka  *Kafka
 	to     int64
+	all    bool // also what has come again
 	hasher *hasher
 	found  []Unmatched
 }
@@ -84,7 +107,7 @@ func (f *finder) fetch(ctx context.Context, from int64) (next int64, err error) 
 			return nil
 		}
 		c := f.hasher.submitted(&rec.Record)
-		if !f.full && !f.replay.there.left(c) {
+		if !f.all && !f.replay.there.left(c) {
 			return nil
 		}
 		rec = rec.clone()

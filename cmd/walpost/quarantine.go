@@ -81,7 +81,8 @@ held behind them.
 
 It also takes back a discarded event whose ID is given. Newer events of its aggregate that
 were published meanwhile stand before it. So its record has the header walpost-discarded,
-with the time at which it was discarded.`
+with the time at which it was discarded. The same holds for an event with the reason
+newer_in_kafka, whose discard the database may have lost: --all leaves it out.`
 	some(retry)
 	acts(retry)
 	retry.Flags().BoolVar(&f.all, "all", false, "all events")

@@ -60,6 +60,22 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	overtaken, err := r.countWith(ctx, checkpoint.NewerInKafka)
+	if err != nil {
+		return err
+	}
+	left := int64(0) // they are selected, and not named
+	if len(r.sel.Numbers) == 0 {
+		left = overtaken
+	}
+	if left > 0 {
+		why := fmt.Errorf("%d events are not tried, because %w", left, checkpoint.ErrNewerInKafka)
+		if left == refused {
+			return &cli.Exit{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
+		}
+		op.plan = append(op.plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
+		r.app.warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
+	}
 	late, topics, err := checkpoint.CountDiscarded(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
 		return err
@@ -70,7 +86,11 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		}
 	}
 	if late > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("publish %s that had been discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), checkpoint.LateHeader))
+		had := "had been"
+		if overtaken > 0 {
+			had = "may have been"
+		}
+		op.plan = append(op.plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), had, checkpoint.LateHeader))
 		more, err := r.withoutPayload(ctx)
 		if err != nil {
 			return err
@@ -90,11 +110,20 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 			return r.finishTry(ctx, events)
 		}
 		outcome, err := r.await(ctx, numbers)
-		if err == nil && events > int64(len(numbers)) { // of a topic that took nothing, only the oldest event is tried
+		if events -= left; err == nil && events > int64(len(numbers)) { // of a topic that took nothing, only the oldest event is tried
 			outcome += fmt.Sprintf(", with the rest of the %d events that were chosen", events)
 		}
 		return outcome, err
 	})
+}
+
+// countWith counts the selected events that have a reason.
+func (r *quarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
+	if sel := r.sel; sel.Reason == "" || sel.Reason == reason {
+		sel.Reason = reason
+		events, _, err = checkpoint.CountQuarantined(ctx, r.conn, r.slot, sel)
+	}
+	return events, err
 }
 
 // finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
@@ -143,15 +172,12 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if large := r.sel; large.Reason == "" || large.Reason == sink.RowTooLarge {
-		large.Reason = sink.RowTooLarge
-		n, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, large)
-		if err != nil {
-			return err
-		}
-		if n > 0 {
-			op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", plural(int(n), "row")))
-		}
+	large, err := r.countWith(ctx, sink.RowTooLarge)
+	if err != nil {
+		return err
+	}
+	if large > 0 {
+		op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", plural(int(large), "row")))
 	}
 	op.givesUp = true
 	return r.act(op, events, func(ctx context.Context) (string, error) {

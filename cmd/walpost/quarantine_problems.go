@@ -104,6 +104,7 @@ var meanings = map[string]string{
 	sink.TopicDenied:        "walpost's principal may not write the topic",
 	sink.NoSuchPartition:    "their partition does not exist",
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and walpost does not find them there",
+	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
 	relay.NotMappable:       "their rows make no events",
 }
 
@@ -177,6 +178,8 @@ func mend(r checkpoint.QuarantineReason) string {
 			replaceKey, topic, int64(r.Partition)+1, then)
 	case checkpoint.RowMissing:
 		return checkpoint.ErrRowMissing.Hint()
+	case checkpoint.NewerInKafka:
+		return checkpoint.ErrNewerInKafka.Hint()
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
 	case relay.NotMappable:

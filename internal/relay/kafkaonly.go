@@ -48,10 +48,13 @@ func (c *comparison) came(lsn pglogrepl.LSN, commit time.Time) {
 }
 
 // wanted says that there is a sign that the database went back, and that Kafka was not compared with it yet.
-func (c *comparison) wanted() bool {
+func (c *comparison) wanted() bool { return c.end() > 0 }
+
+// end is where the WAL ended when that sign was seen; 0: there is none.
+func (c *comparison) end() pglogrepl.LSN {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.to > 0
+	return c.to
 }
 
 func (c *comparison) known() checkpoint.KafkaOnlySummary {

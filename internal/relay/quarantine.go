@@ -233,32 +233,32 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	// lost the older one alone, and the newest must come last. That holds for a refused one, too, which is published
 	// as soon as Kafka takes it. Events without a topic have no order.
 	missed, unordered := make(map[checkpoint.KeyName]checkpoint.Position), checkpoint.NameOf("", nil) // with the first one's position
-	published := func(delivered bool, of checkpoint.KeyName, at checkpoint.Position) bool {
-		first, is := missed[of]
-		if delivered && !is {
-			return true
+	has := make(inKafka)
+	published := func(o checkpoint.Unpublished, delivered, needed bool) bool {
+		if delivered || !needed {
+			has[o.ID] = delivered
 		}
-		if of != unordered && first.Commit == 0 {
-			missed[of] = at
+		first, is := missed[o.Key]
+		if !needed || delivered && !is {
+			return needed
+		}
+		if o.NoTable && !q.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
+			o.At = checkpoint.Position{}
+		}
+		if o.Key != unordered && first.Commit == 0 {
+			missed[o.Key] = o.At
 		}
 		return false
-	}
-	followed := func(noTable bool, at checkpoint.Position) checkpoint.Position {
-		if noTable && !q.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
-			return checkpoint.Position{}
-		}
-		return at
 	}
 	var there, not, found []int64
 	var unread []checkpoint.Quarantined
 	for i := range in.Releasing {
 		was := &in.Releasing[i]
-		at := followed(was.Table == "" && !was.Row, checkpoint.Position{Commit: was.Commit, Ordinal: was.Ordinal})
 		delivered, needed, err := q.delivered(ctx, was)
 		if err != nil {
 			return err
 		}
-		if needed && published(delivered, checkpoint.NameOf(was.Topic, was.Key), at) {
+		if published(was.Unpublished(), delivered, needed) {
 			there = append(there, was.ID)
 		} else if tooLarge(was) {
 			unread = append(unread, endedWith(was))
@@ -286,9 +286,13 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 				return err
 			}
 		}
-		if needed && published(delivered, o.Key, followed(o.NoTable, o.At)) {
+		if published(o, delivered, needed) {
 			found = append(found, o.ID)
 		}
+	}
+	overtaken, err := q.askAboutOvertaken(ctx, in, has) // while the refused events that Kafka has are still open
+	if err != nil {
+		return err
 	}
 	// What comes from the stream follows them, too, if it was published before the database went back. Else Kafka has newer
 	// ones for another reason: an operator has let them pass, or the configuration gives them another key.
@@ -316,7 +320,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			err = q.opt.Quarantine.Store.Unreleased(ctx, not, 0)
 		}
 	}
-	stale := len(replaced)+len(found)+len(unread)+len(there)+len(not) > 0 || !q.counted
+	stale := len(replaced)+len(found)+len(unread)+len(there)+len(not) > 0 || overtaken || !q.counted
 	if err == nil && stale {
 		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}

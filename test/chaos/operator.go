@@ -27,6 +27,7 @@ type operator struct {
 	tried bool       // another start did not help
 	// How often something was done decides between ways that are all right.
 	begun, closed int
+	unwanted      sync.Map // ids of events that the operator has tried to discard; a restore does not make them forget
 }
 
 // operate is called again and again while the relay has to catch up.

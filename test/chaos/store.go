@@ -181,6 +181,9 @@ func (o *operator) follow(ctx context.Context) (held int, err error) {
 func (o *operator) release(ctx context.Context) error {
 	b := o.bench
 	for deadline := time.Now().Add(b.opt.patience); ctx.Err() == nil; {
+		if err := o.decideAgain(ctx); err != nil {
+			return err
+		}
 		o.command(ctx, "retry", "--all", "--wait", b.opt.patience.String()) // another may be refused since
 		held, err := o.follow(ctx)
 		if err != nil || held == 0 {
@@ -191,6 +194,47 @@ func (o *operator) release(ctx context.Context) error {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// newerInKafka is the reason of an event whose discard the database may have lost.
+const newerInKafka = "newer_in_kafka"
+
+// decideAgain discards those of such events that the operator has discarded before, and publishes the others.
+func (o *operator) decideAgain(ctx context.Context) error {
+	type asked struct{ Number, Event string }
+	var list []asked
+	err := o.bench.servers.query(ctx, func(db *pgx.Conn) error {
+		rows, err := db.Query(ctx, `select coalesce(number, id)::text, event_id from walpost.quarantine
+			where slot = any($1) and state = 'refused' and reason = $2 order by id`, o.bench.servers.stores(), newerInKafka)
+		if err == nil {
+			list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[asked])
+		}
+		return err
+	})
+	wanted := []string{"--overwrite", "--wait", decisionWait}
+	others := len(wanted)
+	for _, a := range list {
+		o.bench.count("the relay asks whether an event was discarded")
+		if _, unwanted := o.unwanted.Load(a.Event); unwanted {
+			o.discard(ctx, a.Number, a.Event)
+		} else {
+			wanted = append(wanted, a.Number)
+		}
+	}
+	if len(wanted) > others {
+		o.command(ctx, "retry", wanted...)
+	}
+	return err
+}
+
+// decisionWait is how long a command waits for the relay.
+const decisionWait = "5s"
+
+func (o *operator) discard(ctx context.Context, number, event string) {
+	o.unwanted.Store(event, true)
+	if o.command(ctx, "discard", number, "--wait", decisionWait, "--reason", "given up by the bench") {
+		o.bench.judge.gaveUp(event)
+	}
 }
 
 // command is "walpost quarantine". It may fail, as when another fault has the server or
@@ -213,7 +257,7 @@ func (o *operator) decide(ctx context.Context, r *rand.Rand) error {
 			return err
 		}
 		err := db.QueryRow(ctx, `select id::text, event_id, (convert_from(value, 'UTF8')::json->>'v')::int from walpost.quarantine
-			where slot = any($1) and state = 'refused' and not `+releasing+` order by md5($2 || id) limit 1`, o.bench.servers.stores(), fmt.Sprint(r.Uint64())).Scan(&id, &event, &version)
+			where slot = any($1) and state = 'refused' and reason <> '`+newerInKafka+`' and not `+releasing+` order by md5($2 || id) limit 1`, o.bench.servers.stores(), fmt.Sprint(r.Uint64())).Scan(&id, &event, &version)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
@@ -222,20 +266,17 @@ func (o *operator) decide(ctx context.Context, r *rand.Rand) error {
 	if err != nil || id == "" {
 		return err
 	}
-	const wait = "5s"
 	switch r.IntN(3) {
 	case 0:
-		o.command(ctx, "retry", id, "--wait", wait)
+		o.command(ctx, "retry", id, "--wait", decisionWait)
 	case 1:
-		if o.command(ctx, "discard", id, "--wait", wait, "--reason", "given up by the bench") {
-			o.bench.judge.gaveUp(event)
-		}
+		o.discard(ctx, id, event)
 	case 2:
 		file := filepath.Join(o.bench.dir, "replacement")
 		if err := os.WriteFile(file, []byte(replacement(version)), 0o600); err != nil {
 			return err
 		}
-		o.command(ctx, "replace", id, "--wait", wait, "--payload", file, "--reason", replacedBecause)
+		o.command(ctx, "replace", id, "--wait", decisionWait, "--payload", file, "--reason", replacedBecause)
 	}
 	return nil
 }

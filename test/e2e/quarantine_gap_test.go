@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -173,6 +174,87 @@ func TestReplaceLostByARestore(t *testing.T) {
 			r.stop()
 			o.inOrder("doc", 4)
 			o.must("verify", "--settle", "0s")
+		})
+	}
+}
+
+// TestI2DiscardLostByARestore: an operator has discarded event 2, event 3 has followed, and the database is restored to a time before that.
+// Kafka would take event 2 now. Nothing publishes it until the operator decides again.
+func TestI2DiscardLostByARestore(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		held, stopped, slotLost bool // held: the restored database has event 3, in quarantine
+		needed                  bool // the operator wants event 2 published after all
+		want                    []int
+	}{
+		"only Kafka has the newer event": {want: []int{1, 3, 4}},
+		"published after all":            {needed: true, want: []int{1, 3, 2, 4}},
+		"no relay runs":                  {held: true, stopped: true, want: []int{1, 3, 3, 4}},
+		"the slot is lost":               {held: true, stopped: true, slotLost: true, want: []int{1, 3, 3, 4}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o, server := privateOutbox(t, pgserver.Options{})
+			testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1})
+			r := o.start()
+			o.insertLarge("doc", "a", 1, 10)
+			o.awaitCount("doc", 1)
+			o.insertLarge("doc", "a", 2, 3_000_000)
+			o.awaitQuarantined("refused", 1)
+			if c.held {
+				o.insertLarge("doc", "a", 3, 10)
+				o.awaitQuarantined("behind", 1)
+			}
+			o.awaitConfirmed()
+			snapshot, err := server.Snapshot(t.Context())
+			must.OK(t, err)
+			number2 := query[string](o, `select id::text from walpost.quarantine where state = 'refused'`)
+			o.must("quarantine", "discard", number2, "--reason", "test data")
+			if !c.held {
+				o.insertLarge("doc", "a", 3, 10)
+			}
+			o.awaitCount("doc", 2)
+			o.awaitConfirmed()
+			if c.stopped {
+				r.stop()
+			}
+			alterTopic(t, o.brokers, o.topic("doc"), "max.message.bytes", "20000000")
+			must.OK(t, server.Restore(t.Context(), snapshot, pgserver.Restoration{}))
+			o.reconnect()
+			o.insertLarge("doc", "a", 4, 10)
+			if c.slotLost {
+				o.dropSlot()
+				o.says(3, "1 event went into quarantine", "recover", "--offline")
+			}
+			if c.stopped {
+				r = o.start()
+			}
+			testkit.Await(t, "the reason", func() bool {
+				return query[int](o, `select count(*) from walpost.quarantine where reason = 'newer_in_kafka'`) == 1
+			})
+			const hint = "walpost quarantine discard --code newer_in_kafka"
+			o.says(3, hint, "status")
+			o.says(3, hint, "quarantine", "retry", "--all")
+			if c.needed {
+				number2 = query[string](o, `select coalesce(number, id)::text from walpost.quarantine where state = 'refused'`)
+				o.says(0, "1 event that may have been discarded", "quarantine", "retry", number2, "--plan")
+				o.must("quarantine", "retry", number2)
+			} else {
+				o.must("quarantine", "discard", "--code", "newer_in_kafka", "--reason", "test data")
+			}
+			o.awaitCount("doc", len(c.want))
+			o.awaitConfirmed()
+			r.stop()
+			var got []int
+			for _, rec := range o.read("doc") {
+				got = append(got, number(t, rec))
+				if late := rec.Headers[len(rec.Headers)-1].Key == "walpost-discarded"; late != (number(t, rec) == 2) {
+					t.Errorf("event %d: the header is there: %t", number(t, rec), late)
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("Kafka has the events %v, want %v", got, c.want)
+			}
 		})
 	}
 }

@@ -37,6 +37,7 @@ func TestTable(t *testing.T) {
 		"UNKNOWN_TOPIC_OR_PARTITION", "TOPIC_AUTHORIZATION_FAILED",
 		"INVALID_RECORD",        // TestQuarantineKeyless in test/e2e: only a connector makes such an event
 		"row_missing",           // TestI3ReferenceWithoutARow in test/e2e
+		"newer_in_kafka",        // TestI2DiscardLostByARestore in test/e2e
 		"row_too_large",         // TestLargeRows in test/hostile
 		"partition_unavailable", // TestPartitionWithoutLeader in test/e2e
 		"REQUEST_TOO_LARGE",     // TestNarrowBroker in sink: the setting is one of the whole cluster

@@ -1,0 +1,90 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/sink"
+)
+
+// withTail is a Kafka that has got these records after the checkpoint.
+type withTail struct {
+	nothingDelivered
+	records []sink.Unmatched
+}
+
+func (w *withTail) EachInTail(_ context.Context, each func(sink.Unmatched)) error {
+	for _, r := range w.records {
+		each(r)
+	}
+	return nil
+}
+
+// TestI2Overtaken: which events in quarantine may have been discarded in a history that the database has lost.
+func TestI2Overtaken(t *testing.T) {
+	t.Parallel()
+	then := time.Unix(1000, 0)
+	record := func(key string, digest byte, at time.Time) sink.Unmatched {
+		return sink.Unmatched{Partition: sink.Partition{Topic: "t"}, Key: []byte(key), Digest: [16]byte{digest}, Time: at}
+	}
+	var open []checkpoint.Unpublished
+	for i, key := range []string{"held", "held", "held", "lost", "lost", "published", "published", "gap", "gap", "quiet"} {
+		open = append(open, checkpoint.Unpublished{
+			ID: int64(i + 1), Digest: [16]byte{byte(i + 1)}, Key: checkpoint.NameOf("t", []byte(key)), At: checkpoint.Position{Commit: 10},
+		})
+	}
+	open[4].At.Commit = 200 // committed after the restore
+	open[7].At.Commit = 0   // it came from the table
+	has := inKafka{2: true, 6: true, 9: true}
+	q := withLeft(t, &left{}).relay.quarantine
+	q.sink = &withTail{records: []sink.Unmatched{
+		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
+	}}
+	check := func(want ...checkpoint.Overtaken) {
+		t.Helper()
+		got, err := q.overtaken(t.Context(), open, has)
+		must.OK(t, err)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("-want +got:\n%s", diff)
+		}
+	}
+	check(checkpoint.Overtaken{ID: 1})
+	q.compare.to, q.opt.Timed = 100, true
+	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4, By: then}, checkpoint.Overtaken{ID: 8})
+	q.opt.Timed = false
+	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4}, checkpoint.Overtaken{ID: 8})
+}
+
+// putBack is a store that notes which events stay.
+type putBack struct {
+	QuarantineStore
+	ids []int64
+}
+
+func (p *putBack) Unreleased(_ context.Context, ids []int64, _ time.Duration) error {
+	p.ids = append(p.ids, ids...)
+	return nil
+}
+
+// TestI2OvertakenIsNotReleasedWithItsKey: another event of its key is due, and the store gives the oldest one first.
+func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
+	t.Parallel()
+	var store putBack
+	q := withLeft(t, &left{}).relay.quarantine
+	q.opt.Quarantine.Store = &store
+	was := checkpoint.Quarantined{ID: 7, Topic: "t", Reason: checkpoint.NewerInKafka}
+	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.ids, []int64{7}) {
+		t.Errorf("events %v stay: %v", store.ids, err)
+	}
+	was.Headers = []checkpoint.Header{{Name: checkpoint.LateHeader}}
+	if r, _, err := q.made(t.Context(), &was); r == nil || err != nil {
+		t.Errorf("an operator has named it, and it is not published: %v", err)
+	}
+}
