@@ -36,11 +36,12 @@ type refills struct {
 	taken            atomic.Uint64 // the stream has brought everything below, see streamsFirst
 	readsReplacement atomic.Bool   // the rows that are streamed next are of a table that replaced another
 
-	mu         sync.Mutex // held while the relay asks for a refill; guards the rest
-	lastErr    string     // why the last refill could not be asked for
-	olderThan  string     // transactions that a refill waits for are older than this one
-	olderEnded time.Time  // when they were found to have ended
-	waitedLong bool       // see untilEndedAtStart
+	mu          sync.Mutex // held while the relay asks for a refill; guards the rest
+	lastErr     string     // why the last refill could not be asked for
+	interrupted bool       // that reason passes
+	olderThan   string     // transactions that a refill waits for are older than this one
+	olderEnded  time.Time  // when they were found to have ended
+	waitedLong  bool       // see untilEndedAtStart
 }
 
 // dueGaps are the gaps that are to be refilled now. Their events come before the stream, because
@@ -133,15 +134,16 @@ const (
 // request asks for a refill without an operator, if the tables are small. Reading a
 // large one takes long, and the stream would wait for it.
 func (r *refills) request(ctx context.Context) (requested bool) {
-	requested, _ = r.tryRequest(ctx)
+	requested, _ = r.tryRequest(ctx, false)
 	return requested
 }
 
-// tryRequest is request, and also gives the error that it has logged.
-func (r *refills) tryRequest(ctx context.Context) (requested bool, err error) {
+// tryRequest is request. It also gives the error of a try that was interrupted, and may succeed a moment later. After
+// such a try, an urgent one does not wait for askAgain.
+func (r *refills) tryRequest(ctx context.Context, urgent bool) (requested bool, interrupted error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.gaps.mayRequestRefill() {
+	if !r.gaps.mayRequestRefill() && !(urgent && r.interrupted) {
 		return false, nil
 	}
 	r.gaps.requestRefillAt(r.now().Add(askInterval))
@@ -159,6 +161,9 @@ func (r *refills) tryRequest(ctx context.Context) (requested bool, err error) {
 		r.olderThan, r.olderEnded = "", ended
 		r.olderOpen.Store(false)
 	}
+	if r.interrupted = pg.IsPassing(err) && !errors.Is(err, context.DeadlineExceeded); r.interrupted {
+		interrupted = err
+	}
 	if err != nil {
 		r.gaps.requestRefillAt(r.now().Add(askAgain))
 		level := zapcore.WarnLevel
@@ -167,7 +172,7 @@ func (r *refills) tryRequest(ctx context.Context) (requested bool, err error) {
 		}
 		r.lastErr = err.Error()
 		r.log.Log(level, "the gap is not refilled yet", zap.Error(err))
-		return false, err
+		return false, interrupted
 	}
 	r.lastErr = ""
 	return small, nil
@@ -182,33 +187,33 @@ func (r *refills) prepare(ctx context.Context) error {
 	}
 	patience, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	err := r.lookAtGaps(ctx)
+	known, err := r.lookAtGaps(ctx)
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pg.IsPassing(err) && retry.Wait(patience, backoff.Next()) == nil; {
-		r.gaps.requestRefillAt(time.Time{})
 		r.gaps.refresh()
-		err = r.lookAtGaps(ctx)
+		known, err = r.lookAtGaps(ctx)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx) // it is not known whether a gap comes first
+	case known && len(r.dueGaps()) > 0:
+		return errRefill
 	case err != nil:
 		r.log.Warn("gaps not written or read: newer events may be published before those of a gap", zap.Error(err))
-	case len(r.dueGaps()) > 0:
-		return errRefill
 	}
 	return nil
 }
 
-// lookAtGaps is one try of prepare. A refill that the server refuses is no error: other gaps may be due all the same.
-func (r *refills) lookAtGaps(ctx context.Context) error {
+// lookAtGaps is one try of prepare. known says that the gaps are written and read, though the request may have failed.
+func (r *refills) lookAtGaps(ctx context.Context) (known bool, err error) {
 	if err := r.gaps.update(ctx); err != nil {
-		return err
+		return false, err
 	}
-	if _, err := r.tryRequest(ctx); pg.IsPassing(err) && !errors.Is(err, context.DeadlineExceeded) { // it waits for one that is under way
-		return err
-	}
+	_, interrupted := r.tryRequest(ctx, true) // it waits for one that is under way
 	r.gaps.refresh()
-	return r.gaps.update(ctx)
+	if err := r.gaps.update(ctx); err != nil {
+		return false, err
+	}
+	return true, interrupted
 }
 
 // comeFirst says whether gaps are filled before this session streams.

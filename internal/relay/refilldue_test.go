@@ -55,15 +55,33 @@ func TestI2GapComesFirstAfterABrokenConnection(t *testing.T) {
 			if failing == 0 {
 				want = errRefill
 			}
-			l := &left{}
-			r := withLeft(t, l).relay
-			r.opt.Store = &failsOnce{left: l, failing: failing, err: cause}
-			r.opt.Refill = func(context.Context, string) (Missing, error) { return noRows{}, nil }
-			r.opt.TablesSmall = func(context.Context) (bool, error) { return true, nil }
-			r.gaps.note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost})
+			r := withGap(t, failing, cause)
 			if err := r.refills.prepare(t.Context()); !errors.Is(err, want) {
 				t.Errorf("%s fails with %q: got %v, want %v", step, cause, err, want)
 			}
 		}
 	}
+}
+
+// TestI2GapComesFirstAfterAFailedRequest: a request in the background has met the broken connection a moment before.
+func TestI2GapComesFirstAfterAFailedRequest(t *testing.T) {
+	t.Parallel()
+	r := withGap(t, 3, net.ErrClosed)
+	if r.refills.request(t.Context()) {
+		t.Fatal("the request did not fail")
+	}
+	if err := r.refills.prepare(t.Context()); !errors.Is(err, errRefill) {
+		t.Errorf("got %v, want %v", err, errRefill)
+	}
+}
+
+// withGap is a relay that has found a gap, and of whose calls one fails.
+func withGap(t *testing.T, failing int, cause error) *Relay {
+	l := &left{}
+	r := withLeft(t, l).relay
+	r.opt.Store = &failsOnce{left: l, failing: failing, err: cause}
+	r.opt.Refill = func(context.Context, string) (Missing, error) { return noRows{}, nil }
+	r.opt.TablesSmall = func(context.Context) (bool, error) { return true, nil }
+	r.gaps.note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost})
+	return r
 }
