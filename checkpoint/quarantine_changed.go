@@ -12,7 +12,7 @@ const (
 	changed  = `resolved_by is not null and not is_row`
 	formKept = `state = 'published' and ` + changed + ` and headers <> '[]'`
 	// otherForm is an event with a decision whose payload is not that of its row, or may not be.
-	otherForm   = `(` + formKept + ` or state = 'discarded' and (is_row or headers @> '[{"name": "` + replacedHeader + `"}]'))`
+	otherForm   = `(` + formKept + ` or state = 'discarded' and (is_row or headers @> '[{"name": "walpost-replaced"}]'))`
 	withoutForm = `value_bytes = null, value_sha256 = null, value = case when ` + changed + ` then value end, headers = case when ` + changed + ` and value_sha256 is null then headers else '[]' end`
 )
 

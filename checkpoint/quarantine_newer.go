@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,19 +22,18 @@ func (newerInKafkaError) Error() string {
 
 // Hint says what to do.
 func (newerInKafkaError) Hint() string {
-	return `"walpost quarantine discard --code newer_in_kafka --reason WHY" gives them up, and their aggregates go on; ` +
-		`if consumers need one, run "walpost quarantine retry ID" first: it publishes the event behind the newer ones, with the header ` + LateHeader
+	return `"walpost quarantine list --code newer_in_kafka" shows them. Unless somebody had discarded an event, publish it with "walpost quarantine retry ID": ` +
+		`it comes behind the newer ones, with the header ` + LateHeader + `. Give the others up with "walpost quarantine discard --code newer_in_kafka --reason WHY"`
 }
 
-// AwaitsOperator says that an event has this reason, and that no operator has asked to publish it since.
-func (q *Quarantined) AwaitsOperator() bool {
-	return q.Reason == NewerInKafka && !slices.ContainsFunc(q.Headers, func(h Header) bool { return h.Name == LateHeader || h.Name == replacedHeader })
-}
+// isOvertaken says that an event has this reason. When an operator asks to publish it, it loses the reason, and is held like any other
+// event of its key: an older one may still wait for a decision. orphansSQL lets it go on.
+const isOvertaken = `reason = '` + NewerInKafka + `'`
 
 // Overtaken is an event in quarantine that Kafka lacks, while it has a record of the same key.
 type Overtaken struct {
 	ID int64
-	// By is the time of that record. One from before the event's commit is older, and does not count. Zero: it counts.
+	// By is the time of that record, where only the time tells that it is newer. Then the event has to be refused itself. Zero: it is newer for certain.
 	By time.Time
 }
 
@@ -52,7 +50,7 @@ marked as (
    where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + keyedStates + `
      and q.topic = r.topic and coalesce(sha256(q.key), '') = r.hash and q.id >= r.first
      and q.resolved_by is null and q.reason not in ('row_too_large', '` + RowMissing + `', '` + NewerInKafka + `')
-     and coalesce(g.newer >= date_trunc('milliseconds', q.committed_at), true)
+     and (g.newer is null or q.state = 'refused' and g.newer > q.committed_at)
   returning q.id)
 select count(*) from marked`
 

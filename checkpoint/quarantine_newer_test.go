@@ -17,7 +17,7 @@ func TestI2NoteOvertaken(t *testing.T) {
 	ctx, dsn := t.Context(), withTables(t)
 	s := newStore(t, dsn, "orders")
 	claim(t, s, "first")
-	committed := time.Date(2026, 1, 1, 0, 0, 0, 400_000, time.UTC) // a record has its time in milliseconds
+	committed := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	const refused, behind, large = checkpoint.StateRefused, checkpoint.StateBehind, "MESSAGE_TOO_LARGE"
 	cases := []struct {
 		key    string
@@ -28,7 +28,9 @@ func TestI2NoteOvertaken(t *testing.T) {
 	}{
 		{"certain", refused, large, time.Time{}, true},
 		{"certain", behind, "", time.Time{}, true},
-		{"newer", refused, large, committed.Truncate(time.Millisecond), true},
+		{"newer", refused, large, committed.Add(time.Millisecond), true},
+		{"newer", behind, "", committed.Add(time.Millisecond), false},
+		{"same transaction", refused, large, committed, false},
 		{"older", refused, large, committed.Add(-time.Second), false},
 		{"partition", refused, "partition_unavailable", time.Time{}, false},
 		{"partition", behind, "", time.Time{}, false},
@@ -39,8 +41,11 @@ func TestI2NoteOvertaken(t *testing.T) {
 	var overtaken []checkpoint.Overtaken
 	for i, c := range cases {
 		list = append(list, checkpoint.Quarantined{
-			State: c.state, Reason: c.reason, Commit: 100, Ordinal: uint32(i), Topic: "t", Key: []byte(c.key), Committed: committed, RetryAt: committed,
+			State: c.state, Reason: c.reason, Commit: 100, Ordinal: uint32(i), Topic: "t", Key: []byte(c.key), Committed: committed,
 		})
+		if c.state == refused {
+			list[i].RetryAt = committed
+		}
 		overtaken = append(overtaken, checkpoint.Overtaken{ID: int64(i + 1), By: c.by})
 	}
 	must.OK(t, s.Keep(ctx, list))
@@ -50,10 +55,10 @@ func TestI2NoteOvertaken(t *testing.T) {
 	awaits := func(number int64) bool {
 		q, err := checkpoint.ReadQuarantined(ctx, operator, "orders", number)
 		must.OK(t, err)
-		if q.AwaitsOperator() && q.RetryAt.Year() > 1 {
+		if q.Reason == checkpoint.NewerInKafka && q.RetryAt.Year() > 1 {
 			t.Errorf("event %d waits for an operator, and is tried at %s", number, q.RetryAt)
 		}
-		return q.AwaitsOperator()
+		return q.Reason == checkpoint.NewerInKafka
 	}
 	note := func(want int64) {
 		t.Helper()
@@ -69,13 +74,20 @@ func TestI2NoteOvertaken(t *testing.T) {
 			t.Errorf("%+v: waits for an operator: %t", c, got)
 		}
 	}
-	numbers, err := checkpoint.Retry(ctx, operator, "orders", checkpoint.Selection{Numbers: []int64{3}})
+	// The operator wants events 2 and 3. Event 2 follows event 1, which is given up after that.
+	numbers, err := checkpoint.Retry(ctx, operator, "orders", checkpoint.Selection{Numbers: []int64{2}})
 	must.OK(t, err)
-	if diff := cmp.Diff([]int64{3}, numbers); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
+	third, err := checkpoint.ReadQuarantined(ctx, operator, "orders", 3)
+	must.OK(t, err)
+	replaced, err := checkpoint.Replace(ctx, operator, "orders", []checkpoint.Replacement{{Quarantined: *third}}, "cut")
+	must.OK(t, err)
 	note(0) // the next start does not ask again
-	if awaits(3) {
-		t.Error("an event still waits after the operator has named it")
+	discarded, err := checkpoint.Discard(ctx, operator, "orders", checkpoint.Selection{Reason: checkpoint.NewerInKafka}, "test data")
+	must.OK(t, err)
+	if diff := cmp.Diff([][]int64{{2}, {3}, {1}}, [][]int64{numbers, replaced, discarded}); diff != "" {
+		t.Errorf("retried, replaced and discarded, -want +got:\n%s", diff)
+	}
+	if o, err := checkpoint.OutcomeOf(ctx, operator, "orders", []int64{2, 3}); err != nil || o.Waiting != 2 {
+		t.Errorf("the relay is not about to publish both: %+v, %v", o, err)
 	}
 }

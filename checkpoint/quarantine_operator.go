@@ -275,17 +275,16 @@ func HeldBy(ctx context.Context, db Executor, slot string, q *Quarantined) (numb
 // its key may have gone before it.
 const LateHeader = "walpost-discarded"
 
-// replacedHeader marks a record of an event that an operator has changed.
-const replacedHeader = "walpost-replaced"
-
 // takenBack are the events that Retry publishes only where an operator names them: they are discarded, or may have been.
-const takenBack = `(` + discarded + ` or ` + changeable + ` and reason = '` + NewerInKafka + `' and $2::bigint[] is not null)`
+const takenBack = `(` + discarded + ` or ` + changeable + ` and ` + isOvertaken + ` and $2::bigint[] is not null)`
 
 // retrySQL marks only the oldest event of a topic that takes nothing: all the others follow it.
 const retrySQL = `
-with chosen as materialized (select id, topic, state from walpost.quarantine where ` + changeable + ` and reason <> '` + NewerInKafka + `'),
+with chosen as materialized (select id, topic, state from walpost.quarantine where ` + changeable + ` and not ` + isOvertaken + `),
 back as (
-  update walpost.quarantine set state = 'refused', retry_at = ` + atOnce + `, resolved_at = null, resolved_by = session_user,
+  update walpost.quarantine set (state, reason, detail, retry_at) = (
+           select 'behind', '', '', null where ` + isOvertaken + ` union all select 'refused', reason, detail, ` + atOnce + `::timestamptz where not ` + isOvertaken + `),
+         resolved_at = null, resolved_by = session_user,
          resolved_because = case when state = 'discarded' then 'it was discarded before: ' || coalesce(resolved_because, '') else 'it may have been discarded before' end,
          headers = headers || jsonb_build_array(jsonb_build_object('name', '` + LateHeader + `', 'text', to_char(coalesce(resolved_at, now()) at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"')))
    where ` + takenBack + ` returning coalesce(number, id) as number),
@@ -322,12 +321,12 @@ func Discard(ctx context.Context, db Beginner, slot string, s Selection, because
 const replaceSQL = `
 update walpost.quarantine q set topic = g.topic, partition = g.partition, key = g.key, value = case when g.changed then g.value else q.value end,
        value_bytes = case when not g.changed then q.value_bytes end, value_sha256 = case when not g.changed then q.value_sha256 end,
-       record_time = g.record_time, is_row = false, (state, detail, retry_at) = (
+       record_time = g.record_time, is_row = false, reason = case when q.` + isOvertaken + ` then '' else q.reason end, (state, detail, retry_at) = (
          select case when waits then 'behind' else 'refused' end, case when waits then '' else q.detail end, case when not waits then ` + atOnce + `::timestamptz end
-           from (select g.changed and not q.is_row and exists (select from walpost.quarantine o where o.slot = q.slot and o.topic = g.topic and o.state = 'refused'
+           from (select q.` + isOvertaken + ` or g.changed and not q.is_row and exists (select from walpost.quarantine o where o.slot = q.slot and o.topic = g.topic and o.state = 'refused'
                           and coalesce(sha256(o.key), '') = coalesce(sha256(g.key), '') and o.id < q.id)) w (waits)),
        resolved_by = session_user, resolved_because = $10,
-       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', '` + replacedHeader + `', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
+       headers = g.headers::jsonb || jsonb_build_array(jsonb_build_object('name', 'walpost-replaced', 'text', encode(coalesce(q.value_sha256, sha256(coalesce(q.value, ''))), 'hex')))
   from unnest($2::bigint[], $3::text[], $4::integer[], $5::bytea[], $6::bytea[], $7::boolean[], $8::text[], $9::timestamptz[])
        as g (id, topic, partition, key, value, changed, headers, record_time)
  where q.slot = $1 and q.id = any ($2) and q.id = g.id and q.state in ('refused', 'topic') and not q.` + releasing + ` returning coalesce(q.number, q.id)`

@@ -57,6 +57,24 @@ type InQuarantine struct {
 	Releasing []Quarantined
 }
 
+// HasKeysIn gives a function that says whether keys of a topic are held.
+func (q *InQuarantine) HasKeysIn() func(topic string) bool {
+	topics := make(map[string]bool)
+	for _, g := range q.Groups {
+		topics[g.Topic] = topics[g.Topic] || !g.All
+	}
+	return func(topic string) bool { return topics[shortTopic(topic)] }
+}
+
+// shortTopic is a topic's name as InQuarantine.Groups have it.
+func shortTopic(topic string) string {
+	if len(topic) <= 64 {
+		return topic
+	}
+	sum := sha256.Sum256([]byte(topic))
+	return string(sum[:])
+}
+
 // Unpublished is as much of an event as it takes to find it in Kafka.
 type Unpublished struct {
 	ID     int64
@@ -118,10 +136,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		var key []byte
 		var all bool
 		if _, err = pgx.ForEachRow(rows, []any{&topic, &key, &all}, func() error {
-			if len(topic) > 64 {
-				sum := sha256.Sum256([]byte(topic))
-				topic = string(sum[:])
-			}
+			topic = shortTopic(topic)
 			if n := len(q.Groups); n > 0 && q.Groups[n-1].Topic == topic {
 				topic = q.Groups[n-1].Topic // one text for all of them
 			}

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -56,19 +57,21 @@ func (k *Kafka) Unmatched(ctx context.Context, each func([]Unmatched) error) (re
 	if u.replay.there.total == 0 && !u.full {
 		return true, nil
 	}
-	return true, k.readAgain(ctx, u, u.full, each)
+	return true, k.readAgain(ctx, u, u.spans, u.full, nil, each)
 }
 
-// EachInTail gives all events that our producers have written in the tails, whether they come again or not. It gives
-// none unless Recovery.Compare has asked for a comparison, and leaves out a partition that cannot be read.
-func (k *Kafka) EachInTail(ctx context.Context, each func(Unmatched)) error {
+// EachInTail gives all events that our producers have written in the tails of some topics, whether they come again or not. It gives
+// none unless Recovery.Compare has asked for a comparison. Delivery waits for it, so it leaves out what cannot be read in time.
+func (k *Kafka) EachInTail(ctx context.Context, wanted func(topic string) bool, each func(Unmatched)) error {
 	k.mu.Lock()
 	u := k.unmatched
 	k.mu.Unlock()
 	if u == nil {
 		return nil
 	}
-	return k.readAgain(ctx, u, true, func(list []Unmatched) error {
+	spans := maps.Clone(u.spans)
+	maps.DeleteFunc(spans, func(p Partition, _ span) bool { return !wanted(p.Topic) })
+	return k.readAgain(ctx, u, spans, true, k.patience(), func(list []Unmatched) error {
 		for i := range list {
 			each(list[i])
 		}
@@ -76,11 +79,11 @@ func (k *Kafka) EachInTail(ctx context.Context, each func(Unmatched)) error {
 	})
 }
 
-// readAgain reads the tails once more. It gives all of our events, or those that have not come again.
-func (k *Kafka) readAgain(ctx context.Context, u *unmatched, all bool, each func([]Unmatched) error) error {
+// readAgain reads tails once more. It gives all of our events, or those that have not come again. See tail for patience.
+func (k *Kafka) readAgain(ctx context.Context, u *unmatched, spans map[Partition]span, all bool, patience *patience, each func([]Unmatched) error) error {
 	defer k.disconnect()
-	t := &tail{k: k, broken: make(map[Partition]error)}
-	for p, s := range u.spans {
+	t := &tail{k: k, broken: make(map[Partition]error), patience: patience, unawaited: true} // nothing would end a hold that it shows
+	for p, s := range spans {
 		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, all: all, hasher: newHasher()}
 		if err := t.scan(ctx, p, s, r.fetch, func() error { return r.give(each) }); err != nil {
 			return err

@@ -31,7 +31,7 @@ type replacing struct {
 	bare    bool   // an event is made of the flags alone
 	moved   bool   // an event leaves its topic or its key
 	joins   bool   // an event comes to a topic whose events have not waited for it
-	rekeyed string // the topic in which an event comes to another key
+	rekeyed string // the topic in which an event comes to another key, or behind newer ones of its own
 }
 
 func (r *quarantineRun) replace(ctx context.Context) error {
@@ -45,6 +45,15 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 	op, events, err := r.chosen(ctx, "replace")
 	if err != nil {
 		return err
+	}
+	switch overtaken, err := r.countWith(ctx, checkpoint.NewerInKafka); {
+	case err != nil:
+		return err
+	case overtaken > 0 && len(r.sel.Numbers) == 0:
+		return &cli.Exit{
+			Code: cli.Findings, Err: fmt.Errorf("nothing is replaced, because for %s %w", plural(int(overtaken), "event"), checkpoint.ErrNewerInKafka),
+			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
+		}
 	}
 	if op.plan, err = f.plan(ctx); err != nil {
 		return err
@@ -186,7 +195,7 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	if f.moved {
 		steps = append(steps, "publish the events that wait only behind these, in the old topic and under the old key: they do not wait for the new form")
 	}
-	if f.joins || f.moved {
+	if f.joins || f.moved || f.rekeyed != "" {
 		steps = append(steps, "publish the new form behind what its topic has: newer events of the same key may be there already")
 	}
 	if len(unfit) > 0 {
@@ -273,7 +282,7 @@ func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkp
 		one.Value = f.payload
 	}
 	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
-	if one.Topic == q.Topic && !bytes.Equal(one.Key, q.Key) && len(q.Key) > 0 {
+	if one.Topic == q.Topic && (!bytes.Equal(one.Key, q.Key) && len(q.Key) > 0 || q.Reason == checkpoint.NewerInKafka) {
 		f.rekeyed = one.Topic
 	}
 	f.joins = f.joins || one.Topic != q.Topic

@@ -17,7 +17,7 @@ import (
 // Kafka does not prove a discard, so the relay does not repeat it. It asks the operator.
 
 type overtakenSink interface {
-	EachInTail(ctx context.Context, each func(sink.Unmatched)) error
+	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(sink.Unmatched)) error
 }
 
 type overtakenStore interface {
@@ -34,7 +34,7 @@ func (q *quarantine) askAboutOvertaken(ctx context.Context, in *checkpoint.InQua
 	if !keeps || len(has) == 0 && !q.compare.wanted() {
 		return false, nil
 	}
-	list, err := q.overtaken(ctx, q.ordered(in), has)
+	list, err := q.overtaken(ctx, q.ordered(in), in.HasKeysIn(), has)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -60,16 +60,18 @@ func (q *quarantine) ordered(in *checkpoint.InQuarantine) []checkpoint.Unpublish
 	return slices.DeleteFunc(all, func(o checkpoint.Unpublished) bool { return o.Key == unordered || o.NoTable && !q.opt.Messages })
 }
 
-// overtaken are those of the events that Kafka lacks, where it has a later one that is in quarantine, too. After a sign that the
-// database went back, any other record of the key counts as well: the database may have lost its event.
-func (q *quarantine) overtaken(ctx context.Context, open []checkpoint.Unpublished, has inKafka) (list []checkpoint.Overtaken, err error) {
+// overtaken are those of the events that Kafka lacks, where it has a later one that is in quarantine, too. That is certain.
+//
+// The database may also have lost the later event. Then only the time of its record tells, and that can mislead. So it counts only after a sign that the
+// database went back, and for the first event of a key, if the stream has brought it. Rows of a table all have the time at which they were read.
+func (q *quarantine) overtaken(ctx context.Context, open []checkpoint.Unpublished, topics func(string) bool, has inKafka) (list []checkpoint.Overtaken, err error) {
 	last := make(map[checkpoint.KeyName]int64) // of each key, the last event that is in Kafka
 	for _, o := range open {
 		if has[o.ID] {
 			last[o.Key] = o.ID
 		}
 	}
-	others, err := q.otherRecords(ctx, open)
+	others, err := q.otherRecords(ctx, open, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -79,24 +81,22 @@ func (q *quarantine) overtaken(ctx context.Context, open []checkpoint.Unpublishe
 			continue
 		}
 		newest, other := others[o.Key]
+		delete(others, o.Key)
 		switch {
 		case o.ID < last[o.Key] && (o.At.Commit > 0 || wentBackAt > 0): // newer events may have passed one of a gap, without any discard
 			list = append(list, checkpoint.Overtaken{ID: o.ID})
-		case !other || o.At.Commit >= wentBackAt:
-		case q.opt.Timed:
+		case other && o.At.Commit > 0 && o.At.Commit < wentBackAt:
 			list = append(list, checkpoint.Overtaken{ID: o.ID, By: newest})
-		default:
-			list = append(list, checkpoint.Overtaken{ID: o.ID})
 		}
 	}
 	return list, nil
 }
 
 // otherRecords reads what Kafka got after the checkpoint, if the database went back. Of the records that are not in
-// quarantine, it gives the newest time for each key of the events.
-func (q *quarantine) otherRecords(ctx context.Context, open []checkpoint.Unpublished) (map[checkpoint.KeyName]time.Time, error) {
+// quarantine, it gives the newest time for each key of the events. Where the application chooses the times, they tell nothing.
+func (q *quarantine) otherRecords(ctx context.Context, open []checkpoint.Unpublished, topics func(string) bool) (map[checkpoint.KeyName]time.Time, error) {
 	kafka, tells := q.sink.(overtakenSink)
-	if !tells || len(open) == 0 || !q.compare.wanted() {
+	if !tells || len(open) == 0 || !q.opt.Timed || !q.compare.wanted() {
 		return nil, nil
 	}
 	keys, digests := make(map[checkpoint.KeyName]bool), make(map[[16]byte]bool, len(open))
@@ -104,8 +104,8 @@ func (q *quarantine) otherRecords(ctx context.Context, open []checkpoint.Unpubli
 		keys[o.Key], digests[o.Digest] = true, true
 	}
 	newest := make(map[checkpoint.KeyName]time.Time)
-	err := kafka.EachInTail(ctx, func(r sink.Unmatched) {
-		if key := checkpoint.NameOf(r.Topic, r.Key); keys[key] && !digests[r.Digest] && !r.Time.Before(newest[key]) {
+	err := kafka.EachInTail(ctx, topics, func(r sink.Unmatched) {
+		if key := checkpoint.NameOf(r.Topic, r.Key); keys[key] && !digests[r.Digest] && r.Time.After(newest[key]) {
 			newest[key] = r.Time
 		}
 	})

@@ -20,7 +20,7 @@ type withTail struct {
 	records []sink.Unmatched
 }
 
-func (w *withTail) EachInTail(_ context.Context, each func(sink.Unmatched)) error {
+func (w *withTail) EachInTail(_ context.Context, _ func(string) bool, each func(sink.Unmatched)) error {
 	for _, r := range w.records {
 		each(r)
 	}
@@ -35,21 +35,22 @@ func TestI2Overtaken(t *testing.T) {
 		return sink.Unmatched{Partition: sink.Partition{Topic: "t"}, Key: []byte(key), Digest: [16]byte{digest}, Time: at}
 	}
 	var open []checkpoint.Unpublished
-	for i, key := range []string{"held", "held", "held", "lost", "lost", "published", "published", "gap", "gap", "quiet"} {
+	for i, key := range []string{"held", "held", "held", "lost", "lost", "published", "published", "gap", "gap", "quiet", "young", "refilled"} {
 		open = append(open, checkpoint.Unpublished{
 			ID: int64(i + 1), Digest: [16]byte{byte(i + 1)}, Key: checkpoint.NameOf("t", []byte(key)), At: checkpoint.Position{Commit: 10},
 		})
 	}
-	open[4].At.Commit = 200 // committed after the restore
-	open[7].At.Commit = 0   // it came from the table
+	open[10].At.Commit = 200                     // committed after the restore
+	open[7].At.Commit, open[11].At.Commit = 0, 0 // they came from the table
 	has := inKafka{2: true, 6: true, 9: true}
 	q := withLeft(t, &left{}).relay.quarantine
 	q.sink = &withTail{records: []sink.Unmatched{
 		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
+		record("young", 103, then), record("refilled", 104, then),
 	}}
 	check := func(want ...checkpoint.Overtaken) {
 		t.Helper()
-		got, err := q.overtaken(t.Context(), open, has)
+		got, err := q.overtaken(t.Context(), open, nil, has)
 		must.OK(t, err)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("-want +got:\n%s", diff)
@@ -59,7 +60,7 @@ func TestI2Overtaken(t *testing.T) {
 	q.compare.to, q.opt.Timed = 100, true
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4, By: then}, checkpoint.Overtaken{ID: 8})
 	q.opt.Timed = false
-	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4}, checkpoint.Overtaken{ID: 8})
+	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 8})
 }
 
 // putBack is a store that notes which events stay.
@@ -83,7 +84,7 @@ func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
 	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.ids, []int64{7}) {
 		t.Errorf("events %v stay: %v", store.ids, err)
 	}
-	was.Headers = []checkpoint.Header{{Name: checkpoint.LateHeader}}
+	was.Reason = ""
 	if r, _, err := q.made(t.Context(), &was); r == nil || err != nil {
 		t.Errorf("an operator has named it, and it is not published: %v", err)
 	}

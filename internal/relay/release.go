@@ -547,7 +547,7 @@ func idsOf(list []checkpoint.Quarantined) []int64 {
 // made gives the record of an event. One that makes none, or must not go to its topic, stays with its
 // new reason.
 func (q *quarantine) made(ctx context.Context, was *checkpoint.Quarantined) (r *sink.Record, needed bool, err error) {
-	if was.AwaitsOperator() { // another event of its key was due
+	if was.Reason == checkpoint.NewerInKafka { // another event of its key was due
 		return nil, false, errors.Join(checkpoint.ErrNewerInKafka, q.opt.Quarantine.Store.Unreleased(ctx, []int64{was.ID}, -1))
 	}
 	r, needed = q.recordOf(was), true
