@@ -23,7 +23,8 @@ func (newerInKafkaError) Error() string {
 // Hint says what to do.
 func (newerInKafkaError) Hint() string {
 	return `"walpost quarantine list --code newer_in_kafka" shows them. Unless somebody had discarded an event, publish it with "walpost quarantine retry ID": ` +
-		`it comes behind the newer ones, with the header ` + LateHeader + `. Give the others up with "walpost quarantine discard --code newer_in_kafka --reason WHY"`
+		`it comes behind the newer ones, with the header ` + LateHeader + `. Give the others up, and all of a compacted topic, ` +
+		`with "walpost quarantine discard --code newer_in_kafka --reason WHY"`
 }
 
 // isOvertaken says that an event has this reason. When an operator asks to publish it, it loses the reason, and is held like any other
@@ -40,16 +41,18 @@ type Overtaken struct {
 // overtakenSQL leaves keys alone that only wait for their partition. The relay publishes their events by itself, and
 // compaction may have removed very many of them. Two reasons stay, because they say where the payload is. An event
 // that an operator has replaced or taken back may well stand behind newer ones.
+//
+// It asks once about a key. What has come behind its events since was not in quarantine when the database went back.
 const overtakenSQL = withMine + `
 refused as materialized (
   select topic, coalesce(sha256(key), '') as hash, min(id) as first from walpost.quarantine
-   where slot = $1 and state = 'refused' and reason not in ('', '` + unavailable + `') group by 1, 2),
+   where slot = $1 and state = 'refused' and reason not in ('', '` + unavailable + `') group by 1, 2 having not bool_or(` + isOvertaken + `)),
 marked as (
   update walpost.quarantine q set state = 'refused', reason = '` + NewerInKafka + `', detail = $5, retry_at = null
     from mine, refused r, unnest($3::bigint[], $4::timestamptz[]) as g (id, newer)
    where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + keyedStates + `
      and q.topic = r.topic and coalesce(sha256(q.key), '') = r.hash and q.id >= r.first
-     and q.resolved_by is null and q.reason not in ('row_too_large', '` + RowMissing + `', '` + NewerInKafka + `')
+     and q.resolved_by is null and q.reason not in ('row_too_large', '` + RowMissing + `')
      and (g.newer is null or q.state = 'refused' and g.newer > q.committed_at)
   returning q.id)
 select count(*) from marked`

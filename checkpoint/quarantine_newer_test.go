@@ -74,6 +74,9 @@ func TestI2NoteOvertaken(t *testing.T) {
 			t.Errorf("%+v: waits for an operator: %t", c, got)
 		}
 	}
+	must.OK(t, s.Keep(ctx, []checkpoint.Quarantined{{State: behind, Digest: [16]byte{1}, Topic: "t", Key: []byte("certain")}}))
+	overtaken = append(overtaken, checkpoint.Overtaken{ID: int64(len(cases) + 1)})
+	note(0) // a refill has brought it since
 	// The operator wants events 2 and 3. Event 2 follows event 1, which is given up after that.
 	numbers, err := checkpoint.Retry(ctx, operator, "orders", checkpoint.Selection{Numbers: []int64{2}})
 	must.OK(t, err)

@@ -82,7 +82,7 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 	}
 	for name, t := range r.describeTopics(ctx, topics...) {
 		if t.Compacted && !t.Empty && !r.flags.overwrite {
-			return wouldOverwrite(name, "leave it discarded")
+			return wouldOverwrite(name, `leave it discarded, or give it up with "walpost quarantine discard"`)
 		}
 	}
 	if late > 0 {
