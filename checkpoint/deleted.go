@@ -44,7 +44,8 @@ select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint, (select n fr
        ` + partitionsOf(outboxTables) + `::text,
        array(select virtualtransaction from pg_locks join pg_stat_activity using (pid)
               where locktype = 'virtualxid' and pid <> pg_backend_pid() and datid = (select oid from pg_database where datname = current_database())
-             union all select '` + prepared + `' from pg_prepared_xacts where database = current_database())
+             union all select '` + prepared + `' from pg_prepared_xacts where database = current_database()),
+       current_setting('server_version_num')::int < 150000 and exists (select from pg_stat_activity where ` + otherSession + `)
   from part`
 
 // otherSession is a condition on pg_stat_activity: a session in this database that is not walpost's. Without
@@ -79,6 +80,9 @@ type Deletions struct {
 	// All says that no other session can have deleted rows that are not counted yet: one that
 	// is idle tells the server within CountedWithin.
 	All bool
+	// Silent says that All is no proof. On PostgreSQL 14 a session tells the server at most twice a second, and not while it is
+	// idle. So it may keep what it has deleted last for as long as it lives.
+	Silent bool
 	// Busy are the transactions and statements of other sessions, each after its PID and a space. A
 	// session tells the server nothing while it is in one.
 	Busy []string
@@ -145,7 +149,7 @@ func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint3
 	var end string
 	count := func(how string) error {
 		return optional(ctx, conn, func() error {
-			return conn.QueryRow(ctx, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running)
+			return conn.QueryRow(ctx, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running, &d.Silent)
 		})
 	}
 	err = count(ownDeleted)

@@ -190,7 +190,7 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		return missing("%d rows were deleted since the gap began, and may be missing", n.rows)
 	case is.published && n.deletes:
 		return missing("rows were deleted after they were published, and may be missing now")
-	case n.known && n.busy == "" && !kept.Reloaded:
+	case n.known && n.busy == "" && !kept.Reloaded && !(n.silent && n.deletes):
 		return "the server has counted no deleted row since the gap began", nil, nil
 	case !n.known && (n.deletes || kept.Counted && !older):
 		return missing("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash, a promotion or a restore, or did not count: they may be missing")
@@ -205,6 +205,8 @@ func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missin
 		switch {
 		case n.known && kept.Reloaded:
 			lacking = &slot.Error{Text: "the table may have been truncated and filled again, which the server does not count; " + lacking.Text, HintText: lacking.HintText}
+		case n.known && n.busy == "":
+			lacking = &slot.Error{Text: "rows are deleted from the table, and PostgreSQL 14 does not count what an idle session has deleted last; " + lacking.Text, HintText: lacking.HintText}
 		case n.known:
 			lacking = &slot.Error{
 				Text:     "the session with PID " + n.busy + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
@@ -374,6 +376,7 @@ type deletedRows struct {
 	rows    int64  // deleted since, where that is known
 	deletes bool   // rows are deleted at all
 	busy    string // PID of a session that may have deleted rows which are not counted yet; empty: there is none
+	silent  bool   // an idle session may have, too
 }
 
 // deletedSince waits until the server has counted what other sessions have deleted, and what walpost has deleted
@@ -387,7 +390,7 @@ func (r *Relay) deletedSince(ctx context.Context, gap *checkpoint.Gap, tables []
 		if first {
 			busy = d.Busy
 		}
-		n = deletedRows{counts: d.In != "", deletes: gap.Deletes || d.Rows > 0 || cleaned && d.Cleaned > 0, busy: d.StillBusy(busy)}
+		n = deletedRows{counts: d.In != "", deletes: gap.Deletes || d.Rows > 0 || cleaned && d.Cleaned > 0, busy: d.StillBusy(busy), silent: d.Silent}
 		n.rows, n.known = gap.DeletedSince(d)
 		n.known = n.known && !gap.FromDump() // the number is of other tables, also on a server from the same disk image
 		enough := !n.counts ||

@@ -45,6 +45,27 @@ func (o *outbox) wantNumbers(r *relay, want ...int) {
 	r.stop()
 }
 
+// TestI9DeletedByAnIdleSession: a session deletes a row of the gap right after it has connected, and is idle from then on.
+// PostgreSQL 14 does not count that row. The gap stays open all the same.
+func TestI9DeletedByAnIdleSession(t *testing.T) {
+	t.Parallel()
+	onMajors(t, func(t *testing.T, major int) {
+		o := deleting(t, major)
+		r := o.start()
+		testkit.Await(t, "the relay to keep the server's count", func() bool {
+			return query[bool](o, `select coalesce(deleted = 1, false) from walpost.checkpoint where slot = $1`, o.slot)
+		})
+		r.stop()
+		o.dropSlot()
+		o.insertMany("order", 2, 3, 1)
+		testkit.ExecOn(t, testkit.Connect(t, o.dsn), `delete from `+o.table+` where payload->>'n' = '3'`)
+		o.says(3, "the gap stays open", "recover", "--offline")
+		if !query[bool](o, `select exists (select from walpost.gap where closed_at is null)`) {
+			t.Error("the gap is closed, and event 3 is missing")
+		}
+	})
+}
+
 // TestDeletedRowsBehindARepair: only the WAL has the events from after the repair of the publication. The relay passes over
 // none of them, and publishes none twice whose row is still there.
 func TestDeletedRowsBehindARepair(t *testing.T) {
