@@ -635,8 +635,8 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	return `waiting for a relay: "walpost run", or --offline, publishes what is missing before it streams`, false, nil
 }
 
-// betweenSessions is how long a relay that was seen is taken to run.
-const betweenSessions = 10 * time.Second
+// betweenSessions is how long a relay that was seen is taken to run. After a refill it waits, without the slot, until the server has counted deleted rows.
+const betweenSessions = checkpoint.CountedWithin + 10*time.Second
 
 // relayRuns says whether there is a relay, though none has the slot: it gives the slot back while it reads the table.
 func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
