@@ -94,6 +94,7 @@ func TestStopUnderLoad(t *testing.T) {
 	}
 	written := l.stop()
 	o.awaitConfirmed()
+	o.retryAll() // the broker is shared: where it has stalled, events of a partition are in quarantine
 	r.stop()
 	o.noRepeats("order", written)
 }
