@@ -108,7 +108,7 @@ func (d *Deletions) StillBusy(before []string) (pid string) {
 	return pid
 }
 
-// CountedWithin is how late the server learns what an idle session has deleted.
+// CountedWithin is how late the server learns what an idle session has deleted. For PostgreSQL 14, see Deletions.Silent.
 const CountedWithin = 11 * time.Second
 
 // Where the server does not count, the application may delete rows unseen. The timeline is that of the
