@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -47,4 +48,22 @@ func TestI9CleanupWaits(t *testing.T) {
 	l.mu.Unlock()
 	b.await("the gap in the database", waits(""))
 	b.stop(nil)
+}
+
+// TestNothingIsWrittenAfterTheLastCheckpoint: the second may end while the relay closes its stream. pg_upgrade would refuse the slot
+// for what the relay writes then.
+func TestNothingIsWrittenAfterTheLastCheckpoint(t *testing.T) {
+	t.Parallel()
+	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+	b := withLeft(t, l)
+	b.start()
+	_, end := b.commit(row{id: "1", aggregate: "a"})
+	b.awaitConfirmed(end)
+	b.stop(nil)
+	must.OK(t, b.result())
+	b.relay.gaps.note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost}) // a turn would write it
+	b.relay.recovery.turn(t.Context())
+	if len(l.gaps) > 0 {
+		t.Error("the relay has written after its last checkpoint")
+	}
 }

@@ -55,6 +55,7 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 	if r.confirmer.passedStandbyRows(stream) {
 		stream.Confirm(mark)
 	}
+	r.endTurns(ctx)
 	end, err := r.opt.Store.WrittenUpTo(ctx)
 	if err != nil {
 		return err
@@ -76,6 +77,17 @@ func (r *recovery) finish(ctx context.Context, stream Stream) error {
 		stream.Confirm(ending(now))
 	}
 	return nil
+}
+
+// endTurns lets the relay write nothing more in the background, such as the ids of its topics: that would be a transaction behind
+// the slot. It waits a moment for a turn that is under way. leaveGaps still writes what must not be lost.
+func (r *recovery) endTurns(ctx context.Context) {
+	r.finished.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer cancel()
+	if r.turnLock.LockContext(ctx) == nil {
+		r.turnLock.Unlock()
+	}
 }
 
 // lookLast looks at the publication and at Kafka once more, before the relay ends.

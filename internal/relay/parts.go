@@ -50,7 +50,7 @@ func assemble(e *env) (*Relay, error) {
 		env: e, tracker: r.tracker, monitor: r.monitor, status: r.status, backlog: r.backlog, confirmer: r.confirmer, publication: r.publication,
 		gaps: r.gaps, refills: r.refills, copies: r.copies, quarantine: r.quarantine, tables: tables,
 		sinkStatus: r.sink.Status, resetPositions: r.resetPositions,
-		takeover: make(chan error, 1), restart: make(chan error), writeLock: newMutex(),
+		takeover: make(chan error, 1), restart: make(chan error), writeLock: newMutex(), turnLock: newMutex(),
 	}
 	r.recovery.sink, _ = r.sink.(recoverer)
 	*r.pump = pump{

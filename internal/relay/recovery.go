@@ -92,6 +92,9 @@ const (
 // recovery keeps what the next relay needs, and uses what the last one left.
 type recovery struct {
 	*env
+	turnLock mutex       // held during a turn
+	finished atomic.Bool // see endTurns
+
 	tracker        *checkpoint.Tracker
 	monitor        Monitor
 	status         *status
@@ -495,60 +498,70 @@ func (r *recovery) run(ctx context.Context) error {
 			return err
 		case <-tick.C:
 		}
-		switch {
-		case r.kafkaChanged():
-			r.restartSession(errAnotherKafka)
-		case r.sink != nil && r.recovered.Load():
-			r.kafkaLost(ctx, r.tracker.Mark())
+		r.turn(ctx)
+	}
+}
+
+// turn is what run does each second, until the relay has written its last checkpoint.
+func (r *recovery) turn(ctx context.Context) {
+	r.turnLock.Lock()
+	defer r.turnLock.Unlock()
+	if r.finished.Load() {
+		return
+	}
+	switch {
+	case r.kafkaChanged():
+		r.restartSession(errAnotherKafka)
+	case r.sink != nil && r.recovered.Load():
+		r.kafkaLost(ctx, r.tracker.Mark())
+	}
+	err := r.claimLater(ctx)
+	if err == nil {
+		err = r.regain(ctx)
+	}
+	if err == nil {
+		err = r.save(ctx)
+	}
+	if err != nil && ctx.Err() == nil && !r.goOnWithout(err) {
+		r.log.Warn("checkpoint not written", zap.Error(err))
+	}
+	if r.publication.hasPassed(0, r.durable()) {
+		r.restartSession(errPassed)
+	}
+	if r.opt.Store == nil || r.disabled() || r.status.history().SystemID == "" {
+		return
+	}
+	r.noteInVain(ctx)
+	r.keepTopicIDs(ctx)
+	r.maintenance.look(ctx, r.env)
+	r.countDeleted(ctx)
+	unwritten := r.gaps.unwritten()
+	err = r.gaps.update(ctx)
+	switch {
+	case err == nil || ctx.Err() != nil:
+	case unwritten && errors.Is(err, checkpoint.ErrNoStore):
+		r.disable(err) // the checkpoint stays before the gap, of which only this process knows
+	case errors.Is(err, checkpoint.ErrNoStore):
+		// Without events the relay writes nothing. So only this look tells it that its tables are gone.
+		if err := r.callStore(ctx, r.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
+			r.disable(err)
 		}
-		err := r.claimLater(ctx)
-		if err == nil {
-			err = r.regain(ctx)
+	default:
+		r.log.Debug("gaps not read", zap.Error(err))
+	}
+	if unwritten && err == nil || r.confirmer.standbyRowUnknown() {
+		if err := r.confirmer.noteStandbyRow(ctx); err != nil {
+			r.log.Debug("not known where the gap's row is", zap.Error(err))
 		}
-		if err == nil {
-			err = r.save(ctx)
-		}
-		if err != nil && ctx.Err() == nil && !r.goOnWithout(err) {
-			r.log.Warn("checkpoint not written", zap.Error(err))
-		}
-		if r.publication.hasPassed(0, r.durable()) {
-			r.restartSession(errPassed)
-		}
-		if r.opt.Store == nil || r.disabled() || r.status.history().SystemID == "" {
-			continue
-		}
-		r.noteInVain(ctx)
-		r.keepTopicIDs(ctx)
-		r.maintenance.look(ctx, r.env)
-		r.countDeleted(ctx)
-		unwritten := r.gaps.unwritten()
-		err = r.gaps.update(ctx)
-		switch {
-		case err == nil || ctx.Err() != nil:
-		case unwritten && errors.Is(err, checkpoint.ErrNoStore):
-			r.disable(err) // the checkpoint stays before the gap, of which only this process knows
-		case errors.Is(err, checkpoint.ErrNoStore):
-			// Without events the relay writes nothing. So only this look tells it that its tables are gone.
-			if err := r.callStore(ctx, r.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
-				r.disable(err)
-			}
-		default:
-			r.log.Debug("gaps not read", zap.Error(err))
-		}
-		if unwritten && err == nil || r.confirmer.standbyRowUnknown() {
-			if err := r.confirmer.noteStandbyRow(ctx); err != nil {
-				r.log.Debug("not known where the gap's row is", zap.Error(err))
-			}
-		}
-		if unwritten {
-			r.confirmer.confirm() // it waited for that
-		}
-		if r.gaps.refillable() && r.refills.request(ctx) {
-			r.gaps.refresh()
-		}
-		if !r.refills.underWay.Load() && len(r.refills.wantedGaps()) > 0 && r.refills.awaitOlder(ctx, 0) == nil {
-			r.restartSession(errRefill)
-		}
+	}
+	if unwritten {
+		r.confirmer.confirm() // it waited for that
+	}
+	if r.gaps.refillable() && r.refills.request(ctx) {
+		r.gaps.refresh()
+	}
+	if !r.refills.underWay.Load() && len(r.refills.wantedGaps()) > 0 && r.refills.awaitOlder(ctx, 0) == nil {
+		r.restartSession(errRefill)
 	}
 }
 
