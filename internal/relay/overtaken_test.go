@@ -63,26 +63,15 @@ func TestI2Overtaken(t *testing.T) {
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 8})
 }
 
-// putBack is a store that notes which events stay.
-type putBack struct {
-	QuarantineStore
-	ids []int64
-}
-
-func (p *putBack) Unreleased(_ context.Context, ids []int64, _ time.Duration) error {
-	p.ids = append(p.ids, ids...)
-	return nil
-}
-
 // TestI2OvertakenIsNotReleasedWithItsKey: another event of its key is due, and the store gives the oldest one first.
 func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
 	t.Parallel()
-	var store putBack
+	var store forgotten
 	q := withLeft(t, &left{}).relay.quarantine
 	q.opt.Quarantine.Store = &store
 	was := checkpoint.Quarantined{ID: 7, Topic: "t", Reason: checkpoint.NewerInKafka}
-	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.ids, []int64{7}) {
-		t.Errorf("events %v stay: %v", store.ids, err)
+	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.unreleased, []int64{7}) {
+		t.Errorf("events %v stay: %v", store.unreleased, err)
 	}
 	was.Reason = ""
 	if r, _, err := q.made(t.Context(), &was); r == nil || err != nil {

@@ -238,9 +238,12 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 		if delivered || !needed {
 			has[o.ID] = delivered
 		}
+		if !needed {
+			return false
+		}
 		first, is := missed[o.Key]
-		if !needed || delivered && !is {
-			return needed
+		if delivered && !is {
+			return true
 		}
 		if o.NoTable && !q.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
 			o.At = checkpoint.Position{}
