@@ -18,6 +18,8 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
     -gcflags=./internal/cli=-l -gcflags=./internal/admin=-l -gcflags=./internal/retention=-l -gcflags=./internal/debezium/connectorconfig=-l \
     -gcflags=./internal/debezium/takeover=-l -gcflags=go.yaml.in/...=-l -gcflags=net/http=-l \
     -gcflags=google.golang.org/protobuf/...=-l -gcflags=github.com/prometheus/procfs/...=-l -gcflags=github.com/prometheus/common/...=-l \
+    -gcflags=./internal/debezium/start=-l -gcflags=./internal/keystore=-l -gcflags=software.sslmate.com/...=-l -gcflags=golang.org/x/oauth2/...=-l \
+    -gcflags=golang.org/x/text/...=-l -gcflags=github.com/dlclark/regexp2/syntax=-l -gcflags=archive/zip=-l -gcflags=log/slog=-l \
     -ldflags "-s -w -funcalign=16 -X main.version=$VERSION -X main.revision=$REVISION" \
     -o /out/walpost ./cmd/walpost && .ci/licenses > /out/LICENSES && mkdir -p -m 1777 /out/root/tmp
 
