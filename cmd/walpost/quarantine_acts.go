@@ -81,8 +81,8 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		return err
 	}
 	for name, t := range r.describeTopics(ctx, topics...) {
-		if t.Compacted && !t.Empty && !r.flags.overwrite {
-			return wouldOverwrite(name, `leave it discarded, or give it up with "walpost quarantine discard"`)
+		if err := r.refuseOverwrite(name, t, `leave it discarded, or give it up with "walpost quarantine discard"`); err != nil {
+			return err
 		}
 	}
 	if late > 0 {

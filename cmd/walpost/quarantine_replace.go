@@ -125,8 +125,8 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 	case topics == nil:
 	case f.topic != nil && !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
 		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
-	case t.Compacted && !t.Empty && (f.joins || f.rekeyed != "") && !r.flags.overwrite:
-		return wouldOverwrite(name, `give the event up with "walpost quarantine discard"`)
+	case f.joins || f.rekeyed != "":
+		return r.refuseOverwrite(name, t, `give the event up with "walpost quarantine discard"`)
 	}
 	return nil
 }
@@ -149,12 +149,22 @@ func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (to
 	return topics
 }
 
-// wouldOverwrite refuses to publish an old event to a compacted topic. instead is the other way.
-func wouldOverwrite(topic, instead string) error {
-	return &cli.Exit{
-		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", topic),
-		HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
+// refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
+func (r *quarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
+	if t.Hidden {
+		t.Unknown = sink.ErrHidden
 	}
+	switch {
+	case r.flags.overwrite || t.Empty:
+	case t.Compacted:
+		return &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
+			HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
+		}
+	case t.Unknown != nil:
+		return compactionUnknown(name, t.Unknown)
+	}
+	return nil
 }
 
 // looksCutOff is only a reason to warn: a payload may be any bytes.

@@ -393,13 +393,18 @@ func (r *replaying) refused() error {
 				HintText: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
 			}
 		case i.Unknown != nil:
-			return &cli.Exit{
-				Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", name, i.Unknown),
-				HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
-			}
+			return compactionUnknown(name, i.Unknown)
 		}
 	}
 	return nil
+}
+
+// compactionUnknown refuses to publish an old event to a topic of which Kafka does not tell whether it is compacted.
+func compactionUnknown(topic string, why error) error {
+	return &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", topic, why),
+		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
+	}
 }
 
 // relayWrites says whether a relay publishes to a topic, when one runs.

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -194,6 +196,43 @@ func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
 	o.must("quarantine", "discard", number, "--reason", "too large")
 	o.says(4, "--overwrite", "quarantine", "retry", number)
 	o.says(0, "had been discarded", "quarantine", "retry", number, "--overwrite", "--plan")
+	r.stop()
+}
+
+// TestI2CompactionUnknown: Kafka does not tell the principal whether the topic is compacted. So the commands ask as if it were.
+func TestI2CompactionUnknown(t *testing.T) {
+	t.Parallel()
+	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	r := o.publishTen()
+	o.insertLarge("order", "taken back", 11, 2<<20)
+	o.insertLarge("order", "replaced", 12, 2<<20)
+	o.awaitQuarantined("refused", 2)
+	discarded := query[string](o, `select min(coalesce(number, id))::text from walpost.quarantine where slot = $1`, o.slot)
+	refused := query[string](o, `select max(coalesce(number, id))::text from walpost.quarantine where slot = $1`, o.slot)
+	o.must("quarantine", "discard", discarded, "--reason", "too large")
+	limited := *o
+	limited.brokers = cluster.SASLAddr()
+	login := scramLogin(t)
+	commands := [][]string{
+		append([]string{"quarantine", "retry", discarded, "--plan"}, login...),
+		append([]string{"quarantine", "replace", refused, "--key", "1", "--reason", "the wrong key", "--plan"}, login...),
+	}
+	for _, command := range commands { // the principal may not see the topic
+		limited.says(4, "grant DESCRIBE_CONFIGS", command...)
+	}
+	allow(t, cluster, "User:"+kafkaserver.User, o.topic("order"), kafka.ACLOperationTypeWrite)
+	for _, command := range commands {
+		limited.says(4, "grant DESCRIBE_CONFIGS", command...)
+		limited.must(append(slices.Clone(command), "--overwrite")...)
+	}
+	allow(t, cluster, "User:"+kafkaserver.User, o.topic("order"), kafka.ACLOperationTypeDescribeConfigs)
+	for _, command := range commands {
+		testkit.Await(t, "the right counts", func() bool {
+			_, _, code := limited.run(command...)
+			return code == 0
+		})
+	}
 	r.stop()
 }
 
