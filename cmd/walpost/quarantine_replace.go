@@ -151,9 +151,6 @@ func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (to
 
 // refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
 func (r *quarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
-	if t.Hidden {
-		t.Unknown = sink.ErrHidden
-	}
 	switch {
 	case r.flags.overwrite || t.Empty:
 	case t.Compacted:
@@ -161,6 +158,8 @@ func (r *quarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead s
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
 			HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
 		}
+	case t.Hidden:
+		return compactionUnknown(name, sink.ErrHidden)
 	case t.Unknown != nil:
 		return compactionUnknown(name, t.Unknown)
 	}
