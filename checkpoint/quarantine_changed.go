@@ -71,13 +71,13 @@ type ReplacedBefore struct {
 	Was []byte // the SHA-256 of the event's value before, in hex
 }
 
-// replaceAgainSQL knows an event by its id and its value, because an id alone may be another event's after a restore. So it leaves
-// out a row that has made no record. It also leaves an event out if one with its id is published: the record is that one's.
+// replaceAgainSQL knows an event by its id and its value, because an id alone may be another event's after a restore.
+// It leaves an event out if one with its id is published: the record is that one's.
 const replaceAgainSQL = `
 update walpost.quarantine q set topic = g.topic, key = g.key, value = g.value, value_bytes = null, value_sha256 = null, headers = g.headers::jsonb,
-       resolved_by = session_user, resolved_because = 'replaced as in Kafka: the database had lost that'
+       is_row = false, resolved_by = session_user, resolved_because = 'replaced as in Kafka: the database had lost that'
   from unnest($2::bytea[], $3::bytea[], $4::text[], $5::bytea[], $6::bytea[], $7::text[]) as g (event_id, was, topic, key, value, headers)
- where q.slot = $1 and q.` + openStates + ` and not q.` + releasing + ` and not q.is_row and convert_to(q.event_id, 'UTF8') = g.event_id
+ where q.slot = $1 and q.` + openStates + ` and not q.` + releasing + ` and convert_to(q.event_id, 'UTF8') = g.event_id
    and convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was
    and not exists (select from walpost.quarantine p where p.slot = $1 and p.state = 'published' and p.event_id = q.event_id)
 returning q.id`
@@ -101,4 +101,38 @@ func (s *Store) ReplaceAgain(ctx context.Context, list []ReplacedBefore) (ids []
 		return err
 	})
 	return ids, err
+}
+
+// WithoutEntry gives those of the event ids that the quarantine does not have, in any state.
+func (s *Store) WithoutEntry(ctx context.Context, ids [][]byte) (without [][]byte, err error) {
+	err = s.do(ctx, "look for replaced events in quarantine", func(conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, `select unnest($2::bytea[]) except select convert_to(event_id, 'UTF8') from walpost.quarantine where slot = $1`, s.slot, ids)
+		if err == nil {
+			without, err = pgx.CollectRows(rows, pgx.RowTo[[]byte])
+		}
+		return err
+	})
+	return without, err
+}
+
+const noteReplacedSQL = withMine + `
+noted as (
+  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row,
+                                  headers, record_time, committed_at, resolved_at, resolved_by, resolved_because)
+  select slot, 'published', $3::text::pg_lsn, $4::bigint, $5::text::uuid, '', '', $6::text, $7::text, $8::text, $9::integer, $10::bytea, $11::bytea, false,
+         $12::text::jsonb, $13::timestamptz, $14::timestamptz, now(), session_user, 'found in Kafka' from mine
+  on conflict (slot, commit_lsn, ordinal, digest) do nothing)
+select count(*) from mine`
+
+// NoteReplaced makes the entry of an event that was replaced and published, where the database has lost all of that.
+// Position and Digest are those of the event before it was replaced.
+func (s *Store) NoteReplaced(ctx context.Context, q *Quarantined) error {
+	headers, err := encodeHeaders(q.Headers)
+	if err != nil {
+		return err
+	}
+	return s.do(ctx, "note a replaced event in quarantine", func(conn *pgx.Conn) error {
+		return s.guarded(ctx, conn, noteReplacedSQL, q.Commit.String(), int64(q.Ordinal), digestOf(q), storableID(conn, q.EventID), q.Table,
+			q.Topic, q.Partition, q.Key, q.Value, headers, storableTime(q.Time), known(q.Committed))
+	})
 }

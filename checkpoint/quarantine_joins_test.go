@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -148,6 +149,7 @@ func TestNoStatementIsQuadratic(t *testing.T) {
 			overtaken = append(overtaken, checkpoint.Overtaken{ID: o.ID})
 		}
 		ok(q.NoteOvertaken(ctx, overtaken))
+		ok(q.WithoutEntry(ctx, slices.Repeat([][]byte{[]byte("0")}, 500)))
 		ok(q.Due(ctx))
 		ok(q.HeldKeys(ctx, "t"))
 		ok(q.Quarantine(ctx))

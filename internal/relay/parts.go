@@ -56,8 +56,9 @@ func assemble(e *env) (*Relay, error) {
 	*r.pump = pump{
 		env: e, tracker: r.tracker, sink: r.sink, monitor: r.monitor, status: r.status, backlog: r.backlog, confirmer: r.confirmer,
 		publication: r.publication, gaps: r.gaps, refills: r.refills, quarantine: r.quarantine, recovery: r.recovery,
-		decoder: decoder.New(), tables: tables, send: r.sink.Submit,
+		decoder: decoder.New(), tables: tables,
 	}
+	r.pump.send = r.pump.sendRecord
 	r.pump.observer, _ = e.opt.Translator.(route.Observer)
 	if extras, ok := e.opt.Translator.(route.Extras); ok && extras.HasExtras() {
 		r.pump.extras = extras

@@ -44,7 +44,7 @@ type pump struct {
 	tables         *outboxes
 	plans          map[*decoder.Relation]route.Plan // nil plan: not an outbox table
 	record         sink.Record
-	send           func(context.Context, *sink.Record) error // gives it to the sink
+	send           submitFunc // sendRecord, but in a benchmark
 	last           position
 	newest         transaction // the one that last belongs to, if it is one of the stream
 	proof          bool        // newest has to come again before anything else
@@ -457,8 +457,22 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	p.log.Warn("event cannot be made, and will be set aside", zap.Error(cause), zap.String("hint",
 		`"walpost quarantine list" shows it then. While older events wait for its topic, it waits with them, and "walpost peek" shows it`))
 	return func(ctx context.Context, r *sink.Record) error {
+		switch replaced, err := p.quarantine.takeReplaced(ctx, r, true); {
+		case err != nil:
+			return err
+		case replaced:
+			return p.sink.Submit(ctx, r)
+		}
 		return p.quarantine.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
 	}, nil
+}
+
+// sendRecord gives a record to the sink.
+func (p *pump) sendRecord(ctx context.Context, r *sink.Record) error {
+	if _, err := p.quarantine.takeReplaced(ctx, r, false); err != nil {
+		return err
+	}
+	return p.sink.Submit(ctx, r)
 }
 
 // submitted says that the position is in flight or delivered since before the

@@ -104,19 +104,20 @@ type quarantine struct {
 
 	sink quarantiningSink // nil: the sink has no such thing
 
-	on         atomic.Bool
-	exists     atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
-	handled    map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
-	rows       map[[16]byte]int64               // rows that an operator has decided on; the pump's
-	discarded  map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
-	named      map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine; the pump's
-	counted    bool                             // prepare has read the summary, and looked for orphans; the pump's
-	replayed   atomic.Bool                      // nothing comes any more that is older than what is in quarantine
-	replayedTo atomic.Uint64                    // where the WAL ended when the session began; set with replayed
-	lacksOlder atomic.Bool                      // after a restore; see awaitsOlder
-	full       atomic.Bool                      // nothing more is kept
-	beyond     atomic.Bool                      // what is in flight is kept all the same
-	table      atomic.Uint32                    // the transaction under which rows of a table are published; 0: none are
+	on           atomic.Bool
+	exists       atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
+	handled      map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
+	rows         map[[16]byte]int64               // rows that an operator has decided on; the pump's
+	discarded    map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
+	named        map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine; the pump's
+	lostReplaces map[string][]sink.Replaced       // by their ids, until the replay is over; see takeReplaced; the pump's
+	counted      bool                             // prepare has read the summary, and looked for orphans; the pump's
+	replayed     atomic.Bool                      // nothing comes any more that is older than what is in quarantine
+	replayedTo   atomic.Uint64                    // where the WAL ended when the session began; set with replayed
+	lacksOlder   atomic.Bool                      // after a restore; see awaitsOlder
+	full         atomic.Bool                      // nothing more is kept
+	beyond       atomic.Bool                      // what is in flight is kept all the same
+	table        atomic.Uint32                    // the transaction under which rows of a table are published; 0: none are
 
 	mu           sync.Mutex
 	summary      checkpoint.QuarantineSummary
@@ -157,7 +158,7 @@ const gatherTime = 200 * time.Millisecond
 // prepare reads what is in quarantine before anything is read from the stream. It fills in what the sink needs of it.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
-	q.handled, q.rows, q.discarded, q.named = nil, nil, nil, nil
+	q.handled, q.rows, q.discarded, q.named, q.lostReplaces = nil, nil, nil, nil, nil
 	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
 		q.exists.Store(false)
 		return nil, nil

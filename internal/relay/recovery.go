@@ -423,6 +423,7 @@ func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 		r.replayOver = true
 		r.quarantine.replayedTo.Store(uint64(r.replayEnd))
 		r.quarantine.replayed.Store(true)
+		r.quarantine.lostReplaces = nil
 		r.sink.ReplayOver(uint64(r.replayEnd))
 		failpoint.Hit("relay.replay-over")
 	}

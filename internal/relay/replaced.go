@@ -1,17 +1,25 @@
 package relay
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
 
+	"github.com/google/uuid"
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
 
 // A database that went back may have lost an operator's "walpost quarantine replace". It has the event as it was refused, and
 // Kafka has the new form. The relay would publish the form that the operator did not want, and the later events of its key again.
-// So it takes the new form from Kafka.
+// So it takes the new form from Kafka. Where the event is in quarantine, replaceAgain does that at the start. Where the database went
+// back even further, the event comes from the stream or the table once more, and takeReplaced does it then.
 
 type replacedSink interface {
 	TakeReplaced() []sink.Replaced
@@ -19,6 +27,8 @@ type replacedSink interface {
 
 type replacedStore interface {
 	ReplaceAgain(context.Context, []checkpoint.ReplacedBefore) (ids []int64, err error)
+	WithoutEntry(ctx context.Context, ids [][]byte) ([][]byte, error)
+	NoteReplaced(context.Context, *checkpoint.Quarantined) error
 }
 
 // replaceAgain gives events in quarantine the form in which Kafka has them, and says which it has changed.
@@ -28,14 +38,14 @@ func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuaranti
 	if !tells || !keeps {
 		return nil, nil
 	}
+	records := kafka.TakeReplaced()
+	if err = q.expectReplaced(ctx, store, records); err != nil {
+		return nil, err
+	}
 	var forms []checkpoint.ReplacedBefore
-	for _, r := range kafka.TakeReplaced() {
-		form := checkpoint.Quarantined{EventID: string(r.EventID), Topic: r.Topic, Key: r.Key, Value: r.Value}
-		for _, h := range r.Headers {
-			form.Headers = append(form.Headers, checkpoint.Header(h))
-		}
+	for _, r := range records {
 		for _, was := range r.Was {
-			forms = append(forms, checkpoint.ReplacedBefore{Quarantined: form, Was: was})
+			forms = append(forms, checkpoint.ReplacedBefore{Quarantined: formOf(r), Was: was})
 		}
 	}
 	if len(forms) == 0 || len(in.Open) == 0 {
@@ -54,4 +64,80 @@ func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuaranti
 		changed[id] = true
 	}
 	return changed, nil
+}
+
+func formOf(r sink.Replaced) checkpoint.Quarantined {
+	form := checkpoint.Quarantined{EventID: string(r.EventID), Topic: r.Topic, Partition: sink.ByKey, Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		form.Headers = append(form.Headers, checkpoint.Header(h))
+	}
+	return form
+}
+
+// expectReplaced remembers the replaced records of which the quarantine knows nothing.
+func (q *quarantine) expectReplaced(ctx context.Context, store replacedStore, records []sink.Replaced) error {
+	if len(records) == 0 {
+		return nil
+	}
+	ids := make([][]byte, len(records))
+	for i, r := range records {
+		ids[i] = r.EventID
+	}
+	if err := q.within(ctx, func(ctx context.Context) (err error) {
+		ids, err = store.WithoutEntry(ctx, ids)
+		return err
+	}); err != nil {
+		return err
+	}
+	q.lostReplaces = make(map[string][]sink.Replaced, len(ids))
+	for _, id := range ids {
+		q.lostReplaces[string(id)] = nil
+	}
+	for _, r := range records {
+		if others, lost := q.lostReplaces[string(r.EventID)]; lost && q.allowed(r.Topic) == nil {
+			q.lostReplaces[string(r.EventID)] = append(others, r)
+		}
+	}
+	return nil
+}
+
+// standsFor says whether a replaced record was published in the place of r, which has its id. After a restore, a sequence may give
+// that id to another event with the same payload. A UUID tells, and so does a row that made no record: its value has its position.
+func standsFor(replaced sink.Replaced, r *sink.Record, row bool) bool {
+	sum := sha256.Sum256(r.Value)
+	if !slices.ContainsFunc(replaced.Was, func(was []byte) bool { return string(was) == hex.EncodeToString(sum[:]) }) {
+		return false
+	}
+	return row || uuid.Validate(string(replaced.EventID)) == nil || replaced.Topic == r.Topic && bytes.Equal(replaced.Key, r.Key)
+}
+
+// takeReplaced gives a record the form that an operator has published in its place, and says whether there is one. row says that r is a row
+// which made no record. It first restores the entry in quarantine: verify, recover and replay need it.
+func (q *quarantine) takeReplaced(ctx context.Context, r *sink.Record, row bool) (bool, error) {
+	if len(q.lostReplaces) == 0 {
+		return false, nil
+	}
+	id := route.EventID(nil, r.Headers)
+	at := slices.IndexFunc(q.lostReplaces[id], func(replaced sink.Replaced) bool { return standsFor(replaced, r, row) })
+	store, keeps := q.opt.Quarantine.Store.(replacedStore)
+	if at < 0 || !keeps {
+		return false, nil
+	}
+	entry, name := formOf(q.lostReplaces[id][at]), q.eventName(r, row)
+	entry.EventID, entry.Table, entry.Digest, entry.Time = name.ID, name.Table, digest(r, row), r.Time
+	if r.Tag.Tx != q.table.Load() {
+		entry.Commit, entry.Ordinal = pglogrepl.LSN(r.Tag.Commit), r.Tag.Ordinal
+	}
+	if !r.Dated { // see RecordOf
+		entry.Committed = r.Time
+	}
+	if !row && bytes.Equal(entry.Key, r.Key) {
+		entry.Partition = r.Partition
+	}
+	if err := q.within(ctx, func(ctx context.Context) error { return store.NoteReplaced(ctx, &entry) }); err != nil {
+		return false, err
+	}
+	q.log.Info("an operator had replaced an event, and the database has lost that: it gets the form that Kafka has", zap.String("event_id", name.ID))
+	r.Topic, r.Partition, r.Key, r.Value, r.Headers = entry.Topic, entry.Partition, entry.Key, entry.Value, RecordOf(&entry).Headers
+	return true, nil
 }

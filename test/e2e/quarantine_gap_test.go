@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -138,40 +137,74 @@ func TestQuarantineRestored(t *testing.T) {
 // takes the new form from Kafka. It does not publish the old one, nor the later events again, also when it reads the table.
 func TestReplaceLostByARestore(t *testing.T) {
 	t.Parallel()
-	for _, slotLost := range []bool{false, true} {
-		t.Run(fmt.Sprint("slot lost: ", slotLost), func(t *testing.T) {
+	for name, c := range map[string]struct {
+		early    bool // the restored database has the row, and no entry in quarantine
+		running  bool // the relay runs during the restore
+		slotLost bool
+		noRecord bool // the row makes none
+	}{
+		"in quarantine":                    {},
+		"in quarantine, the slot is lost":  {slotLost: true},
+		"in quarantine, a row":             {noRecord: true},
+		"before quarantine":                {early: true},
+		"before quarantine, a relay runs":  {early: true, running: true},
+		"before quarantine, slot is lost":  {early: true, slotLost: true},
+		"before quarantine, and was a row": {early: true, noRecord: true},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o, server := privateOutbox(t, pgserver.Options{})
 			name := o.topic("doc")
 			testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: name, Partitions: 1})
 			r := o.start()
 			o.insertLarge("doc", "b", 1, 10)
-			o.insertLarge("doc", "a", 2, 3_000_000)
-			o.insertLarge("doc", "a", 3, 10)
-			o.awaitQuarantined("behind", 1)
+			o.awaitCount("doc", 1)
 			o.awaitConfirmed()
-			snapshot, err := server.Snapshot(t.Context())
-			must.OK(t, err)
+			if c.early {
+				r.stop()
+			}
 			payload := filepath.Join(t.TempDir(), "small.json")
 			must.OK(t, os.WriteFile(payload, []byte(`{"n": 2}`), 0o600))
-			o.must("quarantine", "replace", query[string](o, `select id::text from walpost.quarantine where state = 'refused'`), "--payload", payload, "--reason", "cut")
+			change := []string{"--payload", payload}
+			if c.noRecord {
+				o.insertLarge("no topic", "c", 2, 10)
+				change = []string{"--to-topic", name}
+			} else {
+				o.insertLarge("doc", "a", 2, 3_000_000)
+			}
+			o.insertLarge("doc", "a", 3, 10)
+			if !c.early {
+				o.awaitQuarantined("refused", 1)
+				o.awaitConfirmed()
+			}
+			snapshot, err := server.Snapshot(t.Context())
+			must.OK(t, err)
+			if c.early {
+				r = o.start()
+				o.awaitQuarantined("refused", 1)
+			}
+			o.must(append([]string{"quarantine", "replace", query[string](o, `select id::text from walpost.quarantine where state = 'refused'`), "--reason", "cut"}, change...)...)
 			o.awaitCount("doc", 3)
-			r.stop()
+			if !c.running {
+				r.stop()
+			}
 			alterTopic(t, o.brokers, name, "max.message.bytes", "20000000") // Kafka would take the old form now
 			must.OK(t, server.Restore(t.Context(), snapshot, pgserver.Restoration{}))
 			o.reconnect()
 			o.insertLarge("doc", "a", 4, 10)
-			if slotLost {
+			if c.slotLost {
 				o.dropSlot()
 				o.exec(`update walpost.checkpoint set published_before = (select min(xmin::text::xid8) from ` + o.table + `), written_by = pg_current_xact_id()`) // all rows are read
 				o.must("recover", "--offline")
 			}
-			r = o.start()
-			r.awaitReady()
-			o.retryAll()
+			if !c.running {
+				r = o.start()
+			}
 			o.awaitCount("doc", 4)
+			r.awaitReady()
 			o.awaitConfirmed()
 			r.stop()
+			o.says(0, "the quarantine is empty", "quarantine", "list")
 			o.inOrder("doc", 4)
 			o.must("verify", "--settle", "0s")
 		})
