@@ -7,7 +7,7 @@
 groups:
   - name: walpost
     rules:
-      # The first two exclude each other, so that one cause pages once.
+      # The first excludes the next two, so that one cause pages once.
       - alert: WalpostNotReady
         # It also notices a relay that is gone or ends again and again, and so has no metrics. Announced
         # work silences it, unless there is a gap: that does not pass with the work. While no relay runs,
@@ -45,6 +45,21 @@ groups:
           description: |
             The relay runs, and is behind. Run `walpost status`: it shows how far, and what holds it up.
             After an outage it catches up by itself. `walpost peek` shows what each event waits for.
+
+      - alert: WalpostOnlyQuarantine
+        # The relay is ready while it sets events aside, also when those are all that come. One refused event
+        # in a quiet database does not page: the quarantine has to grow for longer than the range.
+        expr: |
+          sum by (job, slot) (max by (job, slot, state) (delta(walpost_quarantine_events[5m]))) > 0
+            unless on (job, slot) sum by (job, slot) (increase(walpost_events_published_total[5m])) > 0
+            and on (job, slot) max by (job, slot) (max_over_time(walpost_ready[5m])) == 1
+            unless on (job, slot) max by (job, slot) (max_over_time(walpost_maintenance[5m])) == 1
+        for: 6m
+        labels: {severity: page}
+        annotations:
+          summary: All new events of slot {{ $labels.slot }} go into quarantine, and none reaches Kafka.
+          description: |
+            Run `walpost status`: it names the reason, and the command that publishes them. Nothing is lost.
 
       - alert: WalpostWALNearLimit
         expr: max by (job, slot) (walpost_wal_guard_stage) >= 2

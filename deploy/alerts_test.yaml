@@ -152,6 +152,26 @@ tests:
           - {labels: '{alertname="WalpostWALHeldBack", slot="none", severity="ticket"}', value: 1}
           - {labels: '{alertname="WalpostWALHeldBack", slot="notice", severity="ticket"}', value: 1}
 
+  - name: the quarantine pages when it gets all events, and only then
+    interval: 1m
+    input_series:
+      - {series: 'walpost_ready{job="w", slot="all"}', values: 1x60}
+      - {series: 'walpost_quarantine_events{job="w", slot="all", state="refused"}', values: 0x9 100+100x50}
+      - {series: 'walpost_events_published_total{job="w", slot="all", topic="t"}', values: 0+100x9 900x50}
+      - {series: 'walpost_ready{job="w", slot="some"}', values: 1x60}
+      - {series: 'walpost_quarantine_events{job="w", slot="some", state="held"}', values: 0x9 100+100x50}
+      - {series: 'walpost_events_published_total{job="w", slot="some", topic="t"}', values: 0+100x60}
+      - {series: 'walpost_ready{job="w", slot="quiet"}', values: 1x60}
+      - {series: 'walpost_quarantine_events{job="w", slot="quiet", state="refused"}', values: 0x13 1x46}
+      - {series: 'walpost_ready{job="w", slot="announced"}', values: 1x60}
+      - {series: 'walpost_maintenance{job="w", slot="announced"}', values: 1x60}
+      - {series: 'walpost_quarantine_events{job="w", slot="announced", state="refused"}', values: 0x9 100+100x50}
+    promql_expr_test:
+      - expr: count by (alertname, slot) (count_over_time(ALERTS{alertstate="firing", severity="page"}[1h]))
+        eval_time: 59m
+        exp_samples:
+          - {labels: '{alertname="WalpostOnlyQuarantine", slot="all"}', value: 1}
+
   - name: what waits for the morning
     interval: 1m
     input_series:
