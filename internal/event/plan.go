@@ -206,7 +206,9 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 			}
 			continue
 		}
-		ev.Headers = append(ev.Headers, Header{Name: h.name, Value: v})
+		ev.Headers = append(ev.Headers, Header{})
+		last := &ev.Headers[len(ev.Headers)-1]
+		last.Name, last.Value = h.name, v // in place: the copy of a literal makes the processor wait
 	}
 	if p.members < 0 {
 		return nil

@@ -271,12 +271,14 @@ func (p *pump) forget(c *decoder.Change, plan route.Plan) {
 func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {
 	c.Long = 0
 	for i, v := range row {
-		c.New[i] = decoder.Value{Kind: decoder.Text, Data: v}
-		if v == nil {
-			c.New[i].Kind = decoder.Null
-		}
-		if long != nil && long.LeftOut[i] {
-			c.New[i].Kind = decoder.Unchanged
+		to := &c.New[i]
+		switch to.Data = v; {
+		case long != nil && long.LeftOut[i]:
+			to.Kind = decoder.Unchanged
+		case v == nil:
+			to.Kind = decoder.Null
+		default:
+			to.Kind = decoder.Text
 		}
 	}
 	if long != nil {

@@ -292,7 +292,11 @@ func (r *comparison) readTables(ctx context.Context) error {
 			if r.Since != "" && !f.written.IsZero() && (r.oldest.IsZero() || f.written.Before(r.oldest)) {
 				r.oldest = f.written
 			}
-			return r.rows.add(r.row(f, number))
+			e, err := r.rows.next()
+			if err == nil {
+				r.row(e, f, number)
+			}
+			return err
 		}); err != nil {
 			return err
 		}
@@ -360,8 +364,9 @@ func (f *found) spot(heap uint64) uint64 {
 	return heap<<heapShift | block<<blockShift | number
 }
 
-func (r *comparison) row(f *found, heap uint64) entry {
-	e := entry{at: f.spot(heap)}
+// row fills in the empty entry of a row.
+func (r *comparison) row(e *entry, f *found, heap uint64) {
+	e.at = f.spot(heap)
 	// Without a time, what was committed since is left out.
 	if r.Since != "" || f.written.IsZero() && (!f.behind || r.Behind) || !f.written.IsZero() && r.within(f.written) {
 		e.flags |= inside
@@ -370,7 +375,7 @@ func (r *comparison) row(f *found, heap uint64) entry {
 		if e.id, e.flags = retention.Hash(f.id), e.flags|odd; len(f.id) == 0 {
 			e.id = xxhash.Sum64(f.place) + heap
 		}
-		return e
+		return
 	}
 	if int(r.lastTopic) >= len(r.names) || r.names[r.lastTopic] != f.Topic {
 		r.lastTopic = r.topic(f.Topic)
@@ -386,7 +391,6 @@ func (r *comparison) row(f *found, heap uint64) entry {
 	if f.Partition != sink.ByKey {
 		e.flags |= fixed
 	}
-	return e
 }
 
 // isUUID takes the usual form by its hyphens: no sequence gives such an id.
@@ -478,20 +482,19 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 		defer rooms.Put(room)
 		*room = slices.Grow(*room, len(list))
 		entries := *room
-		var e entry // one for all records
-		var event, asked bool
+		var asked bool
 		for i := range list {
-			e, event = r.scanned(&list[i], number, topic)
-			switch {
-			case !event:
+			more := append(entries, entry{})
+			switch e := &more[len(entries)]; {
+			case !r.scanned(e, &list[i], number, topic):
 				r.withoutID(&list[i], topic)
-			case wanted(&e):
+			case wanted(e):
 				if e.flags&replay != 0 {
-					if err := r.checkRun(ctx, &e, &list[i], &asked); err != nil {
+					if err := r.checkRun(ctx, e, &list[i], &asked); err != nil {
 						return pg.Describe(err)
 					}
 				}
-				entries = append(entries, e)
+				entries = more
 			}
 		}
 		r.mu.Lock()
@@ -537,21 +540,30 @@ func (r *comparison) has(name string) bool {
 	return ok
 }
 
-// scanned makes the entry of a record. It is false for one that is no event.
-func (r *comparison) scanned(s *sink.Scanned, partition uint64, topic uint16) (entry, bool) {
+// scanned fills in the empty entry of a record. It is false for one that is no event.
+func (r *comparison) scanned(e *entry, s *sink.Scanned, partition uint64, topic uint16) bool {
 	id := r.idOf(&s.Record)
 	if id == nil {
-		return entry{}, false
+		return false
 	}
-	e := entry{
-		id: retention.Hash(id), key: hashOf(s.Key), value: valueOf(id, s.Value), at: partition<<heapShift | uint64(s.Offset),
-		slice: hour(retention.SliceOf(id)), topic: topic,
-	}
+	e.id, e.key, e.value = retention.Hash(id), hashOf(s.Key), valueOf(id, s.Value)
+	e.at, e.slice, e.topic = partition<<heapShift|uint64(s.Offset), hour(retention.SliceOf(id)), topic
 	if r.within(s.Time) {
 		e.flags |= inside
 	}
+	var late, replayed, version []byte
+	for i := range slices.Backward(s.Headers) { // the first of a name counts
+		switch h := &s.Headers[i]; h.Name {
+		case checkpoint.LateHeader:
+			late = h.Value
+		case sink.ReplayHeader:
+			replayed = h.Value
+		case "aggregate_version":
+			version = h.Value
+		}
+	}
 	// An event that had been discarded comes after newer ones of its key.
-	if s.Key != nil && header(s.Headers, checkpoint.LateHeader) == nil {
+	if s.Key != nil && late == nil {
 		e.flags |= keyed
 	}
 	if s.Home {
@@ -562,14 +574,14 @@ func (r *comparison) scanned(s *sink.Scanned, partition uint64, topic uint16) (e
 			e.gap = uint32(i + 1)
 		}
 	}
-	if header(s.Headers, sink.ReplayHeader) != nil {
+	if replayed != nil {
 		e.flags, e.gap = e.flags|replay, uint32(s.Time.Unix())
 	}
-	if version := header(s.Headers, "aggregate_version"); version != nil {
+	if version != nil {
 		if n, err := strconv.ParseInt(string(version), 10, 64); err == nil {
 			// Another aggregate can have the same key, and counts its own versions.
 			e.order, e.flags, e.kind = n, e.flags|ordered, uint32(hashOf(header(s.Headers, "aggregate_type")))
 		}
 	}
-	return e, true
+	return true
 }

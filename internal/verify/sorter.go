@@ -120,19 +120,27 @@ func newSorter(dir string, by order) *sorter {
 	return &sorter{dir: dir, by: by, most: chunkEntries}
 }
 
-func (s *sorter) add(list ...entry) error {
+// next adds an empty entry, which the caller fills in at once. That is faster than to copy one that was just made.
+func (s *sorter) next() (*entry, error) {
 	if s.chunk == nil {
 		s.chunk = make([]entry, 0, s.most) // the system gives what is used of it
 	}
-	for len(list) > 0 {
-		n := min(len(list), s.most-len(s.chunk))
-		s.chunk = append(s.chunk, list[:n]...)
-		s.count += int64(n)
-		if list = list[n:]; len(s.chunk) == s.most {
-			if err := s.spill(); err != nil {
-				return err
-			}
+	if len(s.chunk) == s.most {
+		if err := s.spill(); err != nil {
+			return nil, err
 		}
+	}
+	s.chunk, s.count = append(s.chunk, entry{}), s.count+1
+	return &s.chunk[len(s.chunk)-1], nil
+}
+
+func (s *sorter) add(list ...entry) error {
+	for i := range list {
+		e, err := s.next()
+		if err != nil {
+			return err
+		}
+		*e = list[i]
 	}
 	return nil
 }

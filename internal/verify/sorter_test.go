@@ -16,6 +16,9 @@ func TestSorter(t *testing.T) {
 	for range 1000 {
 		all = append(all, entry{rand.Uint64N(300), rand.Uint64(), rand.Uint64(), rand.Int64() - 1<<62, rand.Uint64(), rand.Uint32(), rand.Uint32(), rand.Uint32(), uint16(rand.Uint32()), uint16(rand.Uint32())})
 	}
+	for i := range all[:700] { // hashes differ in their first bits, too
+		all[i].id = all[i].id%20<<59 | all[i].id%7<<50 | all[i].id%3
+	}
 	want := slices.Clone(all)
 	slices.SortFunc(want, func(a, b entry) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.at, b.at)) })
 	for _, most := range []int{2000, 1000, 300, 7} {
@@ -45,7 +48,9 @@ func BenchmarkSorter(b *testing.B) {
 	s := newSorter(b.TempDir(), byID)
 	defer s.close()
 	for b.Loop() {
-		must.OK(b, s.add(entry{id: rand.Uint64()}))
+		if err := s.add(entry{id: rand.Uint64()}); err != nil {
+			b.Fatal(err)
+		}
 	}
 	must.OK(b, s.finish())
 	r, err := s.reader()

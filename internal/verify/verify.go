@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/jackc/pgx/v5"
 
@@ -208,7 +209,7 @@ func hashOf(b []byte) uint64 {
 	if b == nil {
 		return 1
 	}
-	return maphash.Bytes(seed, b)
+	return maphash.Comparable(seed, unsafe.String(unsafe.SliceData(b), len(b))) // maphash.Bytes takes 128 bytes at a time
 }
 
 // valueOf is the hash of an event's value. It covers the id, too: the ledger's hash of an id has no secret, so another id can be made to have it.
