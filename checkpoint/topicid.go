@@ -24,6 +24,15 @@ func (s *Store) TopicsWithoutID(ctx context.Context, cluster string) (names []st
 	return names, err
 }
 
+// TopicIDs are the ids that are kept for that Kafka cluster, by the names of the topics.
+func (s *Store) TopicIDs(ctx context.Context, cluster string) (ids map[string]string, err error) {
+	err = s.do(ctx, "read the ids of topics", func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, `select jsonb_object_agg(topic, substr(topic_id, length($2) + 2)) from walpost.checkpoint_offset
+			where slot = $1 and starts_with(topic_id, $2 || ' ')`, s.slot, cluster).Scan(&ids)
+	})
+	return ids, err
+}
+
 // keepIDsSQL gives a partition that is new the id that its topic has here already: the topic may have been made anew unseen.
 const keepIDsSQL = `
 update walpost.checkpoint_offset o set topic_id = coalesce(

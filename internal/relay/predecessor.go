@@ -188,8 +188,9 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 	case failed != nil:
 		return r.sinkError(ctx, failed)
 	}
-	if !moved {
-		r.compareTopicIDs(ctx, c)
+	r.topicIDs.due.Store(true)
+	if !moved && c != nil {
+		r.compareTopicIDs(ctx, c.TopicIDs)
 	}
 	r.kafkaLost(ctx, h.LSN)
 	r.quarantine.lacksOlder.Store(!rows && aside != nil && len(aside.Open) > 0 && (r.wentBack || r.compare.wanted()))

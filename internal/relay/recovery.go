@@ -534,6 +534,7 @@ func (r *recovery) turn(ctx context.Context) {
 	}
 	r.noteInVain(ctx)
 	r.keepTopicIDs(ctx)
+	r.watchTopicIDs(ctx)
 	r.maintenance.look(ctx, r.env)
 	r.countDeleted(ctx)
 	unwritten := r.gaps.unwritten()

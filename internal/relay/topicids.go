@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/walpost/walpost/checkpoint"
 )
 
 // The end of a partition tells of a loss only until new records have filled it again. Other producers can do that while no
-// relay runs. So can a relay whose gap a restored database has forgotten. The checkpoint has the ids of the topics for that (I9).
+// relay runs, or while one runs that may not read the topic. So can a relay whose gap a restored database has forgotten. The checkpoint has the ids of the topics for that (I9).
 
 type topicIDSink interface {
 	TopicIDs(ctx context.Context, names []string) (map[string]string, error)
@@ -22,41 +20,67 @@ type topicIDSink interface {
 
 type topicIDStore interface {
 	TopicsWithoutID(ctx context.Context, cluster string) ([]string, error)
+	TopicIDs(ctx context.Context, cluster string) (map[string]string, error)
 	KeepTopicIDs(ctx context.Context, cluster string, ids map[string]string) error
 }
 
-// topicIDs says when the relay looks for topics without an id.
+// topicIDs says when the relay looks at the ids.
 type topicIDs struct {
-	due    atomic.Bool // offsets have changed since the last look
-	looked time.Time   // only run uses it
+	due      atomic.Bool // offsets have changed since the last look
+	looked   time.Time   // for topics without one; only run uses it
+	compared time.Time   // the same
 }
 
 const (
-	topicIDsInterval = 5 * time.Second
+	topicIDsInterval   = 5 * time.Second
+	compareIDsInterval = 30 * time.Second
 	// topicIDsTimeout is short, because a start or a checkpoint waits (I10).
 	topicIDsTimeout = 2 * time.Second
 )
 
-// compareTopicIDs tells the sink of topics that were made anew since the checkpoint. Where Kafka does not answer, the
-// ids stay in the checkpoint for the next start.
-func (r *recovery) compareTopicIDs(ctx context.Context, c *checkpoint.Checkpoint) {
-	r.topicIDs.due.Store(true)
+// compareTopicIDs tells the sink of topics that have other ids than the checkpoint has for them. Where Kafka does not answer,
+// the next comparison tells.
+func (r *recovery) compareTopicIDs(ctx context.Context, kept map[string]string) {
 	kafka, ok := r.sink.(topicIDSink)
-	if !ok || c == nil || len(c.TopicIDs) == 0 {
+	if !ok || len(kept) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicIDsTimeout)
 	defer cancel()
-	ids, err := kafka.TopicIDs(ctx, slices.Collect(maps.Keys(c.TopicIDs)))
+	ids, err := kafka.TopicIDs(ctx, slices.Collect(maps.Keys(kept)))
 	if err != nil {
-		r.log.Info("the ids of the topics are not compared at this start", zap.Error(err))
+		r.log.Debug("the ids of the topics are not compared", zap.Error(err))
 	}
 	for name, id := range ids {
-		if was := c.TopicIDs[name]; id != was {
+		if was := kept[name]; id != was {
 			r.log.Warn("a topic was deleted and made again", zap.String("topic", name), zap.String("id_before", was), zap.String("id", id))
 			kafka.MadeAnew(name)
 		}
 	}
+}
+
+// watchTopicIDs compares the ids while the relay runs. It waits while a loss is not durable yet: that makes the checkpoint forget the id.
+func (r *recovery) watchTopicIDs(ctx context.Context) {
+	store, keeps := r.opt.Store.(topicIDStore)
+	if r.topicIDs.compared.IsZero() { // the start compares them
+		r.topicIDs.compared = r.now()
+	}
+	if !keeps || r.now().Sub(r.topicIDs.compared) < compareIDsInterval {
+		return
+	}
+	kafka := r.sinkStatus()
+	if r.mustRecover() || kafka.Lost || r.noting.Load() || r.gaps.unwritten() {
+		return
+	}
+	r.topicIDs.compared = r.now()
+	var kept map[string]string
+	if err := r.callStore(ctx, func(ctx context.Context) (err error) {
+		kept, err = store.TopicIDs(ctx, kafka.Cluster)
+		return err
+	}); err != nil {
+		r.log.Debug("the ids of the topics are not read", zap.Error(err))
+	}
+	r.compareTopicIDs(ctx, kept)
 }
 
 // keepTopicIDs adds the ids that the checkpoint lacks. After a failure it waits for the next events.

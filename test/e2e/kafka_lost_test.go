@@ -147,6 +147,27 @@ func TestTopicIDTellsOfALoss(t *testing.T) {
 	r.stop()
 }
 
+// TestI9TopicIDWhileRunning: the same while a relay runs that cannot look for its last batch. Here retention has removed that offset.
+func TestI9TopicIDWhileRunning(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	r := o.publishTen()
+	testkit.Await(t, "the id in the checkpoint", func() bool {
+		return query[bool](o, `select count(topic_id) > 0 from walpost.checkpoint_offset`)
+	})
+	before := o.read("order")
+	o.makeAnew("order")
+	for _, was := range slices.Repeat(before, 3) {
+		o.produce(was.Partition, &topic.Record{Topic: was.Topic, Key: []byte("another"), Value: []byte("{}"), Time: was.Time})
+	}
+	o.expire("order")
+	o.wantGap(r, "kafka_lost")
+	o.says(0, "10 events are published", "recover", "--wait", "1m")
+	r.awaitReady()
+	r.stop()
+	o.must("recover")
+}
+
 // TestTablesWithoutTopicIDs: until "walpost init" has added the column, the relay keeps its checkpoint, and notes what Kafka loses.
 func TestTablesWithoutTopicIDs(t *testing.T) {
 	t.Parallel()
