@@ -248,7 +248,7 @@ func (r *quarantineRun) nothingSelected(ctx context.Context) error {
 			}
 		}
 	}
-	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `"walpost quarantine list" shows them; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
+	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this

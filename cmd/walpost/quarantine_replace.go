@@ -74,7 +74,11 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 		if err != nil {
 			return "", err
 		}
-		return r.await(ctx, numbers)
+		outcome, err := r.await(ctx, numbers)
+		if e, unpublished := errors.AsType[*cli.Exit](err); unpublished && len(numbers) > 0 && e.HintText != "" {
+			e.HintText += `. The events keep their new form, and each later try publishes that; another "replace" changes it again`
+		}
+		return outcome, err
 	})
 }
 

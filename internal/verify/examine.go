@@ -427,6 +427,10 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	if err != nil {
 		return pg.Describe(err)
 	}
+	deleted, err := r.publishedAndDeleted(ctx, decided)
+	if err != nil {
+		return err
+	}
 	// By their places: a sequence may have given their ids to other events since.
 	type place struct {
 		sink.Partition
@@ -473,6 +477,8 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 			} else {
 				r.report.add(f, r.Limit)
 			}
+		case deleted[f.ID] && r.slices[e.slice] != nil:
+			r.slices[e.slice].add(e)
 		case known[f.ID]:
 		case uncertain[at]:
 			r.report.settle("kafka_only", "", "")
@@ -486,4 +492,24 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 		}
 	}
 	return nil
+}
+
+// publishedAndDeleted says which of these events were published from quarantine, and have no row. The database still knows
+// them, but only the ledger can tell of their rows.
+func (r *comparison) publishedAndDeleted(ctx context.Context, decided map[string][]decision) (map[string]bool, error) {
+	var ids []string
+	for id, list := range decided {
+		if list[0].state == string(checkpoint.StatePublished) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	there, err := r.InTables(ctx, ids)
+	deleted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		deleted[id] = !there[id]
+	}
+	return deleted, err
 }

@@ -146,7 +146,8 @@ func TestReplaceSaysWhatIsOdd(t *testing.T) {
 	payload := filepath.Join(t.TempDir(), "cut.json")
 	must.OK(t, os.WriteFile(payload, []byte(`{"n":`), 0o600))
 	_, stderr, code := o.run("quarantine", "replace", number, "--payload", payload, "--key", "a", "--reason", "cut")
-	if code != 3 || !strings.Contains(stderr, "begins as JSON and is none") || !strings.Contains(stderr, "1 are held behind another event of their key") {
+	if code != 3 || !strings.Contains(stderr, "begins as JSON and is none") || !strings.Contains(stderr, "1 are held behind another event of their key") ||
+		!strings.Contains(stderr, "keep their new form") {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 	r.stop()

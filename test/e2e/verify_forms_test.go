@@ -212,6 +212,26 @@ func TestVerifyDailyQuarantine(t *testing.T) {
 	r.stop()
 }
 
+// TestVerifyCleanedAfterQuarantine: an event came late, from quarantine, and cleanup has deleted its row. Its record counts in the ledger.
+func TestVerifyCleanedAfterQuarantine(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})
+	o.createTopic("tick")
+	r := o.start("--poll-interval", "1s")
+	o.exec(`insert into ` + o.table + ` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
+		select gen_random_uuid(), 'order', size, 'Created', to_jsonb(repeat('x', size)), at, at from unnest(array[1, 5000]) size, (select now() - interval '48 hours' as at) t`)
+	o.awaitQuarantined("refused", 1)
+	alterTopic(t, o.brokers, o.topic("order"), "max.message.bytes", "20000")
+	o.retryAll()
+	o.awaitDeletable(2)
+	o.must("cleanup", "--retention-published", "24h", "--yes")
+	if v := o.verify(0, "--from", "50h", "--to", "46h"); v.Deleted != 2 {
+		t.Errorf("%+v", v)
+	}
+	r.stop()
+}
+
 // TestVerifyUnknownReplay: the database has lost what it knew of a replay, as by a restore. Its records look like forged ones
 // then. The command that verify names lets them count, and the sentence says so.
 func TestVerifyUnknownReplay(t *testing.T) {
