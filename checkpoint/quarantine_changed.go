@@ -72,13 +72,14 @@ type ReplacedBefore struct {
 }
 
 // replaceAgainSQL knows an event by its id and its value, because an id alone may be another event's after a restore.
+// One that the database has in a new form already has the same headers: one of them names its first value.
 // It leaves an event out if one with its id is published: the record is that one's.
 const replaceAgainSQL = `
 update walpost.quarantine q set topic = g.topic, key = g.key, value = g.value, value_bytes = null, value_sha256 = null, headers = g.headers::jsonb,
-       is_row = false, resolved_by = session_user, resolved_because = 'replaced as in Kafka: the database had lost that'
+       is_row = false, resolved_by = coalesce(q.resolved_by, session_user), resolved_because = 'replaced as in Kafka: the database had lost that'
   from unnest($2::bytea[], $3::bytea[], $4::text[], $5::bytea[], $6::bytea[], $7::text[]) as g (event_id, was, topic, key, value, headers)
  where q.slot = $1 and q.` + openStates + ` and not q.` + releasing + ` and convert_to(q.event_id, 'UTF8') = g.event_id
-   and convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was
+   and (convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was or q.headers = g.headers::jsonb)
    and not exists (select from walpost.quarantine p where p.slot = $1 and p.state = 'published' and p.event_id = q.event_id)
 returning q.id`
 

@@ -142,10 +142,12 @@ func TestReplaceLostByARestore(t *testing.T) {
 		running  bool // the relay runs during the restore
 		slotLost bool
 		noRecord bool // the row makes none
+		asked    bool // the restored database has the new form, and does not know that it is published
 	}{
 		"in quarantine":                    {},
 		"in quarantine, the slot is lost":  {slotLost: true},
 		"in quarantine, a row":             {noRecord: true},
+		"asked for, and not yet done":      {asked: true},
 		"before quarantine":                {early: true},
 		"before quarantine, a relay runs":  {early: true, running: true},
 		"before quarantine, slot is lost":  {early: true, slotLost: true},
@@ -177,13 +179,22 @@ func TestReplaceLostByARestore(t *testing.T) {
 				o.awaitQuarantined("refused", 1)
 				o.awaitConfirmed()
 			}
+			replace := func(more ...string) []string {
+				return slices.Concat([]string{"quarantine", "replace", query[string](o, `select id::text from walpost.quarantine where state = 'refused'`), "--reason", "cut"}, change, more)
+			}
+			if c.asked {
+				r.stop()
+				o.says(1, "", replace("--wait", "1s")...)
+			}
 			snapshot, err := server.Snapshot(t.Context())
 			must.OK(t, err)
-			if c.early {
+			if c.early || c.asked {
 				r = o.start()
-				o.awaitQuarantined("refused", 1)
 			}
-			o.must(append([]string{"quarantine", "replace", query[string](o, `select id::text from walpost.quarantine where state = 'refused'`), "--reason", "cut"}, change...)...)
+			if !c.asked {
+				o.awaitQuarantined("refused", 1)
+				o.must(replace()...)
+			}
 			o.awaitCount("doc", 3)
 			if !c.running {
 				r.stop()
