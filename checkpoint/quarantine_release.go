@@ -44,6 +44,8 @@ type InQuarantine struct {
 	// Decided are the digests of events that an operator has discarded or replaced: the
 	// table has them as they were. Each has the ID for Changed, or 0: it is not to be published.
 	Decided map[[16]byte]int64
+	// FromTable are those of these digests that have no position: a refill has set the events aside, and the stream may still bring them.
+	FromTable map[[16]byte]bool
 	// Discarded are the IDs, for PayloadSum, of the discarded ones that were records. The configuration may
 	// give them other topics, keys or headers since.
 	Discarded map[EventName]int64
@@ -112,7 +114,7 @@ const knownSQL = `select commit_lsn::text, ordinal from walpost.quarantine where
 
 // decidedSQL leaves out what was taken back as a row: the configuration makes its event by now.
 const decidedSQL = `select digest, case when ` + formKept + ` then id else 0 end,
-       source_table, event_id, case when ` + otherForm + ` then id else 0 end from walpost.quarantine
+       source_table, event_id, case when ` + otherForm + ` then id else 0 end, commit_lsn = '0/0' from walpost.quarantine
  where slot = $1 and resolved_by is not null and event_id <> '' and not (` + openStates + `) and not (state = 'published' and is_row) order by id`
 
 // discardedSQL reads no payloads: they stay for ever, and would take longer at each start.
@@ -160,11 +162,15 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		if rows, err = conn.Query(ctx, decidedSQL, s.slot); err != nil {
 			return err
 		}
-		q.Decided, q.Named = make(map[[16]byte]int64), make(map[KeyName]int64)
+		q.Decided, q.FromTable, q.Named = make(map[[16]byte]int64), make(map[[16]byte]bool), make(map[KeyName]int64)
 		var digest [16]byte
 		var name EventName
 		var id, named int64
-		if _, err = pgx.ForEachRow(rows, []any{&digest, &id, &name.Table, &name.ID, &named}, func() error {
+		var fromTable bool
+		if _, err = pgx.ForEachRow(rows, []any{&digest, &id, &name.Table, &name.ID, &named, &fromTable}, func() error {
+			if fromTable {
+				q.FromTable[digest] = true
+			}
 			if q.Decided[digest] = id; named > 0 {
 				q.Named[NameOf(name.Table, []byte(name.ID))] = named
 			}

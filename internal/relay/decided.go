@@ -20,10 +20,11 @@ import (
 // submitFunc takes the record of a row. It is the sink's Submit, or it sets the record aside.
 type submitFunc = func(context.Context, *sink.Record) error
 
-// applyDecisionsIfPolled applies an operator's decisions in quarantine to a row that is polled. Such a row can come again,
-// as when an operator takes its mark away. From a slot, each row comes once, at its own position.
-func (p *pump) applyDecisionsIfPolled(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, error) {
-	if !p.opt.Polls {
+// applyDecisionsToStream applies an operator's decisions in quarantine to a row of the stream. A polled row can come again,
+// as when an operator takes its mark away. From a slot, each row comes once, at its own position: see hasHandled. But a
+// refill may have brought it before, and then the quarantine does not know that position.
+func (p *pump) applyDecisionsToStream(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, error) {
+	if refilled := p.quarantine.fromTable; !p.opt.Polls && (len(refilled) == 0 || !refilled[digest(&p.record, aside)]) {
 		return give, nil
 	}
 	give, _, err := p.applyDecisions(ctx, c, placed, give, aside)

@@ -198,7 +198,7 @@ func (r *recovery) begin(ctx context.Context, h slot.History, walEnd pglogrepl.L
 		return err
 	}
 	failpoint.Hit("relay.recovered")
-	r.otherHeldSlot, r.restored, r.wentBack, r.replayEnd = false, false, false, walEnd
+	r.otherHeldSlot, r.restored, r.wentBack, r.lostAside, r.replayEnd = false, false, false, false, walEnd
 	r.recovered.Store(true)
 	return nil
 }

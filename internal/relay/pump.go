@@ -385,7 +385,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 		p.status.ignore("not_insert")
 		return nil
 	}
-	give, err := p.applyDecisionsIfPolled(waiting, c, placed, p.send, false)
+	give, err := p.applyDecisionsToStream(waiting, c, placed, p.send, false)
 	if err != nil || give == nil {
 		return err
 	}
@@ -412,7 +412,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 		}
 		return p.hold(waiting, c, why)
 	}
-	set, err := p.applyDecisionsIfPolled(waiting, c, placed, set, true)
+	set, err := p.applyDecisionsToStream(waiting, c, placed, set, true)
 	if err != nil || set == nil {
 		return err
 	}

@@ -108,6 +108,7 @@ type quarantine struct {
 	exists       atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
 	handled      map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
 	rows         map[[16]byte]int64               // rows that an operator has decided on; the pump's
+	fromTable    map[[16]byte]bool                // those of rows that have no position; the pump's
 	discarded    map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
 	named        map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine; the pump's
 	lostReplaces map[string][]sink.Replaced       // by their ids, until the replay is over; see takeReplaced; the pump's
@@ -128,6 +129,7 @@ type quarantine struct {
 	unasked      unasked                     // that were kept since readAt
 	leftOut      map[string]checkpoint.Group // groups that are held, and of which messages were left out
 	thereAtStart map[[16]byte]int64          // the events that were there when the session began
+	newestKept   pglogrepl.LSN               // commit of the newest event of the stream that this relay has set aside
 	passed       checkpoint.Position         // older events may come after newer ones of their keys
 
 	// What is being released, as one transaction of the tracker.
@@ -158,7 +160,7 @@ const gatherTime = 200 * time.Millisecond
 // prepare reads what is in quarantine before anything is read from the stream. It fills in what the sink needs of it.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
 	q.on.Store(false)
-	q.handled, q.rows, q.discarded, q.named, q.lostReplaces = nil, nil, nil, nil, nil
+	q.handled, q.rows, q.fromTable, q.discarded, q.named, q.lostReplaces = nil, nil, nil, nil, nil, nil
 	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
 		q.exists.Store(false)
 		return nil, nil
@@ -191,10 +193,11 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	if err != nil {
 		return nil, err
 	}
-	q.handled, q.rows, q.discarded, q.named = in.Known, in.Decided, in.Discarded, in.Named
+	q.handled, q.rows, q.fromTable, q.discarded, q.named = in.Known, in.Decided, in.FromTable, in.Discarded, in.Named
 	q.replayed.Store(false)
 	q.mu.Lock()
 	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
+	q.newestKept = 0
 	q.mu.Unlock()
 	*forSink = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
 	if !q.opt.Polls { // polling reads on only when all that it has read is settled
@@ -379,7 +382,7 @@ func (q *quarantine) freed(ctx context.Context, before *checkpoint.InQuarantine)
 	if err != nil {
 		return err
 	}
-	q.rows, q.named = now.Decided, now.Named // a refill must not publish the rows of replaced events that were found
+	q.rows, q.fromTable, q.named = now.Decided, now.FromTable, now.Named // a refill must not publish the rows of replaced events that were found
 	type group struct {
 		key checkpoint.KeyName
 		all bool
@@ -564,6 +567,9 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	}
 	q.mu.Lock()
 	q.passed = passed
+	for i := range entries {
+		q.newestKept = max(q.newestKept, entries[i].Commit)
+	}
 	q.mu.Unlock()
 	err := q.opt.Quarantine.Store.Keep(ctx, entries)
 	switch {

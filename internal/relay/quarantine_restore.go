@@ -1,6 +1,10 @@
 package relay
 
-import "context"
+import (
+	"context"
+
+	"github.com/jackc/pglogrepl"
+)
 
 // A restore takes events out of the quarantine that the outbox still has. The relay keeps what it has in flight before it reads
 // these again. So the quarantine has newer events of a key, and lacks older ones. Until the stream has brought them again,
@@ -27,4 +31,11 @@ func (q *quarantine) awaitsOlder(ctx context.Context) (bool, error) {
 func (q *quarantine) replayInFlight() bool {
 	_, events, _ := q.tracker.Pending()
 	return events > 0 && uint64(q.tracker.Mark()) < q.replayedTo.Load()
+}
+
+// keptUpTo is the commit of the newest event that this relay has set aside from the stream; zero: there is none.
+func (q *quarantine) keptUpTo() pglogrepl.LSN {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.newestKept
 }

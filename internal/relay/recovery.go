@@ -129,8 +129,9 @@ type recovery struct {
 	noting        atomic.Bool   // what the sink has lost is on its way to the gaps
 	replayOver    bool          // the stream has passed replayEnd
 
-	wentBack bool       // the server lacks WAL that this process has read
-	compare  comparison // of Kafka with a database that may lack events
+	wentBack  bool       // the server lacks WAL that this process has read
+	lostAside bool       // and entries of the quarantine
+	compare   comparison // of Kafka with a database that may lack events
 
 	claimed           atomic.Bool // true once this process has claimed the checkpoint
 	epoch             int64       // number of this process's claim of the checkpoint
@@ -423,7 +424,7 @@ func (r *recovery) checkReplayOver(lsn pglogrepl.LSN) {
 		r.replayOver = true
 		r.quarantine.replayedTo.Store(uint64(r.replayEnd))
 		r.quarantine.replayed.Store(true)
-		r.quarantine.lostReplaces = nil
+		r.quarantine.lostReplaces, r.quarantine.fromTable = nil, nil // none of these events can come any more
 		r.sink.ReplayOver(uint64(r.replayEnd))
 		failpoint.Hit("relay.replay-over")
 	}

@@ -31,6 +31,7 @@ type priorState struct {
 	epoch        int64         // number of its claim of the checkpoint
 	onlyClaim    bool          // no other has, between the start of the session and that claim
 	restored     bool          // the server went back in time, and no session has begun since
+	lostAside    pglogrepl.LSN // up to this commit, the quarantine may lack events that this process has set aside; zero: it lacks none
 	gapEnd       pglogrepl.LSN // see Relay.gapEnd
 	refilledTo   pglogrepl.LSN // see Relay.refilledTo
 
@@ -74,6 +75,8 @@ type startOverError struct {
 	back bool
 	// slotKnown says that this session has read from the slot of before: only the database lacks something.
 	slotKnown bool
+	// aside says that the quarantine lacks what this process has written to it.
+	aside bool
 }
 
 func (e *startOverError) Error() string { return e.why }
@@ -132,7 +135,7 @@ func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 func (b *priorState) unproven(found slot.Found) (bool, error) {
 	c := b.stored
 	switch {
-	case b.alone(): // it was this process
+	case b.alone() && b.lostAside == 0: // it was this process
 		return false, nil
 	case c.SavedAt.IsZero(): // an older release has left the checkpoint
 		return false, nil
@@ -204,7 +207,7 @@ func (b *priorState) continueProcess(found slot.Found) (sessionStart, error) {
 		return sessionStart{}, &startOverError{moved: b.stored.Epoch > b.epoch, back: b.stored.Epoch < b.epoch, why: fmt.Sprintf(
 			"the checkpoint is not ours any more: %s has claimed it, or the server was promoted without our claim", b.stored.Owner)}
 	case b.stored != nil && b.stored.WentBack:
-		return sessionStart{}, &startOverError{back: true, why: "the database lacks what this process has written to walpost.quarantine: it was restored"}
+		return sessionStart{}, &startOverError{back: true, aside: true, why: "the database lacks what this process has written to walpost.quarantine: it was restored"}
 	case younger:
 		return sessionStart{}, startOver("the slot %s the server was promoted at %s", pastPromotion(found), promoted)
 	case found.Slot > b.maxConfirmed:
@@ -242,6 +245,9 @@ func (b *priorState) notOurSlot(found slot.Found) (reason, why string, err error
 		return "", "", err
 	case younger:
 		return checkpoint.SlotMissing, fmt.Sprintf("the slot %s the server was promoted at %s", pastPromotion(found), promoted), nil
+	case b.lostAside >= c.LSN:
+		// The relay has confirmed these events because they were in quarantine. A standby's slot can have that position without the entries.
+		return checkpoint.SlotMissing, "the database has lost entries of the quarantine, and the slot may have passed their events", nil
 	case endedAt(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
 		// A relay writes its last checkpoint, in which nothing is ahead, before it leaves the slot there.
 		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {
@@ -403,6 +409,9 @@ func (r *Relay) skipGap(answer *sessionStart) (skips bool) {
 func (r *Relay) priorState(stored *checkpoint.Checkpoint) *priorState {
 	b := &priorState{last: r.pump.newest, maxConfirmed: r.confirmer.newest(), gapEnd: r.gapEnd, refilledTo: r.refilledTo, stored: stored}
 	b.restored = r.recovery.restored && !r.recovery.slotKnown && !r.opt.Polls // a cursor is restored with the rows
+	if (r.recovery.lostAside || stored != nil && stored.WentBack) && !r.opt.Polls {
+		b.lostAside = r.quarantine.keptUpTo()
+	}
 	if r.recovery.claimed.Load() {
 		b.instance, b.onlyClaim, b.epoch = r.opt.Instance, r.recovery.onlyClaim.Load(), r.recovery.epoch
 	}
@@ -435,6 +444,7 @@ func (r *Relay) forgetPositions(cause error) {
 	r.recovery.restored = e == nil || !e.moved
 	r.recovery.slotKnown = e != nil && e.slotKnown
 	r.recovery.wentBack = r.recovery.wentBack || e != nil && e.back
+	r.recovery.lostAside = r.recovery.lostAside || e != nil && e.aside
 }
 
 // resetPositions makes the next session begin as that of a new process. Nothing may be in flight.

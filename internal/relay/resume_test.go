@@ -89,6 +89,8 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "promoted, and init has made the slot since", before: priorState{stored: stored(0x6000)}, found: with(found(0x6000), promoted), want: sessionStart{from: 0x6000, delivered: true}},
 		{name: "promoted, the slot is younger", before: priorState{stored: stored(0x100)}, found: with(found(0x5001), promoted), want: sessionStart{from: 0x5001}, gap: checkpoint.SlotMissing},
 		{name: "the server was restored, and the slot is newer than its checkpoint", before: priorState{maxConfirmed: 0x400, instance: "me", onlyClaim: true, restored: true, stored: stored(0x100)}, found: found(0x101), want: sessionStart{from: 0x101}, gap: checkpoint.SlotMissing},
+		{name: "promoted without entries of the quarantine that the slot has passed", before: priorState{maxConfirmed: 0x400, instance: "me", onlyClaim: true, lostAside: 0x140, stored: ahead(0x100, 0x80)}, found: with(found(0x180), promoted), want: sessionStart{from: 0x180}, gap: checkpoint.SlotMissing},
+		{name: "the same before anything was published", before: priorState{maxConfirmed: 0x400, instance: "me", onlyClaim: true, lostAside: 0x140, stored: begun(0x100)}, found: with(found(0x180), promoted), want: sessionStart{from: 0x180, maybeAdvanced: true}},
 		{name: "the server was restored with its slot", before: priorState{maxConfirmed: 0x400, instance: "me", onlyClaim: true, restored: true, stored: stored(0x100)}, found: found(0x100), want: sessionStart{from: 0x100, delivered: true}},
 		{
 			name: "an older release left no time", before: priorState{stored: func() *checkpoint.Checkpoint { c := stored(0x100); c.SavedAt = time.Time{}; return c }()},
