@@ -47,13 +47,13 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		return cli.UsageError("--daily: "+err.Error(), hint)
 	}
 	defer file.Close() // each line was synced
-	proven, err := readDays(file, &ours)
+	known, err := readDays(file, &ours)
 	if err != nil {
 		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), hint)
 	}
 	end := opt.To.UTC().Truncate(oneDay)
 	first := end.Add(-oneDay)
-	for day := range proven {
+	for day := range known {
 		if day.Before(first) {
 			first = day
 		}
@@ -65,8 +65,20 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		return cli.UsageError("--daily compares whole days, and none has ended since --from", "name an earlier day, or leave --daily out")
 	}
 	open, mend := 0, "mend the findings"
+	write := func(day time.Time, line dayLine) error {
+		known.add(day, line)
+		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
+			return fmt.Errorf("--daily: %w", err)
+		}
+		return nil
+	}
+	var todo []time.Time
 	for day := first; day.Before(end); day = day.Add(oneDay) {
-		if proven[day] {
+		todo = append(todo, day)
+	}
+	for ; len(todo) > 0; todo = todo[1:] {
+		day := todo[0]
+		if known[day].Proven {
 			continue
 		}
 		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
@@ -82,9 +94,21 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 			line.Events, line.Fingerprint = report.Events, fingerprint(report)
 			failed = a.printVerified(report, gaps, mendPending(ctx, cfg, report))
 		}
+		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
+		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
+			if other := known[beside]; other.Proven && failed == nil && line.Events < known[day].Events {
+				other.Proven, other.ComparedAt, other.Text = false, line.ComparedAt, "It is compared again: cleanup may have moved events of "+line.Day+" to it."
+				if err := write(beside, other); err != nil {
+					return err
+				}
+				if !slices.Contains(todo, beside) {
+					todo = append(todo, beside)
+				}
+			}
+		}
 		// A day that has failed gets its line, too. Else tomorrow's run might begin behind it.
-		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
-			return fmt.Errorf("--daily: %w", err)
+		if err := write(day, line); err != nil {
+			return err
 		}
 		if failed != nil {
 			return failed
@@ -143,13 +167,23 @@ func dayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	}
 }
 
-// readDays says of each day that the file has for this database and slot whether it is proven.
-func readDays(file io.Reader, ours *dayLine) (map[time.Time]bool, error) {
-	proven := make(map[time.Time]bool)
+// knownDays has the last line of each day.
+type knownDays map[time.Time]dayLine
+
+func (k knownDays) add(day time.Time, line dayLine) {
+	if line.Fingerprint == "" { // its comparison has failed, and has counted nothing
+		line.Events = k[day].Events
+	}
+	k[day] = line
+}
+
+// readDays gives the days that the file has for this database and slot.
+func readDays(file io.Reader, ours *dayLine) (knownDays, error) {
+	known := make(knownDays)
 	for lines := json.NewDecoder(file); ; {
 		var line dayLine
 		if err := lines.Decode(&line); errors.Is(err, io.EOF) {
-			return proven, nil
+			return known, nil
 		} else if err != nil {
 			return nil, err
 		}
@@ -158,7 +192,7 @@ func readDays(file io.Reader, ours *dayLine) (map[time.Time]bool, error) {
 			return nil, err
 		}
 		if line.Database == ours.Database && line.DatabaseID == ours.DatabaseID && line.Slot == ours.Slot {
-			proven[day] = line.Proven
+			known.add(day, line)
 		}
 	}
 }

@@ -465,7 +465,7 @@ func (e *FullError) Error() string {
 func (e *FullError) Hint() string {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
 	if e.Table {
-		return raise + `; "walpost quarantine discard" makes room, too. To mend their reasons does not help now: the relay publishes older rows of the table first`
+		return raise + `; "walpost quarantine discard" makes room, too, but not for the events that are held behind. To mend their reasons does not help now: the relay publishes older rows of the table first`
 	}
 	return `"walpost quarantine list" shows the reasons; mend them, then "walpost quarantine retry"; or ` + raise
 }

@@ -71,6 +71,27 @@ func TestVerifyDaily(t *testing.T) {
 	r.stop()
 }
 
+// TestVerifyDailyAcrossMidnight: an event is missing whose id was made before midnight, and whose row was written after it. Cleanup moves
+// it to a day that is proven already.
+func TestVerifyDailyAcrossMidnight(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("tick")
+	midnight := time.Now().UTC().Truncate(24 * time.Hour).Add(-72 * time.Hour)
+	o.publishTen("--poll-interval", "1s").stop()
+	o.exec(`insert into `+o.table+` (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
+		values ((lpad(to_hex($1::bigint), 12, '0') || '70008000000000000001')::uuid, 'order', 'a', 'Created', '{}', $2, $2)`, midnight.UnixMilli()-10, midnight.Add(10*time.Millisecond))
+	o.must("slot", "advance", "--skip-undelivered", "--reason", "by mistake")
+	r := o.start("--poll-interval", "1s")
+	o.awaitDeletable(1)
+	daily := []string{"verify", "--daily", filepath.Join(t.TempDir(), "days"), "--from", midnight.Add(-24 * time.Hour).Format(time.DateOnly), "--to", midnight.Add(24 * time.Hour).Format(time.DateOnly)}
+	o.says(3, "not proven: 1 day", daily...)
+	o.must("cleanup", "--retention-published", "24h", "--yes")
+	o.says(3, "not proven: 1 day", daily...)
+	o.says(3, "not proven: 1 day", daily...)
+	r.stop()
+}
+
 // TestVerifyConsumer: each way in which an event has no effect is named, until the consumer has dealt with it.
 func TestVerifyConsumer(t *testing.T) {
 	t.Parallel()
