@@ -24,6 +24,7 @@ import (
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -627,6 +628,10 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 			}
 			if n > verify.MostReplayed {
 				what = thousands(verify.MostReplayed) + " of the " + thousands(n) + " events that are missing or wrong, behind what the topics have; then run verify again"
+			}
+			if r.Counts[verify.Changed]+r.Counts[verify.WrongKey]+r.Counts[verify.WrongTopic] > 0 {
+				cli.PrintNote(a.stderr, "after a restore or a failover, look at these records first. One with the header "+sink.ReplacedHeader+
+					" is what an operator has published in place of the event, and a replay would publish the first form")
 			}
 			_, err = fmt.Fprintf(a.stdout, "\nThis publishes %s:\n%s\n", what, again)
 		}
