@@ -196,3 +196,27 @@ func TestReplacedAndDeleted(t *testing.T) {
 		t.Errorf("in another window: %+v", report.Settled)
 	}
 }
+
+// TestKafkaOnlyAndDeleted: the record of an event that the database has lost is none of a row that cleanup has deleted.
+func TestKafkaOnlyAndDeleted(t *testing.T) {
+	t.Parallel()
+	opt, other := outbox(t)
+	opt.Topics = func(string) bool { return true }
+	var records []sink.Record
+	deleted, lost := uuid.NewString(), uuid.NewString()
+	for _, id := range []string{deleted, lost} {
+		records = append(records, sink.Record{Topic: "order", Key: []byte("a"), Value: []byte("{}"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now()})
+	}
+	opt.Kafka = holding{records: records}
+	hash := int64(retention.Hash([]byte(deleted)))
+	must.OK(t, checkpoint.SaveCleaned(t.Context(), other, "public.outbox_events", []*checkpoint.Cleaned{{Events: 1, Sum: hash, Xor: hash, Oldest: time.Now(), Newest: time.Now()}}))
+	if report := compare(t, opt); report.Counts[verify.Unbalanced] != 1 {
+		t.Errorf("not known to be lost: %+v", report)
+	}
+	testkit.ExecOn(t, other, `insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain)
+		values ($1, 'order', 0, 1, 1, $2, 'a', now(), false)`, opt.Slot, lost)
+	report := compare(t, opt)
+	if diff := cmp.Diff([]verify.Settled{{What: "kafka_only", Events: 1}}, report.Settled); diff != "" || report.Wrong() || report.Deleted != 1 {
+		t.Errorf("%+v (-want +got):\n%s", report, diff)
+	}
+}

@@ -374,6 +374,10 @@ func keyIn(key uint64, topic uint16, table int) uint64 {
 func (r *comparison) withoutRow(rec *entry) error {
 	b := r.slices[rec.slice]
 	switch {
+	case rec.flags&inside != 0 && r.isLost(rec):
+		return r.extra.add(*rec) // lookUp names it
+	case r.isLost(rec):
+		return nil
 	case b != nil && b.part && b.whole && (rec.slice != 0 || rec.flags&inside != 0):
 		b.add(rec)
 	case b != nil && b.part && b.whole: // it may have a row that was not read

@@ -120,6 +120,7 @@ type comparison struct {
 
 	filled []checkpoint.Filled
 	runs   knownRuns
+	lost   map[lostRecord]bool
 	topics map[string]sink.TopicInfo // that were looked at
 	alone  []lonely                  // see settleAlone
 	again  map[int]bool              // see begunAgain
@@ -166,7 +167,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 			s.close()
 		}
 	}()
-	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.nameDecided, r.balance} {
+	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readLost, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.nameDecided, r.balance} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
