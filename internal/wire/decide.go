@@ -57,6 +57,14 @@ func (w *wiring) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 	if err != nil {
 		return 0, err
 	}
+	if !info.Exists && left.Checkpoint != nil {
+		// Another instance may have ended its snapshot since info was read. It makes the slot first, and then writes the checkpoint.
+		if now, err := slot.Inspect(ctx, conn, w.opt.Config.Postgres.Slot); err != nil {
+			return 0, err
+		} else if now.Exists {
+			return 0, w.inUse()
+		}
+	}
 	what, err := w.choose(ctx, conn, mode, info, left, broken != nil)
 	if info.Exists && info.Active && (err != nil || what != planNothing) {
 		return 0, w.inUse()
