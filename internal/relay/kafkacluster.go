@@ -114,11 +114,16 @@ func (r *recovery) noteLost(to pglogrepl.LSN) {
 	r.gaps.note(gap)
 }
 
-// cleanupWaits says why the database may not tell yet of records that Kafka lacks; empty: it tells all that the relay
-// can know. Until then the table may have the last copy of published events.
+// lossUnwritten says that the relay knows of a loss or a gap, and the database does not yet.
 //
 // A loss goes from the sink through noteLost to the gaps, and from there to the database. It is looked for in that
-// order, so it cannot pass unseen: kafka is read before the call, and a cleanup reads the database after it.
+// order, so it cannot pass unseen: the caller reads kafka before the call, and the database after it.
+func (r *recovery) lossUnwritten(kafka *sink.Status) bool {
+	return kafka.Lost || r.noting.Load() || r.gaps.unwritten()
+}
+
+// cleanupWaits says why the database may not tell yet of records that Kafka lacks; empty: it tells all that the relay
+// can know. Until then the table may have the last copy of published events. See lossUnwritten for kafka.
 func (r *recovery) cleanupWaits(kafka *sink.Status) string {
 	if r.sink == nil {
 		return ""
@@ -126,7 +131,7 @@ func (r *recovery) cleanupWaits(kafka *sink.Status) string {
 	switch {
 	case r.mustRecover():
 		return "the relay has yet to look whether Kafka still has what was published"
-	case kafka.Lost || r.noting.Load() || r.gaps.unwritten():
+	case r.lossUnwritten(kafka):
 		return "the relay has found a gap, and has yet to note it"
 	case !r.quarantine.replayed.Load(), kafka.HoldCount == 0 && r.quarantine.replayInFlight():
 		// Only an event shows that its topic is missing.

@@ -69,7 +69,7 @@ func (r *recovery) watchTopicIDs(ctx context.Context) {
 		return
 	}
 	kafka := r.sinkStatus()
-	if r.mustRecover() || kafka.Lost || r.noting.Load() || r.gaps.unwritten() {
+	if r.mustRecover() || r.lossUnwritten(&kafka) {
 		return
 	}
 	r.topicIDs.compared = r.now()

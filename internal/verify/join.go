@@ -372,11 +372,11 @@ func keyIn(key uint64, topic uint16, table int) uint64 {
 
 // withoutRow is for a record whose row is deleted, or never was.
 func (r *comparison) withoutRow(rec *entry) error {
-	b := r.slices[rec.slice]
+	b, lost := r.slices[rec.slice], r.isLost(rec)
 	switch {
-	case rec.flags&inside != 0 && r.isLost(rec):
+	case lost && rec.flags&inside != 0:
 		return r.extra.add(*rec) // lookUp names it
-	case r.isLost(rec):
+	case lost:
 		return nil
 	case b != nil && b.part && b.whole && (rec.slice != 0 || rec.flags&inside != 0):
 		b.add(rec)
