@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"time"
 
@@ -49,6 +50,8 @@ type Quarantine struct {
 	Keep func(context.Context, []Quarantined) error
 	// Groups have records there.
 	Groups []Group
+	// Reasons are those of the topics among them. A record gets that of its topic until Kafka has told a newer one.
+	Reasons map[string]string
 	// TopicAfter is how long a topic may take nothing before it is set aside. Zero: for ever.
 	TopicAfter time.Duration
 	// InARow is how many refusals for one reason, of as many keys and transactions, and without a delivery
@@ -96,6 +99,7 @@ func (q *quarantine) begin(with Quarantine) {
 	for _, g := range with.Groups {
 		q.groups[q.name(g.Topic, g.Key, g.All)] = nil
 	}
+	maps.Copy(q.why, with.Reasons)
 	q.deliveredUpTo = 0
 	q.Groups = nil // the list may be long, and is not needed any more
 }
@@ -174,12 +178,17 @@ func (k *Kafka) divert(r *Record) bool {
 		rel.waiting = append(rel.waiting, r)
 		return true
 	}
+	k.keepHeld(r, scope)
+	return true
+}
+
+// keepHeld keeps a record that is not refused itself. One that waits for its topic gets the reason of that. The mutex is held.
+func (k *Kafka) keepHeld(r *Record, scope Scope) {
 	set := Quarantined{Record: r, Scope: scope}
 	if scope == Topic {
 		set.Reason, set.Detail = k.quarantine.why[r.Topic], k.whyNotMade(r.Topic)
 	}
 	k.keep(set)
-	return true
 }
 
 // keep hands a record over to be kept. Its memory is charged already. The mutex is held.
@@ -207,7 +216,7 @@ func (k *Kafka) groupHeld(name uint64, scope Scope) {
 		if _, behind := k.quarantine.groups[k.quarantine.name(r.Topic, r.Key, false)]; behind {
 			own = Behind
 		}
-		k.keep(Quarantined{Record: r, Scope: own})
+		k.keepHeld(r, own)
 	}
 }
 

@@ -210,7 +210,21 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}
 	q.counted = err == nil // else begin tries again
+	forSink.Reasons = q.topicReasons()
 	return in, nil
+}
+
+// topicReasons say why whole topics wait.
+func (q *quarantine) topicReasons() map[string]string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	reasons := make(map[string]string)
+	for _, r := range q.summary.Reasons {
+		if r.WholeTopic {
+			reasons[r.Topic] = r.Reason
+		}
+	}
+	return reasons
 }
 
 // notEmptyError says that events are left in a quarantine that is off. No relay would publish them, and later events of their
