@@ -189,7 +189,8 @@ func (w *wiring) cleanup(ctx context.Context) {
 		if w.walIsScarce() {
 			continue // deletions are WAL, too
 		}
-		hurry, err = w.sweep(ctx, db, hurry)
+		slow, err := w.sweep(ctx, db, hurry)
+		hurry = slow || hurry && err != nil // a sweep that could not run has left more rows, and not fewer
 		if ctx.Err() != nil {
 			return
 		}
