@@ -35,6 +35,9 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 	if behind > 0 {
 		op.plan = append(op.plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}
+	if gaps, _ := checkpoint.OpenGaps(ctx, r.conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
+		r.app.warn(gaps[0].String(), gapFirst)
+	}
 	return op, events, nil
 }
 
@@ -330,10 +333,7 @@ func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 			least, moved = left, time.Now()
 		}
 		if time.Since(moved) > r.flags.wait {
-			return &cli.Exit{
-				Code: cli.Failure, Err: fmt.Errorf("%d events are not tried again after %s", left, r.flags.wait),
-				HintText: `the request stays: a relay that runs or starts does it; without one, add --offline; "walpost status" tells`,
-			}
+			return notDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err

@@ -16,8 +16,11 @@ import (
 // mostReasons bounds what status says of a quarantine with very many topics.
 const mostReasons = 50
 
+// gapFirst is for events in quarantine while a gap is open.
+const gapFirst = "first close the gap, unless the quarantine is full: it may have older events of the same aggregates, which would come after these"
+
 // quarantineProblems are one for each reason in each topic, with the way out of it.
-func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
+func quarantineProblems(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) (list []error) {
 	if q == nil {
 		return nil
 	}
@@ -35,6 +38,9 @@ func quarantineProblems(q *checkpoint.QuarantineSummary) (list []error) {
 			where = " for topic " + r.Topic
 		}
 		why, hint := explainReason(r)
+		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
+			hint = gapFirst + ". Then: " + hint
+		}
 		list = append(list, &problem{
 			text:   fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
 			hint:   hint + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),

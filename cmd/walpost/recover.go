@@ -21,7 +21,6 @@ import (
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -478,7 +477,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			return said, err
 		}
 		if time.Since(asked) > pg.LongWait {
-			held, asked = r.held(ctx), time.Now()
+			held, asked = r.app.relayHeld(ctx, r.cfg, r.conn), time.Now()
 		}
 		if held != nil {
 			said = held.Error() + "; " + r.app.withFlags(cli.Hint(held))
@@ -489,10 +488,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		case <-deadline.C:
-			return "", &cli.Exit{
-				Code: cli.Failure, Err: fmt.Errorf("the gaps are still open after %s", r.flags.wait),
-				HintText: `the request stays: a relay that runs or starts does it; "walpost status" tells`,
-			}
+			return "", notDone(fmt.Sprintf("the gaps are still open after %s", r.flags.wait), r.app.relayHeld(ctx, r.cfg, r.conn), "")
 		}
 	}
 }
@@ -519,22 +515,6 @@ func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
 			return
 		}
 	}
-}
-
-// held names a standby, or a fault of Kafka, for which the relay waits; nil: there is none, or the relay cannot be asked.
-func (r *recovering) held(ctx context.Context) error {
-	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
-	if err != nil {
-		return nil
-	}
-	live := r.app.askRelay(ctx, r.cfg, info)
-	if live == nil || !slices.Contains([]string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", sink.Unavailable}, text(live.Reason)) {
-		return nil
-	}
-	if list := live.problems(); len(list) > 0 {
-		return list[0]
-	}
-	return nil
 }
 
 // olderText says why a refill that was requested has not begun.
@@ -660,5 +640,5 @@ func (r *recovering) inQuarantine(ctx context.Context) string {
 	if events == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; but Kafka lacks %s in quarantine, which may be of the gap: %s", plural(int(events), "event"), toQuarantine)
+	return fmt.Sprintf("; but the quarantine has %s, which may be of the gap: %s", plural(int(events), "event"), toQuarantine)
 }

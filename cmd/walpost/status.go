@@ -387,7 +387,7 @@ func (s *statusView) problems() problems {
 	if s.live != nil && (text(s.live.Reason) == relay.Misnamed || text(s.live.Reason) == sink.NotKept && refills) {
 		list = s.live.addTo(list) // no other hint for these events helps
 	} else {
-		list = append(list, quarantineProblems(s.quarantine)...)
+		list = append(list, quarantineProblems(s.quarantine, s.gaps)...)
 	}
 	for _, e := range s.stranded {
 		list = append(list, e)

@@ -222,7 +222,7 @@ func (v *cursorView) problems() (list problems) {
 	if v.older {
 		list = append(list, olderProblem("cursor", checkpoint.OlderPolledHint))
 	}
-	list = append(list, quarantineProblems(v.quarantine)...)
+	list = append(list, quarantineProblems(v.quarantine, v.gaps)...)
 	for _, e := range v.stranded {
 		list = append(list, e)
 	}

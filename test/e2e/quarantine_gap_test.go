@@ -356,8 +356,58 @@ func TestFullQuarantineStopsARefill(t *testing.T) {
 	if _, stderr, _ := o.run("status", "--admin-listen", r.Admin()); !strings.Contains(stderr, "raise quarantine.max_events") || strings.Contains(stderr, "create topic") {
 		t.Errorf("status:\n%s", stderr)
 	}
+	o.says(1, "the quarantine is full", "recover", "--wait", "1s", "--admin-listen", r.Admin())
+	o.says(1, "the quarantine is full", "quarantine", "retry", "--all", "--wait", "1s", "--admin-listen", r.Admin())
 	r.kill()
 	o.start()
 	testkit.Await(t, "20 events", func() bool { return len(o.read("late")) >= 20 }) // awaitCount counts the markers of two fences, too
 	checkNumbers(t, o.read("late"), 20)
+}
+
+// TestGapBeforeTheQuarantine: a topic has lost the older events of an aggregate, and its newer ones are in quarantine. Who follows
+// status closes the gap first, and the order is kept.
+func TestGapBeforeTheQuarantine(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, kafkaMajor)
+	o.createTopic("doc")
+	r := o.start()
+	o.insertMany("doc", 1, 5, 1)
+	o.insertLarge("doc", "0", 6, 2_000_000)
+	o.insertMany("doc", 7, 4, 1)
+	testkit.Await(t, "the events in quarantine", func() bool { return o.quarantined("behind") == 4 })
+	o.awaitConfirmed()
+	r.stop()
+	o.makeAnew("doc")
+	r = o.start()
+	o.wantGap(r, "kafka_lost")
+	o.says(3, "first close the gap", "status")
+	o.says(0, "first close the gap", "quarantine", "retry", "--all", "--plan")
+	if stdout, stderr, _ := o.run("recover", "--wait", "1m"); !strings.Contains(stdout, "but the quarantine has") { // the older events pass through it
+		t.Errorf("recover:\n%s%s", stdout, stderr)
+	}
+	if _, stderr, _ := o.run("status"); strings.Contains(stderr, "gap") {
+		t.Errorf("status:\n%s", stderr)
+	}
+	alterTopic(t, o.brokers, o.topic("doc"), "max.message.bytes", "20000000")
+	o.retryAll()
+	o.awaitConfirmed()
+	r.stop()
+	o.inOrder("doc", 10)
+}
+
+// TestReasonAfterARestart: the events that a new relay sets aside before Kafka has told it of their topic have a reason, too.
+func TestReasonAfterARestart(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.startWithMissingTopic(10, "--quarantine-topic-missing-after", "1s").stop()
+	o.insertMany("late", 11, 10, 5)
+	o.createTopic("late")
+	o.exec(`alter table walpost.quarantine add check (state <> 'topic' or reason <> '')`)
+	r := o.start()
+	o.awaitCount("late", 20)
+	r.stop()
+	if strings.Contains(r.logText(), "cannot be set aside") {
+		t.Errorf("an event had no reason:\n%s", r.logText())
+	}
+	o.inOrder("late", 20)
 }
