@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -25,6 +26,7 @@ import (
 
 const (
 	database = "postgres"
+	role     = "relay"    // as in production. An administrator's role also checks the table's owners, which takes a third of a start
 	prefix   = "refused." // of the topics
 	columns  = "{partition: shard, timestamp: record_at}"
 )
@@ -100,7 +102,10 @@ func newArena(ctx context.Context, o options) (a *arena, err error) {
 	if _, _, err := a.runWith(ctx, "first.yaml", "init", "--create-table"); err != nil {
 		return a, err
 	}
-	_, err = a.db.Exec(ctx, `alter table outbox_events add column shard text, add column record_at timestamptz, drop constraint outbox_events_aggregate_type_check`)
+	_, err = a.db.Exec(ctx, strings.Join(append([]string{
+		"alter table outbox_events add column shard text, add column record_at timestamptz, drop constraint outbox_events_aggregate_type_check",
+		"create role " + role + " login replication", "grant select on outbox_events to " + role,
+	}, checkpoint.Grants(role)...), "; "))
 	return a, err
 }
 
@@ -139,9 +144,9 @@ func (a *arena) allow(ctx context.Context, entries []kafka.ACLEntry) error {
 }
 
 // flags are those of every command of walpost.
-func (a *arena) flags(file string) []string {
+func (a *arena) flags(file, dsn string) []string {
 	return []string{
-		"--config", filepath.Join(a.dir, file), "--dsn", a.pg.DSN(database), "--brokers", strings.Join(a.kafka.SASLAddr(), ","), "--topic", prefix + "<aggregate_type>",
+		"--config", filepath.Join(a.dir, file), "--dsn", dsn, "--brokers", strings.Join(a.kafka.SASLAddr(), ","), "--topic", prefix + "<aggregate_type>",
 	}
 }
 
@@ -151,7 +156,7 @@ func (a *arena) run(ctx context.Context, args ...string) (stdout, stderr string,
 }
 
 func (a *arena) runWith(ctx context.Context, file string, args ...string) (stdout, stderr string, err error) {
-	ran, err := runner.Command(ctx, a.binary, nil, append(args, a.flags(file)...)...)
+	ran, err := runner.Command(ctx, a.binary, nil, append(args, a.flags(file, a.pg.DSN(database))...)...)
 	return ran.Stdout, ran.Stderr, err
 }
 
@@ -182,7 +187,7 @@ func (a *arena) start() error {
 
 // launch starts a process. The mutex is held, or no other goroutine runs yet.
 func (a *arena) launch(file string) error {
-	args := append([]string{"run"}, a.flags(file)...)
+	args := append([]string{"run"}, a.flags(file, a.pg.DSNAs(database, role, ""))...)
 	args = append(args, "--admin-listen", "off", "--log-format", "json", "--kafka-sasl-mechanism", "SCRAM-SHA-256",
 		"--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", filepath.Join(a.dir, "password"))
 	if a.opt.missing > 0 {
