@@ -14,6 +14,9 @@ import (
 const addAdvanced = `alter table walpost.checkpoint
   add column if not exists advanced jsonb`
 
+// advancedOf is that column of checkpoint c, as text. It is null where the table lacks it, or came from a dump.
+const advancedOf = `case when (to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin then to_jsonb(c) ->> 'advanced' end`
+
 // What tells of deleted rows changes meanwhile, and the gap needs it as it was at first.
 const noteAdvanced = `
 with mine as (

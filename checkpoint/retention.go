@@ -208,13 +208,18 @@ type Publisher struct {
 // No row is kept for a relay whose slot is gone, unless it has yet to make the slot behind a snapshot, or publishes to
 // another Kafka and an operator has not dropped the slot, which leaves no publication: its rows may have to come
 // from the table.
+//
+// While it is not known whether somebody has advanced the slot, only that counts which was published before: see addAdvanced.
 const publishers = `
-select c.slot, coalesce(case when age(c.xmin) <= age(c.published_before::xid) then c.published_before::text end, ''), c.publication,
-       coalesce((select split_part(r, ' ', 1) from unnest(c.recent) r where substr(r, strpos(r, ' ') + 1) = $3 limit 1), ''),
+select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then known.before::text end, ''), c.publication,
+       coalesce((select split_part(r, ' ', 1) from unnest(known.recent) r where substr(r, strpos(r, ' ') + 1) = $3 limit 1), ''),
        c.knows, c.lsn > '0/0', c.snapshot, c.in_doubt, c.no_slot,
        c.no_slot and c.snapshot <> 'begun' and (c.publication = '' or c.kafka_cluster is not distinct from (select kafka_cluster from walpost.checkpoint where slot = $1))
   from (select c.*, c.xmin, exists (select from unnest(c.tables) t where split_part(t, ' ', 1) = $2) as knows,
-               c.slot <> $1 and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot from walpost.checkpoint c) c
+               c.slot <> $1 and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot,
+               ` + advancedOf + `::jsonb as doubt from walpost.checkpoint c) c,
+       lateral (select c.published_before as before, c.recent where doubt is null
+                union all select nullif(doubt ->> 'PublishedBefore', '')::xid8, r.recent from jsonb_to_record(doubt) r (recent text[]) where doubt is not null) known
  where c.slot = $1 or c.knows or c.snapshot = 'begun' and c.tables = '{}'
  order by c.slot <> $1, c.slot`
 

@@ -143,7 +143,7 @@ select publication, tables, saved_at, owner, epoch,
        coalesce((to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin, false),
        coalesce(to_jsonb(c) ->> 'role', ''), array(select jsonb_array_elements_text(to_jsonb(c) -> 'in_vain')), coalesce(to_jsonb(c) ->> 'database_id', ''),
        greatest(extract(epoch from now() - updated_at), 0)::float8,
-       case when (to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin then to_jsonb(c) ->> 'advanced' end
+       ` + advancedOf + `
   from walpost.checkpoint c where slot = $1`
 
 const loadOffsets = `

@@ -77,6 +77,50 @@ func TestI9SlotAdvancedAfterAKill(t *testing.T) {
 	})
 }
 
+// TestI9CleanupBeforeTheComparison: the relay after the kill is stopped before it has compared the table with Kafka. Its checkpoint has
+// passed the rows that the slot has skipped. Cleanup keeps them all the same.
+func TestI9CleanupBeforeTheComparison(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	o.insertOld("order", 1, 10, 3)
+	r := o.start("--poll-interval", "1s")
+	o.awaitDeletable(10)
+	o.awaitAhead()
+	r.kill()
+	o.insertOld("order", 11, 5, 3)
+	o.advance()
+	const lock = `(hashtextextended('walpost cleanup', 0))` // the comparison waits for it
+	o.exec(`select pg_advisory_lock` + lock)
+	r = o.start("--poll-interval", "1s")
+	n := 15
+	testkit.Await(t, "a checkpoint beyond the skipped rows", func() bool {
+		n++
+		o.insertMany("order", n, 1, 3)
+		return query[bool](o, `select coalesce(advanced is not null and age(published_before::xid) < (select age(xmin) from outbox_events where (payload ->> 'n')::int = 16), false) from walpost.checkpoint`)
+	})
+	r.stop()
+	o.exec(`select pg_advisory_unlock` + lock)
+	for range 2 { // the first one writes to the checkpoint
+		o.must("cleanup", "--retention-published", "24h")
+	}
+	if left := query[int](o, `select count(*) from outbox_events where (payload ->> 'n')::int between 11 and 15`); left != 5 {
+		t.Fatalf("cleanup has left %d of the 5 skipped rows", left)
+	}
+	r = o.start()
+	o.wantGap(r, "slot_moved")
+	o.must("recover", "--wait", "1m")
+	r.stop()
+	there := map[int]bool{}
+	for _, rec := range o.read("order") {
+		there[number(t, rec)] = true
+	}
+	if len(there) != n {
+		t.Errorf("Kafka has %d of %d events", len(there), n)
+	}
+}
+
 // TestSlotAdvancedPastDeletedRows: where the application deletes rows, the table cannot tell whether the slot was
 // advanced past their events. The relay does not claim that it was not.
 func TestSlotAdvancedPastDeletedRows(t *testing.T) {
