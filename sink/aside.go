@@ -428,6 +428,7 @@ func (k *Kafka) PartitionsBack(name string) bool {
 type doubtful struct {
 	from   int64              // the offset after which they are
 	open   map[content]uint64 // records that did not come back yet, with the groups of their keys
+	early  bool               // another partition of the topic has lost records, beyond doubt
 	read   bool
 	stored tally // what is there
 }
@@ -568,6 +569,7 @@ func (l *lane) resolve(c content) {
 // has stored: then nothing is known.
 func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 	p, d := Partition{l.topic.name, l.partition}, l.doubt
+	from, early := d.from, d.early
 	k.mu.Unlock()
 	tail := newTail(k, &Recovery{MaxIDs: maxIDs})
 	tail.unawaited = true
@@ -576,12 +578,22 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 		all, err = k.listOffsets(call, []Partition{p}, stored)
 		return err
 	})
+	if end := all[p]; early && end.err == nil && end.at < from {
+		from = 0 // else each partition of a topic that was made anew is doubted for some seconds, one after the other
+	}
 	if err == nil {
-		err = tail.read(ctx, map[Partition]int64{p: d.from})
+		err = tail.read(ctx, map[Partition]int64{p: from})
 	}
 	k.mu.Lock()
 	if err != nil {
 		return err
+	}
+	if _, lost := tail.lost[p]; lost {
+		for _, other := range l.topic.lanes {
+			if other.doubt != nil {
+				other.doubt.early = true
+			}
+		}
 	}
 	why := cmp.Or(tail.broken[p], all[p].err)
 	if why != nil && !errors.Is(why, errRemoved) && classify(why).class == Passing {

@@ -182,3 +182,27 @@ func TestTablesWithoutTopicIDs(t *testing.T) {
 	o.must("init")
 	o.exec(`select topic_id from walpost.checkpoint_offset`)
 }
+
+// TestTopicMadeAnewIsDoubtedOnce: events have waited for a topic that was deleted. The relay doubts for some seconds that the new one
+// ends so early. It does that for one partition, and not for each of twelve.
+func TestTopicMadeAnewIsDoubtedOnce(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("order")
+	o.createTopic("tick")
+	r := o.start("--quarantine-topic-missing-after", "1s")
+	o.insertMany("order", 1, 200, 200)
+	o.awaitCount("order", 200)
+	o.deleteTopic("order")
+	o.insertMany("order", 201, 200, 200)
+	testkit.Await(t, "the events in quarantine", func() bool {
+		o.insertMany("tick", 1, 1, 1)
+		return o.quarantined("topic") == 200
+	})
+	o.createTopic("order")
+	testkit.Await(t, "the release", func() bool { return o.quarantined("topic") == 0 })
+	if n := strings.Count(r.logText(), "partition ends before the checkpoint's offset"); n > 2 {
+		t.Errorf("%d partitions were doubted", n)
+	}
+	r.stop()
+}
