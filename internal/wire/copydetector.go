@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"crypto/rand"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -82,18 +83,27 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 // askElsewhere gives the server of a member that streams from another one than here, and still lives; empty: there is none.
 // With an error it is not known whether that member lives.
 func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
-	i := slices.IndexFunc(members, func(name string) bool { return isElsewhere(name, here, slot) })
-	if i < 0 {
+	name := firstElsewhere(members, nil, here, slot)
+	if name == "" {
 		return "", false, nil
 	}
 	serves, err := kafka.CallMembers(ctx, group, "_"+caller)
-	serving, lives := serves[members[i]]
-	if !lives && err == nil {
-		return "", false, nil
+	if err == nil { // that member may have been killed, and another one live
+		name = firstElsewhere(slices.Sorted(maps.Keys(serves)), serves, here, slot)
 	}
-	_, address, _ := strings.Cut(members[i], "_")
+	_, address, _ := strings.Cut(name, "_")
 	address, _, _ = strings.Cut(address, beforeSlot)
-	return strings.ReplaceAll(address, "_", ":"), serving && !here.InRecovery, err
+	return strings.ReplaceAll(address, "_", ":"), serves[name] && !here.InRecovery, err
+}
+
+// firstElsewhere gives a member that streams from another server; if there is one, one whose server answers. Empty: there is none.
+func firstElsewhere(members []string, serves map[string]bool, here *pg.Server, slot string) (found string) {
+	for _, name := range members {
+		if isElsewhere(name, here, slot) && (found == "" || serves[name] && !serves[found]) {
+			found = name
+		}
+	}
+	return found
 }
 
 // RefuseCopy is for a command that publishes without a relay. It is an error while a relay of this database streams from another

@@ -69,6 +69,26 @@ func TestCloneDoesNotStopProduction(t *testing.T) {
 	production.stop()
 }
 
+// TestCloneBehindKilledRelays: for ten seconds Kafka lists killed relays, which had other addresses of the server, beside the one that
+// lives. The relay of the copy finds that one among them.
+func TestCloneBehindKilledRelays(t *testing.T) {
+	t.Parallel()
+	o, server := privateOutbox(t, pgserver.Options{})
+	o.publishTen().stop()
+	clone := o.copied(server)
+	for range 5 { // Kafka lists them in any order
+		other, _ := o.viaProxy()
+		r := other.start()
+		r.awaitSaid("recovered")
+		r.kill()
+	}
+	production := o.start()
+	o.insertMany("order", 11, 10, 3)
+	production.awaitPublished(10)
+	clone.start().wantExit(4, "streams from 127.0.0.1", "walpost init --copy")
+	production.stop()
+}
+
 // TestCloneNeverTakesOver: the server of production is restarted, or its relay is, when the
 // copy's relay has seen it once. Its silence changes nothing.
 func TestCloneNeverTakesOver(t *testing.T) {
