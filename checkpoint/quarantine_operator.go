@@ -421,6 +421,7 @@ type Outcome struct {
 	Published, Waiting, Refused int
 	Untried                     int    // of the refused: they could not even be sent
 	Behind                      int    // of the refused: they are only held behind another event
+	Discarded                   int    // another operator has discarded them meanwhile
 	Detail                      string // of one that is refused still
 }
 
@@ -428,6 +429,7 @@ const outcomeSQL = `
 select count(*) filter (where ` + releasing + ` or retry_at <= now()), count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now())),
        count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now()) and strpos(detail, '` + notTried + `') > 0),
        count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now()) and detail = ''),
+       (select count(*) from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and state = 'discarded'),
        coalesce(min(detail) filter (where not ` + releasing + ` and strpos(detail, '` + notTried + `') > 0), min(detail) filter (where not ` + releasing + ` and detail <> ''), '')
   from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and ` + openStates
 
@@ -440,10 +442,10 @@ func OutcomeOf(ctx context.Context, db Executor, slot string, numbers []int64) (
 		return o, noStore(err)
 	}
 	left, err := pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[struct {
-		Waiting, Refused, Untried, Behind int
-		Detail                            string
+		Waiting, Refused, Untried, Behind, Discarded int
+		Detail                                       string
 	}])
-	return Outcome{len(numbers) - left.Waiting - left.Refused, left.Waiting, left.Refused, left.Untried, left.Behind, left.Detail}, noStore(err)
+	return Outcome{len(numbers) - left.Waiting - left.Refused - left.Discarded, left.Waiting, left.Refused, left.Untried, left.Behind, left.Discarded, left.Detail}, noStore(err)
 }
 
 // releasingSQL counts whole groups: those of which something is due, or the first event is held

@@ -161,7 +161,7 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	return &Error{
 		Kind: ErrTable, Text: fmt.Sprintf("column %s of %s lacks the numbers %s: rows were deleted before they were published, or an insert was rolled back, or the sequence has skipped them in a crash or a promotion",
 			n.column, def, strings.Join(list, ", ")),
-		HintText: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON"`,
+		HintText: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON". Cleanup leaves such holes, too, between rows that it keeps`,
 	}
 }
 

@@ -282,6 +282,12 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 		if err != nil {
 			return 0, err
 		}
+		if o.Waiting == 0 && o.Discarded > 0 {
+			return 0, &cli.Exit{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d were discarded by another command meanwhile", o.Published, o.Discarded),
+				HintText: `"walpost quarantine show ID" says by whom, and why; "walpost quarantine retry ID" takes that back`,
+			}
+		}
 		if o.Waiting == 0 && o.Untried > 0 {
 			why, hint, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
 			return 0, &cli.Exit{

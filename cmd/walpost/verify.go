@@ -357,7 +357,7 @@ func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	case verify.Late:
 		return "nothing: it was missing or wrong, and was published again later; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	case verify.Doubled:
-		return `nothing: consumers that remember ids pass over it; "walpost status" says which protection is off`
+		return `nothing: consumers that remember ids pass over it; "walpost status" says if a protection is off, and docs/guarantees.md when else an event comes twice`
 	case verify.UnknownReplay:
 		return "find out who writes to the topic; only if you ran this replay, as before a restore of the database: walpost verify --trust-replay " + shell.Quote(f.Run)
 	case verify.SharedID:

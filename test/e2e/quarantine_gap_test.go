@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
@@ -410,4 +411,22 @@ func TestReasonAfterARestart(t *testing.T) {
 		t.Errorf("an event had no reason:\n%s", r.logText())
 	}
 	o.inOrder("late", 20)
+}
+
+// TestRetryOverruled: another operator discards an event while retry waits for a relay. retry does not call it published.
+func TestRetryOverruled(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("doc")
+	r := o.start()
+	o.insertLarge("doc", "0", 1, 2_000_000)
+	o.awaitQuarantined("refused", 1)
+	r.stop()
+	var waits sync.WaitGroup
+	defer waits.Wait()
+	waits.Go(func() {
+		o.says(3, "0 events are published, 1 were discarded", "quarantine", "retry", "--all", "--wait", "3m")
+	})
+	testkit.Await(t, "the request", func() bool { return query[bool](o, `select retry_at <= now() from walpost.quarantine`) })
+	o.must("quarantine", "discard", "--in-topic", o.topic("doc"), "--reason", "not wanted")
 }
