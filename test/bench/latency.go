@@ -194,6 +194,7 @@ func (r *rig) readerCPU(ctx context.Context, rate int) (*float64, error) {
 // loaded tells how the load went, in milliseconds.
 type loaded struct {
 	inserts []float64
+	begun   []time.Time // of each insert
 	slip    float64
 }
 
@@ -243,12 +244,12 @@ func (r *rig) load(ctx context.Context, eventType string, duration time.Duration
 				if _, err := conn.Exec(ctx, insertSQL, i*rows, eventType, rows); err != nil {
 					return err
 				}
-				own.inserts = append(own.inserts, millis(time.Since(begun)))
+				own.inserts, own.begun = append(own.inserts, millis(time.Since(begun))), append(own.begun, begun)
 				own.slip = max(own.slip, millis(begun.Sub(due)))
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all.inserts = append(all.inserts, own.inserts...)
+			all.inserts, all.begun = append(all.inserts, own.inserts...), append(all.begun, own.begun...)
 			all.slip = max(all.slip, own.slip)
 			return nil
 		})

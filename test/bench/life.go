@@ -7,12 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -21,7 +28,8 @@ type Cleanup struct {
 	Rate    int     `json:"events_per_s"`
 	Without *Stat   `json:"insert_p99_ms_without"`
 	With    *Stat   `json:"insert_p99_ms_with"`
-	Ratio   *Stat   `json:"insert_p99_ratio"` // of neighbouring rounds
+	Ratio   *Stat   `json:"insert_p99_ratio"`              // within each round
+	Working *Stat   `json:"insert_p99_ratio_in_its_turns"` // the same, with the pauses left out of With
 	Deleted int     `json:"deleted_rows"`
 	FirstMB float64 `json:"table_mb_first_round"`
 	LastMB  float64 `json:"table_mb_last_round"`
@@ -38,14 +46,19 @@ type Verified struct {
 const (
 	cleanupRounds = 3 // at least
 	cleanupRate   = 5 * latencyRate
-	cleanupWarmUp = 2 * time.Second
-	cleanupTime   = 7 * time.Second
+	cleanupTurn   = 3 * time.Second
+	cleanupPause  = time.Second
+	cleanupTime   = 30 * time.Second // of a round
 )
 
-// product runs a command of the relay's binary to its end.
+// product runs a command of the relay's binary to its end, on one core. A process that moves between two cores takes more CPU.
 func (r *rig) product(ctx context.Context, name string, args ...string) (*ended, error) {
-	cmd := exec.CommandContext(ctx, r.walpost, append(args, "--dsn", r.pg.DSN(database), "--brokers", strings.Join(r.cluster.Addr(), ","),
-		"--slot", name, "--publication", publication, "--topic", name)...)
+	core, err := firstCore()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, "taskset", slices.Concat([]string{"-c", core, r.walpost}, args, []string{"--dsn", r.pg.DSN(database),
+		"--brokers", strings.Join(r.cluster.Addr(), ","), "--slot", name, "--publication", publication, "--topic", name})...)
 	cmd.Dir = r.dir.Path
 	var log strings.Builder
 	e := &ended{}
@@ -68,6 +81,19 @@ func (r *rig) product(ctx context.Context, name string, args ...string) (*ended,
 	return e, nil
 }
 
+// firstCore is the number of a core on which this process may run.
+func firstCore() (string, error) {
+	status, err := os.ReadFile("/proc/self/status")
+	if err != nil {
+		return "", err
+	}
+	found := regexp.MustCompile(`Cpus_allowed_list:\s*(\d+)`).FindSubmatch(status)
+	if found == nil {
+		return "", errors.New("/proc/self/status names no core")
+	}
+	return string(found[1]), nil
+}
+
 // ended is what a command has printed and taken.
 type ended struct {
 	out  bytes.Buffer
@@ -83,83 +109,115 @@ func (r *rig) begin(ctx context.Context, name string) error {
 		r.offsets.create(ctx, topic.Spec{Name: name, Partitions: partitions}))
 }
 
-// cleanup measures the application's inserts with and without it, in turns. The rows are two
-// hours old when they are written, so that they may go at once.
+// cleanup measures the application's inserts with and without it. The rows are two hours old when they are written, so that they may go at once.
+//
+// The speed of a disk and of a shared processor changes every few seconds, by more than cleanup costs. So one load goes on, and cleanup
+// runs and pauses in short turns. "With" are all inserts: cleanup deletes as many rows as are written meanwhile. "Without" are those of the
+// pauses, in which no vacuum runs either.
 func (r *rig) cleanup(ctx context.Context, rounds int) (*Cleanup, error) {
 	const name = "bench_cleanup"
 	// The relay has a role of its own, as in production. An administrator's role also checks the table's owners before each deletion.
 	if err := r.exec(ctx, append([]string{"create role " + name + " login replication", "grant select, delete on outbox_events to " + name}, checkpoint.Grants(name)...)...); err != nil {
 		return nil, err
 	}
-	// The table is small, so the default thresholds would start a vacuum and an analyze each second, also without cleanup.
-	if err := errors.Join(r.begin(ctx, name), r.exec(ctx,
-		"alter system set autovacuum = on", "alter system set autovacuum_naptime = '1s'", "select pg_reload_conf()",
-		"alter table outbox_events set (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, "+
-			"autovacuum_vacuum_insert_scale_factor = 0, autovacuum_vacuum_insert_threshold = 20000, autovacuum_analyze_threshold = 1000000)",
-		"alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
+	if err := errors.Join(r.begin(ctx, name), r.exec(ctx, "alter table outbox_events alter created_at set default now() - interval '2 hours'")); err != nil {
 		return nil, err
 	}
-	retention := []string{"--retention-published", "1h", "--retention-time-column", "created_at"}
+	w, err := r.startWalpostAt(ctx, r.pg.DSNAs(database, name, ""), r.cluster.Addr(), name, name,
+		"--retention-published", "1h", "--retention-time-column", "created_at", "--retention-interval", "1s")
+	if err != nil {
+		return nil, err
+	}
+	defer w.close()
 	result := &Cleanup{Rate: cleanupRate}
-	p99 := map[bool][]float64{}
-	written := 0
-	for turn := range 2 * rounds {
-		with := turn%4 == 0 || turn%4 == 3
-		var more []string
-		if with {
-			more = append(retention, "--retention-interval", "1s")
-		}
-		w, err := r.startWalpostAt(ctx, r.pg.DSNAs(database, name, ""), r.cluster.Addr(), name, name, more...)
+	var without, with, ratios, working []float64
+	for round := range rounds + 1 { // the first one warms the servers up
+		paused, running, err := r.loadInTurns(ctx)
 		if err != nil {
 			return nil, err
 		}
-		defer w.close()
-		warm, err := r.load(ctx, "WarmUp", cleanupWarmUp, cleanupRate)
-		if err != nil {
+		if err := r.sql.QueryRow(ctx, "select pg_table_size('outbox_events') / 1e6").Scan(&result.LastMB); err != nil {
 			return nil, err
 		}
-		load, err := r.load(ctx, "Measured", cleanupTime, cleanupRate)
-		if err != nil {
-			return nil, err
+		if round == 0 {
+			result.FirstMB = result.LastMB
+			continue
 		}
-		slices.Sort(load.inserts)
-		p99[with] = append(p99[with], percentile(load.inserts, 99))
-		written += (len(warm.inserts) + len(load.inserts)) * rowsOf(cleanupRate)
-		if _, err := r.offsets.await(ctx, name, int64(written), w.child, 10*time.Millisecond); err != nil {
-			return nil, err
-		}
-		if with {
-			text, err := w.get(ctx, "/metrics")
-			if err != nil {
-				return nil, err
-			}
-			deleted, err := parseMetric(string(text), "walpost_cleanup_deleted_rows_total")
-			if err != nil {
-				return nil, err
-			}
-			result.Deleted += int(deleted)
-			if err := r.sql.QueryRow(ctx, "select pg_table_size('outbox_events') / 1e6").Scan(&result.LastMB); err != nil {
-				return nil, err
-			}
-			if result.FirstMB == 0 {
-				result.FirstMB = result.LastMB
-			}
-		}
-		if err := w.stop(ctx); err != nil {
-			return nil, err
-		}
-		r.say("cleanup %t: insert p99 %.2f ms", with, percentile(load.inserts, 99))
-		// What is left is not the next round's.
-		if _, err := r.product(ctx, name, append([]string{"cleanup"}, retention...)...); err != nil {
-			return nil, err
-		}
+		off, all, on := p99Of(paused), p99Of(slices.Concat(paused, running)), p99Of(running)
+		without, with, ratios, working = append(without, off), append(with, all), append(ratios, all/off), append(working, on/off)
+		r.say("insert p99 %.2f ms without cleanup, %.2f with it, %.2f in its turns alone", off, all, on)
 	}
-	var ratios []float64
-	for i := range p99[true] {
-		ratios = append(ratios, p99[true][i]/p99[false][i])
+	text, err := w.get(ctx, "/metrics")
+	if err != nil {
+		return nil, err
 	}
-	result.Without, result.With, result.Ratio = stat(p99[false]), stat(p99[true]), stat(ratios)
+	deleted, err := parseMetric(string(text), "walpost_cleanup_deleted_rows_total")
+	if err != nil {
+		return nil, err
+	}
+	result.Deleted = int(deleted)
+	if written := (rounds + 1) * int(cleanupTime.Seconds()) * cleanupRate; result.Deleted < written*9/10 {
+		return nil, fmt.Errorf("cleanup has deleted only %d of %d rows", result.Deleted, written)
+	}
+	result.Without, result.With, result.Ratio, result.Working = stat(without), stat(with), stat(ratios), stat(working)
+	if err := w.stop(ctx); err != nil {
+		return nil, err
+	}
 	return result, r.dropSlots(ctx, name)
+}
+
+func p99Of(values []float64) float64 { return percentile(slices.Sorted(slices.Values(values)), 99) }
+
+// loadInTurns gives the times of the inserts that began while cleanup was paused, and those of all others.
+func (r *rig) loadInTurns(ctx context.Context) (paused, running []float64, err error) {
+	var load loaded
+	var pauses []pause
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() (err error) {
+		load, err = r.load(ctx, "Measured", cleanupTime, cleanupRate)
+		return err
+	})
+	group.Go(func() (err error) {
+		pauses, err = r.pauseInTurns(ctx)
+		return err
+	})
+	if err := group.Wait(); err != nil {
+		return nil, nil, err
+	}
+	for i, at := range load.begun {
+		if slices.ContainsFunc(pauses, func(p pause) bool { return at.After(p.from) && at.Before(p.to) }) {
+			paused = append(paused, load.inserts[i])
+		} else {
+			running = append(running, load.inserts[i])
+		}
+	}
+	return paused, running, nil
+}
+
+type pause struct{ from, to time.Time }
+
+// pauseInTurns pauses cleanup as "walpost verify" does. Before each pause it vacuums the table at the pace of autovacuum.
+func (r *rig) pauseInTurns(ctx context.Context) (pauses []pause, err error) {
+	conn, err := pgx.Connect(ctx, r.pg.DSN(database))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	run := func(sql string) error {
+		_, err := conn.Exec(ctx, sql)
+		return err
+	}
+	err = run("set vacuum_cost_delay = '2ms'")
+	for end := time.Now().Add(cleanupTime - cleanupTurn - cleanupPause); err == nil && time.Now().Before(end); {
+		if err := errors.Join(retry.Wait(ctx, cleanupTurn), run("vacuum outbox_events, walpost.cleaned, walpost.checkpoint"), retention.Pause(ctx, conn)); err != nil {
+			return nil, err
+		}
+		from := time.Now()
+		err = retry.Wait(ctx, cleanupPause)
+		pauses = append(pauses, pause{from, time.Now()})
+		err = errors.Join(err, run("select pg_advisory_unlock_all()"))
+	}
+	return pauses, err
 }
 
 // verify compares so many rows with their records, and gives the medians of the rounds.
@@ -205,8 +263,8 @@ func (c *Cleanup) print(w io.Writer) error {
 		return err
 	}
 	t := table{}
-	t.add("insert p99 ms without", "with", "ratio", "rows deleted", "table MB, first round", "last round")
-	t.add(number(c.Without.Median, 2), number(c.With.Median, 2), number(c.Ratio.Median, 2), number(float64(c.Deleted), 0), number(c.FirstMB, 0), number(c.LastMB, 0))
+	t.add("insert p99 ms without", "with", "ratio", "in its turns alone", "rows deleted", "table MB, first round", "last round")
+	t.add(number(c.Without.Median, 2), number(c.With.Median, 2), number(c.Ratio.Median, 2), number(c.Working.Median, 2), number(float64(c.Deleted), 0), number(c.FirstMB, 0), number(c.LastMB, 0))
 	return t.print(w)
 }
 

@@ -133,7 +133,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	})
 	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none")
 	flags.StringVar(&only, "only", "", "phases to run, separated by commas: "+strings.Join(phases, ", "))
-	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many pairs of rounds the phase cleanup has; minimum, median and maximum are printed")
+	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.StringVar(&opt.against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with a connector's configuration, with Avro and without")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
