@@ -434,7 +434,7 @@ select count(*) filter (where ` + releasing + ` or retry_at <= now()), count(*) 
   from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and ` + openStates
 
 // OutcomeOf says what has become of events since they were to be tried again. Those that
-// are not there any more, or not open, are published. The relay may give an event another ID
+// are neither open nor discarded are published. The relay may give an event another ID
 // meanwhile, so they are known by their numbers.
 func OutcomeOf(ctx context.Context, db Executor, slot string, numbers []int64) (o Outcome, err error) {
 	rows, err := db.Query(ctx, outcomeSQL, slot, numbers)
