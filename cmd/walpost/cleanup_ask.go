@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/retention"
@@ -17,11 +18,11 @@ import (
 )
 
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
-// Where no relay answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
+// Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
 func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
 	var ofKafka retention.Live
 	relay, at := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
-	if relay == nil {
+	if relay == nil || !hasSession(ctx, conn, relay) { // what another relay says can only keep more rows
 		var err error
 		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
 			ofKafka.Unknown = err.Error()
@@ -35,6 +36,13 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
 		return live
 	}
+}
+
+// hasSession says that a relay is connected to this database. The relay of another one, or of a copy, can have the same slot name and address.
+func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
+	// The server cuts a long name off. Without the instance it tells nothing.
+	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
+	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
 }
 
 // lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
 // insertOld is insertMany for rows that were written two days ago.
@@ -342,6 +343,17 @@ func TestI9CleanupWithoutARelay(t *testing.T) {
 	o.deleteTopic("order")
 	o.createTopic("order")
 	refuses("topic " + o.topic("order") + " lacks records that it had")
+
+	// The relay of another database has the same slot name, and knows nothing of these topics.
+	other, _ := privateOutbox(t, pgserver.Options{})
+	other.slot = o.slot
+	other.must("init")
+	r = other.publishTen()
+	r.awaitReady()
+	r.await("its look at Kafka", func(s admin.Status) bool { return s.CleanupWaits == nil })
+	cleanup = append(cleanup, "--admin-listen", r.Admin())
+	refuses("topic " + o.topic("order") + " lacks records that it had")
+	r.stop()
 
 	unasked := *o
 	unasked.brokers = []string{"127.0.0.1:1"}
