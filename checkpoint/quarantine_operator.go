@@ -433,6 +433,16 @@ select count(*) filter (where ` + releasing + ` or retry_at <= now()), count(*) 
        coalesce(min(detail) filter (where not ` + releasing + ` and strpos(detail, '` + notTried + `') > 0), min(detail) filter (where not ` + releasing + ` and detail <> ''), '')
   from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and ` + openStates
 
+// ReplacedAgain gives one of these events that was replaced with another reason since; zero: there is none.
+func ReplacedAgain(ctx context.Context, db Executor, slot string, numbers []int64, because string) (number int64, err error) {
+	rows, err := db.Query(ctx, `select coalesce(min(coalesce(number, id)), 0) from walpost.quarantine
+ where slot = $1 and coalesce(number, id) = any ($2) and state <> 'discarded' and resolved_because not in ($3, '`+foundInKafka+`')`, slot, numbers, because)
+	if err == nil {
+		number, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int64])
+	}
+	return number, noStore(err)
+}
+
 // OutcomeOf says what has become of events since they were to be tried again. Those that
 // are neither open nor discarded are published. The relay may give an event another ID
 // meanwhile, so they are known by their numbers.

@@ -550,7 +550,7 @@ func (s *Store) Published(ctx context.Context, ids []int64, because string) erro
 }
 
 const foundSQL = `
-update walpost.quarantine set state = 'published', retry_at = null, ` + withoutForm + `, resolved_at = now(), resolved_because = 'found in Kafka'
+update walpost.quarantine set state = 'published', retry_at = null, ` + withoutForm + `, resolved_at = now(), resolved_because = '` + foundInKafka + `'
  where slot = $1 and id = any ($2) and ` + openStates
 
 // Found notes that events are in Kafka although no release of them was noted.
@@ -599,3 +599,6 @@ func (s *Store) Forget(ctx context.Context) error {
 		return err
 	})
 }
+
+// foundInKafka takes the place of any other reason why an event has left the quarantine.
+const foundInKafka = "found in Kafka"

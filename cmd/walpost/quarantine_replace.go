@@ -75,6 +75,12 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 			return "", err
 		}
 		outcome, err := r.await(ctx, numbers)
+		if other, _ := checkpoint.ReplacedAgain(ctx, r.conn, r.slot, numbers, r.flags.reason); other > 0 { // where it cannot be read, the outcome stands
+			return "", &cli.Exit{
+				Code: cli.Findings, Err: fmt.Errorf("another command has replaced event %d again meanwhile: the later form counts", other),
+				HintText: fmt.Sprintf(`"walpost quarantine show %d" tells that form, and whether it is published`, other),
+			}
+		}
 		if e, unpublished := errors.AsType[*cli.Exit](err); unpublished && len(numbers) > 0 && e.HintText != "" {
 			e.HintText += `. The events keep their new form, and each later try publishes that; another "replace" changes it again`
 		}

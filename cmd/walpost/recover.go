@@ -57,7 +57,8 @@ The relay's role needs SELECT on the outbox tables for it. Rows that the applica
 has deleted cannot be published: where there may be such rows, the gap stays open until
 you give it up. What is published so comes after the events that
 the relay has streamed since the gap; to keep the order of each aggregate, run
-recover before the relay.
+recover before the relay. That does not help where Kafka has lost records: only a
+relay notes that gap, and it publishes newer events meanwhile.
 
 With --source message no table has the events. Then recover makes the slot anew, and the
 gap stays until you give it up.

@@ -430,3 +430,23 @@ func TestRetryOverruled(t *testing.T) {
 	testkit.Await(t, "the request", func() bool { return query[bool](o, `select retry_at <= now() from walpost.quarantine`) })
 	o.must("quarantine", "discard", "--in-topic", o.topic("doc"), "--reason", "not wanted")
 }
+
+// TestReplaceOverruled: another operator replaces an event again while the first replace waits for a relay.
+func TestReplaceOverruled(t *testing.T) {
+	t.Parallel()
+	o := newOutbox(t, 0)
+	o.createTopic("doc")
+	r := o.start()
+	o.insertLarge("doc", "0", 1, 2_000_000)
+	o.awaitQuarantined("refused", 1)
+	r.stop()
+	number, payload := query[string](o, `select id::text from walpost.quarantine`), filepath.Join(t.TempDir(), "payload")
+	must.OK(t, os.WriteFile(payload, []byte(`{"n": 1}`), 0o600))
+	var waits sync.WaitGroup
+	defer waits.Wait()
+	waits.Go(func() {
+		o.says(3, "again meanwhile", "quarantine", "replace", number, "--key", "other", "--reason", "first", "--wait", "3m")
+	})
+	testkit.Await(t, "the request", func() bool { return query[bool](o, `select resolved_by is not null from walpost.quarantine`) })
+	o.says(0, "1 events are published", "quarantine", "replace", number, "--payload", payload, "--reason", "second", "--offline")
+}
