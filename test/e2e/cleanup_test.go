@@ -340,8 +340,7 @@ func TestI9CleanupWithoutARelay(t *testing.T) {
 	o.deleteTopic("cart")
 	refuses("--forget-topic " + o.topic("cart"))
 	o.must("cleanup", "--forget-topic", o.topic("cart"), "--reason", "the service is gone")
-	o.deleteTopic("order")
-	o.createTopic("order")
+	o.makeAnew("order")
 	refuses("topic " + o.topic("order") + " lacks records that it had")
 
 	// The relay of another database has the same slot name, and knows nothing of these topics.
