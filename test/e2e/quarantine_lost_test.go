@@ -139,7 +139,7 @@ func TestRecoverIntoQuarantine(t *testing.T) {
 	r = o.start()
 	o.wantGap(r, "kafka_lost")
 	out, stderr, code := o.run("recover", "--wait", "1m")
-	if code != 3 || !strings.Contains(out, "1 event in quarantine") || strings.Contains(stderr, "waiting for a relay") {
+	if code != 3 || !strings.Contains(out, "the quarantine has 1 event") || strings.Contains(stderr, "waiting for a relay") {
 		t.Errorf("recover: exit %d\n%s%s", code, out, stderr)
 	}
 	r.stop()
