@@ -436,7 +436,7 @@ select count(*) filter (where ` + releasing + ` or retry_at <= now()), count(*) 
 // ReplacedAgain gives one of these events that was replaced with another reason since; zero: there is none.
 func ReplacedAgain(ctx context.Context, db Executor, slot string, numbers []int64, because string) (number int64, err error) {
 	rows, err := db.Query(ctx, `select coalesce(min(coalesce(number, id)), 0) from walpost.quarantine
- where slot = $1 and coalesce(number, id) = any ($2) and state <> 'discarded' and resolved_because not in ($3, '`+foundInKafka+`')`, slot, numbers, because)
+ where slot = $1 and coalesce(number, id) = any ($2) and state <> 'discarded' and resolved_because not in ($3, '`+FoundInKafka+`')`, slot, numbers, because)
 	if err == nil {
 		number, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int64])
 	}

@@ -550,7 +550,7 @@ func (s *Store) Published(ctx context.Context, ids []int64, because string) erro
 }
 
 const foundSQL = `
-update walpost.quarantine set state = 'published', retry_at = null, ` + withoutForm + `, resolved_at = now(), resolved_because = '` + foundInKafka + `'
+update walpost.quarantine set state = 'published', retry_at = null, ` + withoutForm + `, resolved_at = now(), resolved_because = '` + FoundInKafka + `'
  where slot = $1 and id = any ($2) and ` + openStates
 
 // Found notes that events are in Kafka although no release of them was noted.
@@ -600,5 +600,5 @@ func (s *Store) Forget(ctx context.Context) error {
 	})
 }
 
-// foundInKafka takes the place of any other reason why an event has left the quarantine.
-const foundInKafka = "found in Kafka"
+// FoundInKafka is why an event has left the quarantine that the relay did not have to send. With Found, it takes the place of an operator's reason.
+const FoundInKafka = "found in Kafka"

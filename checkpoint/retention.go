@@ -209,7 +209,7 @@ type Publisher struct {
 // another Kafka and an operator has not dropped the slot, which leaves no publication: its rows may have to come
 // from the table.
 //
-// While it is not known whether somebody has advanced the slot, only that counts which was published before: see addAdvanced.
+// Until a relay has found out whether an operator has advanced the slot, cleanup counts only what was published before: see addAdvanced.
 const publishers = `
 select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then known.before::text end, ''), c.publication,
        coalesce((select split_part(r, ' ', 1) from unnest(known.recent) r where substr(r, strpos(r, ' ') + 1) = $3 limit 1), ''),

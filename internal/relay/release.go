@@ -450,7 +450,7 @@ func (q *quarantine) send(ctx context.Context, groups []checkpoint.Group, list [
 	}
 	found, records := split(records, there)
 	if len(records) == 0 {
-		if err = q.published(ctx, list, ids, "found in Kafka"); err == nil {
+		if err = q.published(ctx, list, ids, checkpoint.FoundInKafka); err == nil {
 			q.sink.Resolved(found)
 		}
 		return true, err

@@ -375,7 +375,7 @@ func TestGapBeforeTheQuarantine(t *testing.T) {
 	o.insertMany("doc", 1, 5, 1)
 	o.insertLarge("doc", "0", 6, 2_000_000)
 	o.insertMany("doc", 7, 4, 1)
-	testkit.Await(t, "the events in quarantine", func() bool { return o.quarantined("behind") == 4 })
+	o.awaitQuarantined("behind", 4)
 	o.awaitConfirmed()
 	r.stop()
 	o.makeAnew("doc")
@@ -413,15 +413,22 @@ func TestReasonAfterARestart(t *testing.T) {
 	o.inOrder("late", 20)
 }
 
-// TestRetryOverruled: another operator discards an event while retry waits for a relay. retry does not call it published.
-func TestRetryOverruled(t *testing.T) {
-	t.Parallel()
+// outboxWithOneRefused has one event in quarantine that is too large, and no relay.
+func outboxWithOneRefused(t *testing.T) *outbox {
+	t.Helper()
 	o := newOutbox(t, 0)
 	o.createTopic("doc")
 	r := o.start()
 	o.insertLarge("doc", "0", 1, 2_000_000)
 	o.awaitQuarantined("refused", 1)
 	r.stop()
+	return o
+}
+
+// TestRetryOverruled: another operator discards an event while retry waits for a relay. retry does not call it published.
+func TestRetryOverruled(t *testing.T) {
+	t.Parallel()
+	o := outboxWithOneRefused(t)
 	var waits sync.WaitGroup
 	defer waits.Wait()
 	waits.Go(func() {
@@ -434,12 +441,7 @@ func TestRetryOverruled(t *testing.T) {
 // TestReplaceOverruled: another operator replaces an event again while the first replace waits for a relay.
 func TestReplaceOverruled(t *testing.T) {
 	t.Parallel()
-	o := newOutbox(t, 0)
-	o.createTopic("doc")
-	r := o.start()
-	o.insertLarge("doc", "0", 1, 2_000_000)
-	o.awaitQuarantined("refused", 1)
-	r.stop()
+	o := outboxWithOneRefused(t)
 	number, payload := query[string](o, `select id::text from walpost.quarantine`), filepath.Join(t.TempDir(), "payload")
 	must.OK(t, os.WriteFile(payload, []byte(`{"n": 1}`), 0o600))
 	var waits sync.WaitGroup
