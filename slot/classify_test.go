@@ -17,10 +17,7 @@ import (
 // understood whatever its lc_messages is.
 func TestAnotherLanguage(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs a server: run without -short")
-	}
-	srv := startServer(t, 15, map[string]string{"max_slot_wal_keep_size": "1MB"})
+	srv := startServer(t, 0, map[string]string{"max_slot_wal_keep_size": "1MB"})
 	conn := database(t, srv, "app")
 	exec(t, database(t, srv, "other"), "select pg_create_logical_replication_slot('elsewhere', 'pgoutput')")
 	exec(t, conn, "select pg_create_logical_replication_slot('gone', 'pgoutput')")

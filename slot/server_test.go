@@ -16,10 +16,7 @@ import (
 
 // onServers runs f against a fresh server of each version.
 func onServers(t *testing.T, settings map[string]string, f func(t *testing.T, srv *pgserver.Server)) {
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	for _, major := range []int{14, 15, 17, 18} {
+	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			t.Parallel()
 			f(t, startServer(t, major, settings))
@@ -29,14 +26,7 @@ func onServers(t *testing.T, settings map[string]string, f func(t *testing.T, sr
 
 func startServer(t *testing.T, major int, settings map[string]string) *pgserver.Server {
 	t.Helper()
-	srv, err := pgserver.Start(t.Context(), pgserver.Options{Major: major, FsyncOff: true, Settings: settings, Log: t.Logf})
-	must.OK(t, err)
-	t.Cleanup(func() {
-		if err := srv.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return srv
+	return testkit.PrivatePostgres(t, pgserver.Options{Major: major, FsyncOff: true, Settings: settings})
 }
 
 // database makes a database and gives a connection to it.

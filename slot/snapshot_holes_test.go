@@ -15,9 +15,6 @@ import (
 // TestI9Holes: the numbers of a sequence tell which rows are gone, also after the server has crashed.
 func TestI9Holes(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	tests := []struct {
@@ -88,10 +85,7 @@ func TestI9Holes(t *testing.T) {
 // standby either.
 func TestHolesOnAStandby(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 17, nil)
+	srv := startServer(t, 0, nil)
 	standby, err := srv.Standby(t.Context(), pgserver.StandbyOptions{})
 	must.OK(t, err)
 	t.Cleanup(func() {
@@ -140,9 +134,6 @@ func TestHolesOnAStandby(t *testing.T) {
 // too. Many more than usual are no such ones.
 func TestRollbacksAreUsual(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	for name, test := range map[string]struct {

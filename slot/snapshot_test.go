@@ -67,10 +67,7 @@ func value[T any](t *testing.T, conn *pgx.Conn, sql string) (v T) {
 // its long values, and those after it come.
 func TestRowsThatCannotBeRead(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 18, nil) // each look at the last row but one costs a gigabyte
+	srv := startServer(t, 0, nil) // each look at the last row but one costs a gigabyte
 	conn := connect(t, srv.DSN("postgres"))
 	exec(t, conn, "create table out (id text, v jsonb, seq bigint generated always as identity)",
 		"insert into out (id, v) select n::text, to_jsonb(n) from generate_series(1, 3) n",
@@ -158,10 +155,7 @@ func TestSnapshot(t *testing.T) {
 // also where the heap has them in another order.
 func TestSnapshotOrder(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 18, nil)
+	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	tests := []struct {
 		table, columns, by string
@@ -212,10 +206,7 @@ func TestSnapshotOrder(t *testing.T) {
 // the same.
 func TestOrderOfASequenceThatBeginsAgain(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 15, nil)
+	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	const restart = "alter table TABLE alter seq restart with "
 	for name, test := range map[string]struct {
@@ -283,10 +274,7 @@ func TestOrderOfASequenceThatBeginsAgain(t *testing.T) {
 // event can have the same one and say the same: it has another time.
 func TestCopiesOfRows(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 15, nil)
+	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	for kind, want := range map[string]string{"uuid": "changed new", "bigint": "changed new later"} {
 		id := "lpad(n::text, 32, '0')::uuid"
@@ -322,9 +310,6 @@ func TestCopiesOfRows(t *testing.T) {
 // the future, none comes with the new ones.
 func TestWraparound(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	exec(t, conn, "create table out (id text)", "insert into out values ('old')", "insert into out values ('older than the gap')")
@@ -377,10 +362,7 @@ func TestWraparound(t *testing.T) {
 // in the order of the old heap.
 func TestSnapshotOrderRestored(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 14, nil)
+	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	exec(t, conn, "create table out (n text, process_after timestamptz, created_at timestamptz default now(), version int)",
 		"insert into out select n, now() - n * interval '1 h', now() + n * interval '1 s', 10 - n from unnest(array[3, 1, 2, 5, 4]) n")
@@ -403,9 +385,6 @@ func TestSnapshotOrderRestored(t *testing.T) {
 // only transaction ids tell, that holds for writers that lock before they write.
 func TestSnapshotOrderOfWriters(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	const rowLock, advisoryLock = "select from aggregate where id = $1 for update", "select pg_advisory_xact_lock($1)"
 	for name, test := range map[string]struct {
 		column, tracked, lock string
@@ -418,7 +397,7 @@ func TestSnapshotOrderOfWriters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			srv := startServer(t, 15, map[string]string{"track_commit_timestamp": test.tracked})
+			srv := startServer(t, 0, map[string]string{"track_commit_timestamp": test.tracked})
 			conn := connect(t, srv.DSN("postgres"))
 			exec(t, conn, "create table aggregate (id int primary key, version int)", "insert into aggregate select n, 0 from generate_series(0, 4) n",
 				"create table out (label text, id uuid primary key default gen_random_uuid(), pad text"+test.column+")",
@@ -469,10 +448,7 @@ func TestSnapshotOrderOfWriters(t *testing.T) {
 // and named.
 func TestSnapshotRefused(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 18, map[string]string{"max_replication_slots": "2"})
+	srv := startServer(t, 0, map[string]string{"max_replication_slots": "2"})
 	dsn := srv.DSN("postgres")
 	conn := connect(t, dsn)
 	exec(t, conn, "create table out (id int)", "insert into out values (1)")
@@ -504,10 +480,7 @@ func TestSnapshotRefused(t *testing.T) {
 // snapshot. A session that wants to rewrite one waits until it is read.
 func TestSnapshotRewrite(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv := startServer(t, 18, nil)
+	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))
 	exec(t, conn, "create table first (id int)", "create table second (id int)", "insert into second select generate_series(1, 100)")
 	s, err := snapshotOf(t, srv.DSN("postgres"), nil, "first", "second")
@@ -527,7 +500,7 @@ func TestSnapshotRewrite(t *testing.T) {
 // TestWrittenWithoutAWait: a table that is not read may be large. The stream does not wait until all of it is looked at.
 func TestWrittenWithoutAWait(t *testing.T) {
 	t.Parallel()
-	dsn := startServer(t, 18, nil).DSN("postgres")
+	dsn := startServer(t, 0, nil).DSN("postgres")
 	conn := connect(t, dsn)
 	exec(t, conn, "create table out (n int); create table retired (n int)",
 		"create view limited as select where current_setting('statement_timeout') in ('5s', '5min')")

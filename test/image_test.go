@@ -12,15 +12,14 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestImageContext: what .dockerignore lets through is enough for the Dockerfile. It needs
 // no engine: the same files are built in a folder of their own.
 func TestImageContext(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("builds the program anew: run without -short")
-	}
 	context := dockerContext(t)
 	dockerfile, err := os.ReadFile("../Dockerfile")
 	must.OK(t, err)

@@ -11,15 +11,14 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPollMutants: the tests of O4, O5 and O9 fail when the code breaks their rule. The compiler gets the
 // broken file as an overlay, so the product needs no switch for this.
 func TestPollMutants(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
 	testkit.DependOn(t, "..")
 	for _, m := range []struct{ name, file, right, wrong, test, says string }{
 		{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // service is one that writes and consumes, in an empty module.
@@ -90,10 +91,8 @@ func checkDownloads(t *testing.T, repo, version string) {
 // TestReleaseInstalls: what .ci/release tags can be had with "go get" and "go install", and a
 // service gets no more with it than it links.
 func TestReleaseInstalls(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes a while: run without -short")
-	}
 	if runtime.GOOS != "linux" {
 		t.Skip("a release is made on Linux")
 	}

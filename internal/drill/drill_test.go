@@ -8,12 +8,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 )
 
 // TestVersionsOutOfOrder also runs it with a consumer that does not look at
 // versions, which the drill has to notice.
 func TestVersionsOutOfOrder(t *testing.T) {
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})

@@ -24,6 +24,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -109,6 +110,7 @@ func forgetHeld(ctx context.Context, a *arena) error {
 
 // TestBrokenProductIsNoticed breaks what each drill guards.
 func TestBrokenProductIsNoticed(t *testing.T) {
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // build builds the program and returns its bytes and its symbols.
@@ -28,10 +29,8 @@ func build(t *testing.T, flags ...string) (program []byte, symbols string) {
 // as code nor as text. With the tag it holds all of it, which shows that the
 // test looks for the right things.
 func TestRelease(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("builds the program twice: run without -short")
-	}
 	texts := []string{Env, "internal/failpoint."}
 	for _, p := range Points() {
 		texts = append(texts, p.Name)

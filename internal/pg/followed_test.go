@@ -15,9 +15,6 @@ import (
 // session says so. What only a primary can do does not wait for a host that says nothing.
 func TestPrimariesOfAStandby(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	c := &cluster{t: t}
 	c.old = c.start(pgserver.Options{Major: 18})
 	c.stop(c.old)

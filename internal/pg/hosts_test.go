@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
@@ -37,15 +38,8 @@ func newCluster(t *testing.T, major int) *cluster {
 
 func (c *cluster) start(opt pgserver.Options) *pgserver.Server {
 	c.t.Helper()
-	opt.FsyncOff, opt.Log = true, c.t.Logf
-	s, err := pgserver.Start(c.t.Context(), opt)
-	must.OK(c.t, err)
-	c.t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			c.t.Error(err)
-		}
-	})
-	return s
+	opt.FsyncOff = true
+	return testkit.PrivatePostgres(c.t, opt)
 }
 
 func (c *cluster) stop(s *pgserver.Server) {
@@ -80,10 +74,7 @@ func port(t *testing.T, conn *pgx.Conn) (port int) {
 
 func TestHosts(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	for _, major := range []int{14, 15, 18} {
+	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, major)

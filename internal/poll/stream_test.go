@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -174,7 +175,12 @@ func change(ctx context.Context, conn *pgx.Conn, aggregate int) error {
 // aggregate. A query for the rows after the last one, which is what people write, loses events here.
 func TestO4(t *testing.T) {
 	for _, major := range append([]int{13}, testkit.Majors(t)...) {
-		t.Run(fmt.Sprint(major), func(t *testing.T) { o4(t, major) })
+		t.Run(fmt.Sprint(major), func(t *testing.T) {
+			if major == 13 {
+				tier.Long(t, tier.Sources)
+			}
+			o4(t, major)
+		})
 	}
 }
 

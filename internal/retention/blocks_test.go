@@ -9,10 +9,12 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestBlocks13: PostgreSQL 13 finds all rows of some blocks, and does not read the whole table for that.
 func TestBlocks13(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	p := &place{t: t, conn: testkit.Connect(t, testkit.Postgres(t, 13).NewDB(t))}
 	p.exec("create table heap as select n from generate_series(1, 100000) n")

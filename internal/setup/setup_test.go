@@ -26,16 +26,10 @@ type setup struct {
 }
 
 func onServers(t *testing.T, settings map[string]string, f func(t *testing.T, s setup)) {
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	for _, major := range []int{14, 15, 17, 18} {
+	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
 			t.Parallel()
-			srv, err := pgserver.Start(t.Context(), pgserver.Options{Major: major, FsyncOff: true, Settings: settings, Log: t.Logf})
-			must.OK(t, err)
-			t.Cleanup(func() { _ = srv.Close() })
-			f(t, setup{srv})
+			f(t, setup{testkit.PrivatePostgres(t, pgserver.Options{Major: major, FsyncOff: true, Settings: settings})})
 		})
 	}
 }

@@ -30,7 +30,7 @@ func TestWithDatabase(t *testing.T) {
 func TestParseMajors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]int{
-		"":       {14, 15, 18},
+		"":       {18},
 		"all":    {14, 15, 16, 17, 18},
 		"16, 18": {16, 18},
 		"13":     nil,

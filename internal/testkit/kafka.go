@@ -22,8 +22,7 @@ const kafkaEnv = "WALPOST_TEST_KAFKA"
 // Kafka returns the shared cluster of one broker. Tests must not stop it.
 func Kafka(t testing.TB) *kafkaserver.Cluster {
 	t.Helper()
-	needServers(t)
-	needMain(t)
+	NeedServers(t)
 	cluster, err := suite.kafka.get(func() (*kafkaserver.Cluster, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
@@ -43,7 +42,11 @@ func startSharedKafka(ctx context.Context) (*kafkaserver.Cluster, error) {
 	if text := os.Getenv("WALPOST_TEST_BROKERS"); text != "" {
 		return kafkaserver.External(strings.Split(text, ","), "Kafka from WALPOST_TEST_BROKERS"), nil
 	}
-	cluster, err := kafkaserver.Start(ctx, kafkaserver.Options{Release: os.Getenv(kafkaEnv), Log: say})
+	cluster, err := kafkaserver.Start(ctx, kafkaserver.Options{
+		Release: os.Getenv(kafkaEnv), Log: say,
+		// This broker is never killed, so a long session delays nothing, and it survives a busy machine.
+		Settings: map[string]string{"broker.session.timeout.ms": "60000"},
+	})
 	if err == nil {
 		suite.onClose(cluster.Close)
 		return cluster, nil
@@ -65,7 +68,7 @@ func startSharedKafka(ctx context.Context) (*kafkaserver.Cluster, error) {
 // wants.
 func PrivateKafka(t testing.TB, opts kafkaserver.Options) *kafkaserver.Cluster {
 	t.Helper()
-	needServers(t)
+	NeedBrokers(t)
 	if opts.Log == nil {
 		opts.Log = t.Logf
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 	"syscall"
@@ -55,24 +54,15 @@ func (s *shared[T]) get(start func() (T, error)) (T, error) {
 //
 //	func TestMain(m *testing.M) { testkit.Main(m) }
 func Main(m *testing.M, leaks ...goleak.Option) {
-	os.Exit(run(m, atOnceWaiting, leaks))
+	os.Exit(run(m, leaks))
 }
 
-// MainBusy is Main for a package whose tests start many processes, and keep the processors busy.
-func MainBusy(m *testing.M) {
-	os.Exit(run(m, min(4*runtime.GOMAXPROCS(0), atOnceWaiting), nil))
-}
-
-// atOnceWaiting is how many tests of a package run at the same time. Tests with servers wait far more than they compute.
-// So many busy tests are too many for two slow cores: a new broker then misses its own heartbeats.
-const atOnceWaiting = 14
-
-func run(m *testing.M, atOnce int, leaks []goleak.Option) int {
+func run(m *testing.M, leaks []goleak.Option) int {
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		_ = flag.Set("test.parallel", strconv.Itoa(atOnce))
+		_ = flag.Set("test.parallel", strconv.Itoa(unlimited))
 	}
 	suite.mu.Lock()
 	suite.main = true
@@ -154,14 +144,6 @@ func (s *servers) report(w io.Writer) {
 	binary := filepath.Base(os.Args[0])
 	for _, name := range s.used {
 		fmt.Fprintf(w, "testkit: %s used %s\n", binary, name)
-	}
-}
-
-// needServers is the first line of everything that hands out a server.
-func needServers(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
 	}
 }
 

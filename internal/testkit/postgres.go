@@ -30,8 +30,8 @@ type PG struct {
 	major  int
 }
 
-// Majors returns the major versions that a matrix test runs on: the oldest
-// supported, 15 and the newest, or what WALPOST_TEST_PG says.
+// Majors returns the major versions that a matrix test runs on: the newest,
+// or what WALPOST_TEST_PG says.
 func Majors(t testing.TB) []int {
 	t.Helper()
 	majors, err := parseMajors(os.Getenv("WALPOST_TEST_PG"))
@@ -39,11 +39,20 @@ func Majors(t testing.TB) []int {
 	return majors
 }
 
+// orDefault replaces 0 with the highest of Majors, so that no result depends on what is installed.
+func orDefault(t testing.TB, major int) int {
+	t.Helper()
+	if major != 0 {
+		return major
+	}
+	return slices.Max(Majors(t))
+}
+
 func parseMajors(text string) ([]int, error) {
 	all := pgserver.Majors()
 	switch text {
 	case "":
-		return []int{all[0], 15, all[len(all)-1]}, nil
+		return []int{pgserver.Newest}, nil
 	case "all":
 		return all, nil
 	}
@@ -58,7 +67,7 @@ func parseMajors(text string) ([]int, error) {
 	return majors, nil
 }
 
-// Postgres returns a server of a major version, 0 for any. The test and its subtests have it for
+// Postgres returns a server of a major version, 0 for the default. The test and its subtests have it for
 // themselves, and get the same one at each call. A later test uses it again, so tests must neither
 // stop it nor change its settings.
 //
@@ -66,8 +75,10 @@ func parseMajors(text string) ([]int, error) {
 // databases, and each walsender reads the WAL of all of them.
 func Postgres(t testing.TB, major int) *PG {
 	t.Helper()
-	needServers(t)
-	needMain(t)
+	NeedServers(t)
+	if os.Getenv("WALPOST_TEST_DSN") == "" {
+		major = orDefault(t, major)
+	}
 	pg, err := suite.takePostgres(t, major).get(func() (*PG, error) {
 		// Not the test's context: the server outlives this test.
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
@@ -281,10 +292,11 @@ func (p *PG) exec(ctx context.Context, sql string) error {
 // it wants.
 func PrivatePostgres(t testing.TB, opts pgserver.Options) *pgserver.Server {
 	t.Helper()
-	needServers(t)
+	NeedServers(t)
 	if opts.Log == nil {
 		opts.Log = t.Logf
 	}
+	opts.Major = orDefault(t, opts.Major)
 	server, err := pgserver.Start(t.Context(), opts)
 	if err != nil {
 		fatal(t, err)

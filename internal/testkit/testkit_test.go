@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -60,6 +61,7 @@ func TestPostgresIsNotUsedByTwoTests(t *testing.T) {
 }
 
 func TestKafkaWriteAndReadBack(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	cluster := testkit.Kafka(t)
 	name := testkit.Unique("topic")
@@ -83,6 +85,7 @@ func TestKafkaWriteAndReadBack(t *testing.T) {
 }
 
 func TestProxiedBrokersAdvertiseTheProxy(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{Proxied: true})
 	name := testkit.Unique("topic")

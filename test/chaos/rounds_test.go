@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // quick are the faults that are over soon, with one of each dear kind.
@@ -28,9 +29,7 @@ var quickPoll = []string{
 // TestRounds is the bench itself: twenty rounds for each source, with real servers and the real
 // binary. More, and those that take long, are run by hand.
 func TestRounds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs PostgreSQL, Kafka and more than a minute")
-	}
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	testkit.DependOn(t, "../..")
 	for source, faults := range map[string][]string{sourceSlot: quick, sourcePoll: quickPoll} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -19,10 +20,8 @@ var update = flag.Bool("update", false, "write the committed corpora anew, witho
 
 // TestCorpora runs every committed corpus through the product, on real servers.
 func TestCorpora(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
 	testkit.DependOn(t, "../..")
 	all, err := loadAll("testdata", nil)
 	must.OK(t, err)
@@ -50,10 +49,8 @@ func TestCorpora(t *testing.T) {
 // TestRandomConfigurations runs a few of a fixed seed through Debezium and walpost,
 // live.
 func TestRandomConfigurations(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
 	ctx, dir := testkit.Context(t), t.TempDir()
 	o := options{seed: 1, configs: 3, rows: 60, log: t.Logf}
 	var err error

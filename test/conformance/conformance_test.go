@@ -16,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -41,10 +42,8 @@ var wrongs = []struct {
 // TestConformance runs the kit against walpost, which passes, and against relays
 // that must not: a scenario that cannot fail says nothing.
 func TestConformance(t *testing.T) {
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
 	testkit.DependOn(t, "../..")
 	ctx, dir := testkit.Context(t), t.TempDir()
 	wrong, err := testkit.BuildIn(ctx, dir, "test/conformance/wrong")

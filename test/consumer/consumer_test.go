@@ -26,6 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/outboxkafka"
 )
@@ -110,6 +111,7 @@ func (r *rig) effects(want string) func(string) bool {
 // TestSecurity: TLS and SASL of the dialer are those of every connection, and a
 // refused password ends Run instead of being tried for ever.
 func TestSecurity(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{SASL: true, TLS: true})
 	r := setup(t, cluster.Addr())

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func named(t *testing.T, name string) example {
@@ -23,6 +24,7 @@ func named(t *testing.T, name string) example {
 
 // TestExamplesWriteMessages: the events of a writer without a table are those that it has committed, in their order.
 func TestExamplesWriteMessages(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	for _, name := range []string{"Java JDBC", "Python psycopg", "Node.js"} {
 		t.Run(name, func(t *testing.T) {
@@ -51,6 +53,7 @@ func TestExamplesWriteMessages(t *testing.T) {
 // TestLoadedAggregate: an aggregate that is in the session already is read again when it is
 // locked. Else two events have the same version.
 func TestLoadedAggregate(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	here, err := filepath.Abs("testdata")
 	must.OK(t, err)
@@ -88,6 +91,7 @@ func TestLoadedAggregate(t *testing.T) {
 // TestErrorEndsAConsumer: in Java an Error is no exception, such as that of a class that is not
 // there. It ends the consumer, whose record comes again.
 func TestErrorEndsAConsumer(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	e := named(t, "Java JDBC")
 	a := newArena(t, e.prepare(t))
@@ -115,6 +119,7 @@ func TestErrorEndsAConsumer(t *testing.T) {
 
 // TestBadEventIsParked: a payload that is JSON in a string stops its own aggregate, and not its partition.
 func TestBadEventIsParked(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	for _, name := range []string{"Python psycopg", "Python SQLAlchemy"} {
 		t.Run(name, func(t *testing.T) { badEventIsParked(t, name) })

@@ -3,11 +3,14 @@ package contract
 import (
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // The oracle can fail: it notices each of these mistakes, at the place where it
 // shows first.
 func TestOracleNoticesMistakes(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	for _, c := range []struct{ mistake, want string }{
 		{"outside-transaction", "rolled-back transactions have left events"},

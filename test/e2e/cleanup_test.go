@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // insertOld is insertMany for rows that were written two days ago.
@@ -122,6 +123,7 @@ func TestCleanup(t *testing.T) {
 // TestI9CleanupOfADeletedTopic: the table has the last copy of the events of a topic that was deleted. Their rows stay from when the relay
 // finds the topic missing until they are in the new one. An invented topic keeps no row.
 func TestI9CleanupOfADeletedTopic(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -180,6 +182,7 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 
 // TestI9CleanupOfATopicWithoutEvents: no event waits for the deleted topic. The rows stay, until an operator says that it was deleted on purpose.
 func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -225,6 +228,7 @@ func TestI9CleanupOfATopicWithoutEvents(t *testing.T) {
 
 // TestI9QuietTopicDeleted: two topics are deleted, and get no event. status names them, also where it cannot ask the relay. Each way of its hint ends the finding.
 func TestI9QuietTopicDeleted(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	for _, name := range []string{"order", "cart"} {
@@ -256,6 +260,7 @@ func TestI9QuietTopicDeleted(t *testing.T) {
 // TestI9TopicDeletedWithItsRights: Kafka does not tell a principal without rights whether a topic exists. So the rows
 // stay, until the rights are back or an operator gives the topic up.
 func TestI9TopicDeletedWithItsRights(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -294,6 +299,7 @@ func TestI9TopicDeletedWithItsRights(t *testing.T) {
 // TestI9CleanupWhileTheRelayRecovers: a topic is made again while no relay runs. From the start of the next one until it has noted
 // the gap, neither its own cleanup nor the command deletes a row.
 func TestI9CleanupWhileTheRelayRecovers(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -395,6 +401,7 @@ func (o *outbox) replayWhatIsLeft(rows int) {
 // TestCleanupThatFails: a relay that cannot delete published rows publishes, and says so after a
 // while.
 func TestCleanupThatFails(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -409,6 +416,7 @@ func TestCleanupThatFails(t *testing.T) {
 // TestI9CleanupBesideAnotherRelay: two relays publish one table. What is deleted while the slot of the
 // second one is gone, that one has never published: its gap stays open.
 func TestI9CleanupBesideAnotherRelay(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	second := *o
@@ -447,6 +455,7 @@ func TestI9CleanupBesideAnotherRelay(t *testing.T) {
 // TestPartitionsAhead: the application cannot write where a partition is missing. So the relay makes them also
 // while no row can be deleted, and while there is little room for WAL.
 func TestPartitionsAhead(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o, r := partitioned(t, 0)
 	r.stop()

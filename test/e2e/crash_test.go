@@ -12,12 +12,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestKill9InATransaction: what is delivered of a large transaction is not sent
 // again, although nothing of it can be confirmed.
 func TestKill9InATransaction(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	const rows = 60_000
 	o := newOutbox(t, kafkaMajor)
@@ -46,6 +48,7 @@ func TestZombie(t *testing.T) {
 // TestZombieForgotten: the partitions are quiet for so long that the broker has forgotten
 // who wrote there. It would take what the first instance sends.
 func TestZombieForgotten(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Settings: map[string]string{
 		"producer.id.expiration.ms": "4000", "producer.id.expiration.check.interval.ms": "500",

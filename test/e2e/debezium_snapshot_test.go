@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // unfinishedSnapshot is what a Debezium leaves that was killed while it published
@@ -34,6 +35,7 @@ const asked = "whether Debezium has published the rows that were in the table be
 // decision. The snapshot that was chosen goes on after a kill, whatever command
 // comes next, and sends only what Kafka lacks.
 func TestTakeoverOfAnUnfinishedSnapshot(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const rows, published = 30_000, 7_000
 	o, connector, worker := unfinishedSnapshot(t, rows, published)
@@ -67,6 +69,7 @@ func TestTakeoverOfAnUnfinishedSnapshot(t *testing.T) {
 // TestSnapshotAfterTakeover: the rows were taken to be published, and are not.
 // With a checkpoint that a takeover left, --snapshot initial does its work.
 func TestSnapshotAfterTakeover(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const rows, published = 10_000, 3_000
 	o, connector, worker := unfinishedSnapshot(t, rows, published)
@@ -116,6 +119,7 @@ func (o *outbox) wantOlderLater(count, first, last int) {
 // TestSnapshotBesideASlot: init made the slot, and the relay has used it. The rows
 // from before it come when they are asked for.
 func TestSnapshotBesideASlot(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := beforeSlot(t, testkit.Postgres(t, kafkaMajor).NewDB(t), 1000)
 	o.must("init")
@@ -133,6 +137,7 @@ func TestSnapshotBesideASlot(t *testing.T) {
 // TestTakeoverOfARealSnapshot: a real Debezium is killed while it publishes the
 // rows that are there.
 func TestTakeoverOfARealSnapshot(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	const rows = 100_000
 	o := connectorOutbox(t, rows)

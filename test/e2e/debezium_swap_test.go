@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // startRealDebezium starts Debezium with the connector's file; the test is skipped
@@ -49,6 +50,7 @@ func (o *outbox) load(n0 int) (stop func() (last int)) {
 // TestSwapWithDebezium: under load, a real Debezium is killed, walpost takes its
 // slot over and is killed itself, and hands the slot back.
 func TestSwapWithDebezium(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("order")

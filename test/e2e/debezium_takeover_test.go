@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // connectorFiles writes the connector's and the worker's file for a Debezium
@@ -161,6 +162,7 @@ func (o *outbox) publishAs(aggregateType string, first, last int) {
 // of it comes twice, also when walpost is killed in the middle and begins again;
 // without the checkpoint tables it is said that this cannot be promised.
 func TestDebeziumTakeover(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for name, protected := range map[string]bool{"protected": true, "unprotected": false} {
 		t.Run(name, func(t *testing.T) {
@@ -203,6 +205,7 @@ func TestDebeziumTakeover(t *testing.T) {
 // TestDebeziumTakeoverTerminates: a session that has the slot is ended, and the exit code
 // of a slot that is missing is that of a decision.
 func TestDebeziumTakeoverTerminates(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("order")
@@ -259,6 +262,7 @@ func TestDebeziumTakeoverAgain(t *testing.T) {
 // TestRowAgainAfterDebezium: the application writes a row again that Debezium has published and
 // confirmed. It says the same as the record that is there, and is published all the same.
 func TestRowAgainAfterDebezium(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("order")
@@ -282,6 +286,7 @@ func TestRowAgainAfterDebezium(t *testing.T) {
 // TestTakeoverOfAnotherPlugin: Debezium read its slot with a plugin that walpost does not
 // read. The plan's own statements lead to a slot that goes on without a gap.
 func TestTakeoverOfAnotherPlugin(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.dropSlot()

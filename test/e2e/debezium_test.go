@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // emptyConnectorOutbox has a Debezium table with a topic, and neither publication
@@ -39,6 +40,7 @@ func with(more ...string) map[string]string {
 // Probes answer meanwhile; then publication and slot are made, and rows flow. The
 // same file serves init, status and config print. No output has the password.
 func TestDebeziumStart(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const password = "s3cr3t-of-the-connector"
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true, Password: password})
@@ -94,6 +96,7 @@ func TestDebeziumStart(t *testing.T) {
 // TestDebeziumPrecedence: a flag wins over the connector's file, and a converted
 // file does the same as the connector's.
 func TestDebeziumPrecedence(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	connector, worker := o.connectorFiles(with("database.hostname", "nowhere.invalid", "slot.name", "of_the_file"))
@@ -174,6 +177,7 @@ func TestDebeziumRecords(t *testing.T) {
 // partition that are made while the relay runs, and a table that is dropped before its rows are read; and nothing of
 // that is a gap for the next one.
 func TestDebeziumNewTables(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for name, publication := range map[string]string{"all tables": "all tables", "a partitioned table": "table out, root"} {
 		t.Run(name, func(t *testing.T) {
@@ -228,6 +232,7 @@ func TestDebeziumNewTables(t *testing.T) {
 // TestDebeziumManualFlush: with lsn.flush.mode=manual the slot stays where it is,
 // and a restart repeats nothing all the same.
 func TestDebeziumManualFlush(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	connector, worker := o.connectorFiles(with("lsn.flush.mode", "manual"))
@@ -250,6 +255,7 @@ func TestDebeziumManualFlush(t *testing.T) {
 // where it is, and the publication is not made, also when the connection breaks
 // and the stream begins again after what was printed.
 func TestStdoutMovesNothing(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	connector, worker := o.connectorFiles(with("lsn.flush.mode", "connector"))

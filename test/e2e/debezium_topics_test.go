@@ -6,11 +6,13 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestDebeziumMissingTopic: a broker that makes topics which are asked for does
 // so for a connector's configuration, as for Debezium. walpost's own does not ask.
 func TestDebeziumMissingTopic(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{AutoCreateTopics: true})
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // deleting is an outbox whose rows are deleted at once. Its relay has published event 1, and is stopped.
@@ -48,6 +49,7 @@ func (o *outbox) wantNumbers(r *relay, want ...int) {
 // TestI9DeletedByAnIdleSession: a session deletes a row of the gap right after it has connected, and is idle from then on.
 // PostgreSQL 14 does not count that row. The gap stays open all the same.
 func TestI9DeletedByAnIdleSession(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := deleting(t, major)
@@ -69,6 +71,7 @@ func TestI9DeletedByAnIdleSession(t *testing.T) {
 // TestDeletedRowsBehindARepair: only the WAL has the events from after the repair of the publication. The relay passes over
 // none of them, and publishes none twice whose row is still there.
 func TestDeletedRowsBehindARepair(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for name, f := range map[string]struct{ fault, mend string }{
@@ -98,6 +101,7 @@ func TestDeletedRowsBehindARepair(t *testing.T) {
 
 // TestDeletedRowsWhileTheRelayHolds: the same, where the relay notices the repair long after it.
 func TestDeletedRowsWhileTheRelayHolds(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := deleting(t, kafkaMajor)
 	r := o.start("--poll-interval", "1s")
@@ -116,6 +120,7 @@ func TestDeletedRowsWhileTheRelayHolds(t *testing.T) {
 // TestLeaveGapOfDeletedRows: one row was written while a column had another name. An operator who follows the hint
 // learns what is lost for good, and loses that one event.
 func TestLeaveGapOfDeletedRows(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := deleting(t, kafkaMajor)
 	o.statements(`alter table outbox_events rename aggregate_id to agg; ` +

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestDrain: walpost drain ends when Kafka has everything, whether a relay runs or not.
@@ -48,6 +49,7 @@ func TestDrain(t *testing.T) {
 // TestDrainBeforeUpgrade: pg_upgrade refuses a slot after which a transaction of its
 // database was committed, and drain leaves none: not its own, and not the relay's.
 func TestDrainBeforeUpgrade(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	for _, major := range []int{17, 18} {
 		o, server := privateOutbox(t, pgserver.Options{Major: major, Settings: map[string]string{"autovacuum": "off"}})
@@ -71,6 +73,7 @@ func TestDrainBeforeUpgrade(t *testing.T) {
 // TestDrainBeforeMigration: transactions are read-only by default, as before a planned move.
 // What drain publishes is noted all the same, and the next relay shows no gap.
 func TestDrainBeforeMigration(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.insertMany("order", 11, 10, 3)
@@ -86,6 +89,7 @@ func TestDrainBeforeMigration(t *testing.T) {
 
 // TestDrainNamesTopic: the last event waits for a topic that is missing, and nothing follows it.
 func TestDrainNamesTopic(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // stallAt is the environment of a relay that reads no further than its nth event. So a kill in a transaction is never too late.
@@ -132,6 +133,7 @@ func (r *relay) works() {
 // there too, some hits later if it comes that far, and the one after that
 // delivers what is left: nothing is lost, doubled or out of order.
 func TestFailpointCrash(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	const later = 4
 	for _, p := range failpoint.Points() {
@@ -168,6 +170,7 @@ func TestFailpointCrash(t *testing.T) {
 // the same process goes on. Then it is killed: it must not have kept something
 // for itself that its successor needs.
 func TestFailpointFail(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	for _, reach := range []failpoint.Reach{failpoint.Running, failpoint.Recovering, failpoint.Stopping} {
 		for _, hit := range []int{1, 4} {
@@ -214,6 +217,7 @@ var repeated = []string{
 // TestFailpointStall: the process hangs at a point, and is killed there, or goes
 // on as if nothing had been.
 func TestFailpointStall(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	for _, test := range []struct {
 		point  string
@@ -258,6 +262,7 @@ func TestFailpointStall(t *testing.T) {
 // there, the first wakes up. What it was about to write must be refused, also
 // where its successor has not written yet; it ends, or stands back.
 func TestFailpointZombie(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	for _, test := range []struct {
 		point string
@@ -315,10 +320,8 @@ func newFile(t *testing.T) string {
 
 // TestFailpointUnknown: a point that does not exist ends the program.
 func TestFailpointUnknown(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("builds the program: run without -short")
-	}
 	cmd := exec.Command(failpoints(t), "version")
 	cmd.Env = append(os.Environ(), failpoint.Env+"=sink.after-snd=crash")
 	out, err := cmd.CombinedOutput()

@@ -7,12 +7,14 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9SwapTakenBack: a migration puts a new table in the place of the outbox, fails, and is
 // taken back. What was written in between is in the other table, and the way that the gap names
 // publishes it. A harmless change of the publication does not hide that.
 func TestI9SwapTakenBack(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for i, away := range []bool{false, true, true} {
@@ -53,6 +55,7 @@ func TestI9SwapTakenBack(t *testing.T) {
 // TestI9SchemaSwapTakenBack: another schema has had the name of the outbox's for a while, as in a blue/green deployment.
 // Rights that are granted again look the same in the catalogue of one schema, and are no gap.
 func TestI9SchemaSwapTakenBack(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, source := range []string{"slot", "poll"} {
 		t.Run(source, func(t *testing.T) {
@@ -95,6 +98,7 @@ func (o *outbox) wantGapOf(r *relay, detail string) {
 // TestI9NotLoggedForAWhile: a publication of all tables, or of a schema, gives nothing of a table
 // that is unlogged, or elsewhere. Its rows are still there, and the relay publishes them.
 func TestI9NotLoggedForAWhile(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for publication, sql := range map[string]string{
@@ -132,6 +136,7 @@ func TestI9NotLoggedForAWhile(t *testing.T) {
 // checkpoint, and is killed before it looks again. The next one does not take the rows of that time for
 // published.
 func TestI9KilledBeforeTheLook(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1m")
@@ -154,6 +159,7 @@ func TestI9KilledBeforeTheLook(t *testing.T) {
 // altered, and the table gets one more column. The rows that wait do not have it, and nothing has hidden it from them:
 // they are published from the slot.
 func TestI9ColumnAddedWhileAway(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := afterTen(t, major)
@@ -170,6 +176,7 @@ func TestI9ColumnAddedWhileAway(t *testing.T) {
 
 // TestI9SwapTakenBackThenLost: the slot is lost, too, and the refill comes before the first session. The gap stays open, and names the other table.
 func TestI9SwapTakenBackThenLost(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.statements(`begin; alter table outbox_events rename to o1; create table outbox_events (like o1 including all); alter publication PUB add table outbox_events; commit`)
@@ -197,6 +204,7 @@ func TestI9SwapTakenBackThenLost(t *testing.T) {
 // TestI9AlteredBeforeARefillOfOneTopic: the publication leaves rows out while no relay runs. The next relay begins with the refill
 // of another topic, and finds that change all the same.
 func TestI9AlteredBeforeARefillOfOneTopic(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("doc")

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // atOnce writes an event and deletes it, as applications do that publish with Debezium.
@@ -20,6 +21,7 @@ func (o *outbox) atOnce(n int) {
 // TestI9DeletedBeforeTheServerForgot: the slot is lost together with the server's number of
 // deleted rows. What the table does not have any more stays a gap.
 func TestI9DeletedBeforeTheServerForgot(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, promoted := range []bool{false, true} {
@@ -59,6 +61,7 @@ func TestI9DeletedBeforeTheServerForgot(t *testing.T) {
 // TestI9DeletionsNotCountedYet: a session tells the server what it has deleted only between its transactions. While it
 // is in one, the server's number proves nothing, and the numbers of the rows have to.
 func TestI9DeletionsNotCountedYet(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq between 11 and 15`} {
 		t.Run(name, func(t *testing.T) {
@@ -83,6 +86,7 @@ func TestI9DeletionsNotCountedYet(t *testing.T) {
 
 // TestI9DeletionsNotCounted: what the server has not counted is not known, and not zero.
 func TestI9DeletionsNotCounted(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	count := func(o *outbox, how string) {
 		t.Helper()
@@ -118,6 +122,7 @@ func TestI9DeletionsNotCounted(t *testing.T) {
 
 // TestI9TruncatedAndReloaded: the old rows are written again, and those of the gap are not. The server counts no deleted row.
 func TestI9TruncatedAndReloaded(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1s")
@@ -137,6 +142,7 @@ func TestI9TruncatedAndReloaded(t *testing.T) {
 // was deleted before it was published leaves the gap open, though no relay ever saw a deletion, and so
 // does an insert that was rolled back: it leaves the same hole. Without a hole the gap is closed.
 func TestI9DeletedWhileAway(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, promoted := range []bool{false, true} {
 		server := testkit.PrivatePostgres(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
@@ -197,6 +203,7 @@ func TestI9DeletedWhileAway(t *testing.T) {
 // TestI9DeletionsOutlastACrash: the relay has counted rows that were deleted in a gap. Then a crash takes the server's
 // number away, and the hole looks like the numbers that a sequence skips. The gap stays open.
 func TestI9DeletionsOutlastACrash(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
 	o.publishTen().stop()

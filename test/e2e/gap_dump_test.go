@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9DatabaseFromADump: the checkpoint came with a dump, and the transaction ids of
@@ -40,6 +41,7 @@ func (o *outbox) restore(old *outbox, more ...string) {
 // same server. The slot belongs to the old one, so the hint names another slot, and what becomes of
 // the old one. It is followed to its end.
 func TestI9RestoredBesideTheOld(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		old := afterTen(t, major)
@@ -137,6 +139,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 // the server was lost. In the database from the dump nothing but a row tells which table had the name:
 // what waits there is published, too.
 func TestI9SwappedBeforeTheDump(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, told := range []bool{true, false} {

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -59,6 +60,7 @@ func (o *outbox) writtenAnew(n0, count int) {
 // TestI9HistoryOfATableWrittenAnew: the topic does not have the old events any more, and their
 // transaction ids are new. Only what is missing is published.
 func TestI9HistoryOfATableWrittenAnew(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -82,6 +84,7 @@ func TestI9HistoryOfATableWrittenAnew(t *testing.T) {
 // TestI9HistoryOfASequenceThatBeginsAgain: the rows that are missing have lower numbers than those that were
 // published.
 func TestI9HistoryOfASequenceThatBeginsAgain(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1s")
@@ -96,6 +99,7 @@ func TestI9HistoryOfASequenceThatBeginsAgain(t *testing.T) {
 // TestI9HistoryThatNothingTells: where rows have no numbers, an operator decides. The gap stays open
 // until then, and events flow on.
 func TestI9HistoryThatNothingTells(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -127,6 +131,7 @@ func TestI9HistoryThatNothingTells(t *testing.T) {
 // TestI9HistoryOfADump: an upgrade by the book, with a dump, when the topic does not have the old events
 // any more.
 func TestI9HistoryOfADump(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	old := newOutbox(t, 0)
 	r := old.publishTen()

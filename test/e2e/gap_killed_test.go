@@ -9,11 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestKilledInARefill: the relay is killed when it has published half of a gap. The next one publishes the rest, and nothing twice. Together
 // that is what the plan has said.
 func TestKilledInARefill(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	const rows = 20_000
 	o := newOutbox(t, kafkaMajor)
@@ -41,6 +43,7 @@ func TestKilledInARefill(t *testing.T) {
 
 // TestGapWaitsForATransaction: a transaction that has nothing to do with the outbox is open when the relay starts. It does not cost the order.
 func TestGapWaitsForATransaction(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -64,6 +67,7 @@ func TestGapWaitsForATransaction(t *testing.T) {
 
 // TestPlanCountsARenamedTable: a plan of no rows would invite the operator to give the gap up.
 func TestPlanCountsARenamedTable(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -77,6 +81,7 @@ func TestPlanCountsARenamedTable(t *testing.T) {
 // TestRecoverWaitsForTheStream: the relay has filled the gap, and is slow to take the slot again. recover waits for that, so
 // that the status after it does not say that no relay runs.
 func TestRecoverWaitsForTheStream(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, kafkaMajor)
 	o.dropSlot()
@@ -98,6 +103,7 @@ func TestRecoverWaitsForTheStream(t *testing.T) {
 // TestRecoverAsksBeforeTheSlot: a supervisor starts the relay as soon as there is a slot. The request has to be there
 // by then, or the relay streams newer events before those of the gap.
 func TestRecoverAsksBeforeTheSlot(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, kafkaMajor)
 	o.dropSlot()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9NewTableWithOtherColumns: a second outbox table is published, and written to, while a relay runs that does not
@@ -15,6 +16,7 @@ import (
 // operator lets it publish them. The topic does not have the old events of the other table any more; they do not come
 // again.
 func TestI9NewTableWithOtherColumns(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, all := range []bool{false, true} {
@@ -61,6 +63,7 @@ func TestI9NewTableWithOtherColumns(t *testing.T) {
 // TestI9NewTableBesideAChange: a table with old rows is new in the configuration, and the publication was made anew, so
 // that an event of the other table is missing. The relay publishes that one. What the operator gives up are the old rows.
 func TestI9NewTableBesideAChange(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.statements(`create table outbox_v2 (like outbox_events including all)`)
@@ -84,6 +87,7 @@ func TestI9NewTableBesideAChange(t *testing.T) {
 
 // TestTableMovesToAnotherSlot: the relay there finds in Kafka what was published before, also in a topic that it has never written.
 func TestTableMovesToAnotherSlot(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

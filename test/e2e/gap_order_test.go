@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -61,6 +62,7 @@ func (o *outbox) firstInOrder(aggregateType string) {
 // TestGapComesFirstInTheStream: the publication lacks the table for a moment, while events
 // flow and the relay does not look. The next row tells it, and what is missing comes before.
 func TestGapComesFirstInTheStream(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for name, ddl := range map[string][2]string{
@@ -111,6 +113,7 @@ func TestGapComesFirstInTheStream(t *testing.T) {
 // TestOrderOfASequenceThatBeginsAgain: while the slot is gone, the numbers of the rows begin again. What is
 // missing comes in the order in which it was written, and so does what a replay reads from the table.
 func TestOrderOfASequenceThatBeginsAgain(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	for _, name := range []string{"order", "again"} {
@@ -146,6 +149,7 @@ func TestOrderOfASequenceThatBeginsAgain(t *testing.T) {
 // TestGapBehindAFullMemory: events wait in the WAL when the publication changes, because Kafka
 // takes none. Those of the gap are published after them.
 func TestGapBehindAFullMemory(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.start("--poll-interval", "1s", "--in-flight-bytes", "1MiB", "--quarantine=false")
@@ -168,6 +172,7 @@ func TestGapBehindAFullMemory(t *testing.T) {
 // TestGapOfAnOpenTransaction: a row that the publication left out is committed when the gap is
 // being filled, because its transaction lasts.
 func TestGapOfAnOpenTransaction(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true}) // the relay waits for all transactions
 	o := newOutboxAt(t, server.DSN("postgres"), testkit.Kafka(t).Addr())
@@ -191,6 +196,7 @@ func TestGapOfAnOpenTransaction(t *testing.T) {
 // TestRowsDecidedOn: a row makes no event, and an operator has discarded it. When a gap is
 // filled from the table, it does not come back.
 func TestRowsDecidedOn(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -220,6 +226,7 @@ func TestRowsDecidedOn(t *testing.T) {
 // TestDiscardedWithAnotherTopic: an operator has discarded an event, and the configuration has other topics since. When
 // a gap is filled from the table, the event does not come back.
 func TestDiscardedWithAnotherTopic(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start()

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9SlotOfAnotherOutbox: a second service has an outbox and a publication of its own, and leaves
 // the slot's name as it is. Nothing that it runs takes events from the first one.
 func TestI9SlotOfAnotherOutbox(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // partitioned is an outbox with two partitions, and a relay that has published ten events of each:
@@ -35,6 +36,7 @@ func partitioned(t *testing.T, major int) (*outbox, *relay) {
 // TestI9PartitionGone: the slot is lost while rows wait in a partition, and then the partition
 // goes, as retention by other tools does it. No row was deleted, but what it had is missing.
 func TestI9PartitionGone(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for name, tt := range map[string]struct{ sql, says, back string }{
 		"dropped":                  {`drop table outbox_old`, "were dropped, and rows may be missing with them: public.outbox_old", ""},
@@ -78,6 +80,7 @@ func TestI9PartitionGone(t *testing.T) {
 // TestI9PartitionGoneUnpublished: the table is out of the publication for a while, and a partition
 // goes that was written to meanwhile.
 func TestI9PartitionGoneUnpublished(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o, r := partitioned(t, 0)
 	o.exec(`alter publication ` + o.slot + ` drop table outbox_events`)
@@ -95,6 +98,7 @@ func TestI9PartitionGoneUnpublished(t *testing.T) {
 // TestCleanupDropsPartition: what walpost itself drops was published, and leaves no gap open. But
 // when Kafka loses it, it is gone.
 func TestCleanupDropsPartition(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o, r := partitioned(t, 0)
 	o.createTopic("tick")
@@ -126,6 +130,7 @@ func TestCleanupDropsPartition(t *testing.T) {
 // TestI9UnloggedPartition: the rows of one partition never reach the WAL, though those of the others do. The relay
 // holds, and publishes them when it is logged again, also when no relay saw it.
 func TestI9UnloggedPartition(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	const insert = `insert into out (aggregatetype, aggregateid, type, payload, day) values ('order', 'a', 'Made', json_build_object('n', $1::int), $2)`
 	onMajors(t, func(t *testing.T, major int) {

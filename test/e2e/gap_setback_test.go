@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // restoredWithNewerSlot gives an outbox whose server was restored, and has kept the slot that a later relay has left in good order.
@@ -51,6 +52,7 @@ func (o *outbox) outgrowSlot() {
 
 // TestI9SlotBeyondTheWAL: the slot is lost, and recover mends that, also when the WAL has grown past the slot meanwhile.
 func TestI9SlotBeyondTheWAL(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := restoredWithNewerSlot(t, false)
 	o.says(3, "newer than its data", "status")
@@ -63,6 +65,7 @@ func TestI9SlotBeyondTheWAL(t *testing.T) {
 // TestI9SlotOfAnotherHistory: the WAL has grown past the slot before a relay starts. The slot looks as after any stop.
 // If the server can read from it, the relay finds the gap. Else the hint leads to the missing events.
 func TestI9SlotOfAnotherHistory(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, unreadable := range []bool{false, true} {
 		t.Run(fmt.Sprint("unreadable: ", unreadable), func(t *testing.T) {
@@ -94,6 +97,7 @@ func TestI9SlotOfAnotherHistory(t *testing.T) {
 // TestI9DropOfASlotMadeAnew: the slot was made anew while events waited, and no relay has seen that. The command that
 // drops it must not make the checkpoint say that those events are published.
 func TestI9DropOfASlotMadeAnew(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.publishTen().stop()
@@ -109,6 +113,7 @@ func TestI9DropOfASlotMadeAnew(t *testing.T) {
 
 // TestI9DrainAfterAnAdvance: the slot was advanced after a kill. drain does not say that everything is published.
 func TestI9DrainAfterAnAdvance(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen()
@@ -125,6 +130,7 @@ func TestI9DrainAfterAnAdvance(t *testing.T) {
 // TestI9TableBetweenTwoSwaps: a table takes the place of the outbox, and is not published. A third one takes its place, and is.
 // The relay has seen the second one, so it knows that rows are missing, also after a kill.
 func TestI9TableBetweenTwoSwaps(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, killed := range []bool{false, true} {
 		o := newOutbox(t, 0)
@@ -153,6 +159,7 @@ func TestI9TableBetweenTwoSwaps(t *testing.T) {
 // TestI9BrokerSetBack: the disk of the only broker is set back. Its coordinator then refuses the relay's epoch, as
 // if another relay had taken over. The relay goes on, and notes what Kafka has lost.
 func TestI9BrokerSetBack(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())

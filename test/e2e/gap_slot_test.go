@@ -9,11 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9SlotOfInit: init notes what a new slot does not bring, and the relay fills it
 // before it streams. Without the right to read the table it stays, and is shown.
 func TestI9SlotOfInit(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, reads := range []bool{true, false} {
@@ -100,6 +102,7 @@ func TestI9SlotGoneIsAGap(t *testing.T) {
 // TestI9SlotMadeAfterPromotion: a standby that lacked some WAL is promoted, the application
 // writes, and then an operator makes the slot. The relay keeps running all the time.
 func TestI9SlotMadeAfterPromotion(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, old := privateOutbox(t, pgserver.Options{Major: major})
@@ -136,6 +139,7 @@ func TestI9SlotMadeAfterPromotion(t *testing.T) {
 // server fails over between the deployment of the application and that of walpost. The
 // order of the next commands does not matter.
 func TestI9SlotNeverRead(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for by, remake := range map[string]func(*outbox){
@@ -178,6 +182,7 @@ func TestI9SlotNeverRead(t *testing.T) {
 // TestI9SlotOfPrintedSQL: an operator runs what init --print shows, and runs it again when the slot is gone. No relay
 // has run before.
 func TestI9SlotOfPrintedSQL(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
@@ -220,6 +225,7 @@ func (o *outbox) dropRenamed(by *outbox, r *relay) *relay {
 // TestI9AnotherSlotName: what was written since the relay of the old slot ended is
 // published, though the new slot does not bring it. A second relay has a life of its own.
 func TestI9AnotherSlotName(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, dropped := range []bool{false, true} {
@@ -267,6 +273,7 @@ func (o *outbox) another(sql string) *outbox {
 // TestSlotMadeBehindTheCommand: recover was killed while the server waited for an open transaction, and the server has
 // made the slot afterwards. The gap that is known ends there. When it is filled, there is no second one.
 func TestSlotMadeBehindTheCommand(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Settings: map[string]string{"max_replication_slots": "2"}})
 	o.publishTen().stop()

@@ -8,11 +8,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9GapThatTheStandbyLacks: the relay notes a gap, and the primary is gone before a standby
 // has the note. The standby has the events, and the relay goes on with it: it notes the gap there.
 func TestI9GapThatTheStandbyLacks(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
@@ -49,6 +51,7 @@ func TestI9GapThatTheStandbyLacks(t *testing.T) {
 // TestI9SlotMadeOnTheStandby: events wait for a relay that is away, an operator makes the slot on the
 // standby in advance, and the standby is promoted.
 func TestI9SlotMadeOnTheStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, major := range []int{16, 18} {
 		o, primary := privateOutbox(t, pgserver.Options{Major: major})
@@ -90,6 +93,7 @@ func TestI9SlotMadeOnTheStandby(t *testing.T) {
 // TestI1QuarantineOnTheStandby: an event is set aside while a synchronized standby lags. The slot
 // does not pass the event before the standby has the row that stands for it.
 func TestI1QuarantineOnTheStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9TableGoneUnpublished: the table is out of the publication for a while, is written to, and is
 // then dropped and created again. The rows of the old one cannot be published any more.
 func TestI9TableGoneUnpublished(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1s")
@@ -69,6 +71,7 @@ func TestI9RowsThatAreGone(t *testing.T) {
 // TestI9RenamedThenLost: rows wait in a table that was renamed since, and the slot is
 // lost.
 func TestI9RenamedThenLost(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := afterTen(t, major)
@@ -88,6 +91,7 @@ func TestI9RenamedThenLost(t *testing.T) {
 // TestI9RotatedTwiceThenLost: no relay has seen the table in the middle, which is dropped. That
 // the newest one has no rows proves nothing.
 func TestI9RotatedTwiceThenLost(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := afterTen(t, major)
@@ -112,6 +116,7 @@ func TestI9RotatedTwiceThenLost(t *testing.T) {
 // TestI9SwappedTwiceThenLost: the table in the middle still has its events. walpost does not say that all
 // are published before an operator has followed the hint, which names that table.
 func TestI9SwappedTwiceThenLost(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, 0)
 	for i, to := range []string{"o1", "o2"} {
@@ -154,6 +159,7 @@ func TestI9SwappedTwiceThenLost(t *testing.T) {
 // TestI9Rewritten: a table that was rewritten has new transaction ids everywhere, and
 // its old rows are not published again.
 func TestI9Rewritten(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -205,6 +211,7 @@ func TestI9TableNotConfigured(t *testing.T) {
 
 // TestTableIsNoOutbox: an operator says so once.
 func TestTableIsNoOutbox(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := afterTen(t, major)
@@ -230,6 +237,7 @@ func TestTableIsNoOutbox(t *testing.T) {
 // TestI9TableMoved: the application writes to a new table before that is published, and
 // while a relay still works with the old one.
 func TestI9TableMoved(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -253,6 +261,7 @@ func TestI9TableMoved(t *testing.T) {
 // TestI9Inherited: rows of a table that inherits from the outbox are not in the stream. The
 // relay holds, and goes on when the hint is followed.
 func TestI9Inherited(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -281,6 +290,7 @@ func TestI9Inherited(t *testing.T) {
 // TestI9DroppedThenLost: rows waited in a table that was dropped, and the slot is lost.
 // What the new table has does not close the gap.
 func TestI9DroppedThenLost(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := afterTen(t, major)
@@ -305,6 +315,7 @@ func TestI9DroppedThenLost(t *testing.T) {
 // TestI9DroppedUnseen: the same within seconds, while the relay does not look. The publication is made anew,
 // too, as by a script that makes everything.
 func TestI9DroppedUnseen(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1m")
@@ -323,6 +334,7 @@ func TestI9DroppedUnseen(t *testing.T) {
 // TestI9BackfilledThenPublished: the transaction that makes a table writes rows to it before it publishes it. The
 // server leaves them out. They are published from the table.
 func TestI9BackfilledThenPublished(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	const rows = `insert into %s (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		select gen_random_uuid(), 'order', '1', 'Created', jsonb_build_object('n', n), now() from generate_series(11, 15) n`

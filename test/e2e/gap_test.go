@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9ServerRestoredUnderTheRelay: the disk of the server is set back while the
@@ -83,6 +84,7 @@ func TestI9PublicationToggled(t *testing.T) {
 
 // TestStatusSeesAToggledPublication before the relay looks, and with an exit code.
 func TestStatusSeesAToggledPublication(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -102,6 +104,7 @@ func TestStatusSeesAToggledPublication(t *testing.T) {
 // TestCrashesAreNoGap: a server that crashes, and takes its slot back, has lost
 // nothing, whatever the relay does meanwhile.
 func TestCrashesAreNoGap(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // openGaps are the numbers of the gaps that are open.
@@ -41,6 +43,7 @@ func TestI9GiveUpOneGap(t *testing.T) {
 // TestGiveUpWithoutASlot: the slot is gone, and an operator gives up what it had. That is not undone by making the
 // slot again.
 func TestGiveUpWithoutASlot(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, noted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("noted by the relay %v", noted), func(t *testing.T) {
@@ -71,6 +74,7 @@ func TestGiveUpWithoutASlot(t *testing.T) {
 // TestCopyGivesNothingUpByMistake: an operator says "init --copy" of the database that has the events, and not of its
 // copy.
 func TestCopyGivesNothingUpByMistake(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start()

@@ -11,11 +11,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestGuardDrill: Kafka is down, the server keeps 256 MB of WAL for a slot, and the application writes on, 5 MB at a time. The stages come
 // in order, and the slot is released before it is lost, twice. When Kafka is back, it gets every event once. A second instance stands by.
 func TestGuardDrill(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true, Settings: map[string]string{"max_slot_wal_keep_size": "256MB"}})
@@ -82,6 +84,7 @@ func TestGuardDrill(t *testing.T) {
 
 // TestPartitionsWhileAGapWaits: the relay has no stream until Kafka is back. The application needs its partitions all the same.
 func TestPartitionsWhileAGapWaits(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o, r := partitioned(t, 0)
 	r.stop()

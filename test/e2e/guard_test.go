@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestGuardReleases: no relay runs, and the slot holds back more WAL than it may. It is let go,
@@ -69,6 +70,7 @@ func TestGuardReleases(t *testing.T) {
 // TestGuardNamesOthers: others hold the WAL that fills the disk. Every command names them, and nothing
 // is done to the relay's slot.
 func TestGuardNamesOthers(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true, Settings: map[string]string{"archive_mode": "on", "archive_command": "false"}})
 	o.createTopic("order")

@@ -9,12 +9,14 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // followedBy in internal/relay names, for each reason, the test that follows its hint. These are the ones that belong nowhere else.
 
 // TestAnotherProgramHasTheSlot: the operator stops that program, and the relay takes the slot.
 func TestAnotherProgramHasTheSlot(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -38,6 +40,7 @@ func TestAnotherProgramHasTheSlot(t *testing.T) {
 
 // TestKafkaComesLate: no broker answers at the start. Events flow when one does.
 func TestKafkaComesLate(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

@@ -12,11 +12,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/engine"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestImage builds the image as the README says, and relays with it: as any user, without
 // a capability, and with nothing that it could write to.
 func TestImage(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/sink"
 )
@@ -16,6 +17,7 @@ import (
 // TestCommitsAheadOfKafka: PostgreSQL's clock is two hours ahead of the brokers', which take one.
 // The events get the brokers' time.
 func TestCommitsAheadOfKafka(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	brokers := testkit.Kafka(t).Addr()
 	for name, config := range map[string]map[string]string{
@@ -69,6 +71,7 @@ func TestCommitsAheadOfKafka(t *testing.T) {
 // TestLateRepeatOnKafka: a broker knows a batch again that comes with later times than it has stored. One that it
 // did not get has the time at which it was sent again, and not the one of before the outage.
 func TestLateRepeatOnKafka(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	const late = 2 * time.Second
 	for _, release := range []string{"", "2.8"} { // "": the newest

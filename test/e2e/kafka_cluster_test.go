@@ -13,12 +13,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestConfiguredBrokerGone: the only broker that the relay was told of leaves for good,
 // and the others lead its partitions.
 func TestConfiguredBrokerGone(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -37,6 +39,7 @@ func TestConfiguredBrokerGone(t *testing.T) {
 
 // TestSlowBroker: each answer takes longer than the relay is told to wait.
 func TestSlowBroker(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Proxied: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.DirectAddr())
@@ -54,6 +57,7 @@ func TestSlowBroker(t *testing.T) {
 
 // TestThrottled: a quota lets the relay write little. That is said, and is no outage.
 func TestThrottled(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -95,6 +99,7 @@ func TestThrottled(t *testing.T) {
 // TestConnectionsExpire: the broker closes connections that idle, and those whose login
 // is old. The next request fails once, and nothing was wrong.
 func TestConnectionsExpire(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Settings: map[string]string{
 		"connections.max.idle.ms": "4000", "connections.max.reauth.ms": "6000",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/sink"
 )
@@ -16,6 +17,7 @@ import (
 // TestReadsWhatBrokersCompress: a topic may have its broker compress what it stores. Java's
 // forms of it pass the check of answers.
 func TestReadsWhatBrokersCompress(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	brokers := testkit.Kafka(t).Addr()
 	prefix := testkit.Unique("compressed")

@@ -12,11 +12,13 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestForgedEpoch: another client writes to the topic under the relay's producer id, with a high epoch. The
 // relay does not take that for a takeover, and every event comes once, in order.
 func TestForgedEpoch(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("order")

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
@@ -25,16 +24,9 @@ import (
 // kafkaMajor is the PostgreSQL of the tests whose subject is Kafka.
 const kafkaMajor = 18
 
-// brokersAtOnce bounds the private brokers that run at the same time: each is a
-// JVM with some 400 MB.
-var brokersAtOnce = semaphore.NewWeighted(8)
-
 // privateKafka starts a cluster for one test when there is room for it.
 func privateKafka(t *testing.T, opts kafkaserver.Options) *kafkaserver.Cluster {
 	t.Helper()
-	n := int64(max(opts.Brokers, 1))
-	must.OK(t, brokersAtOnce.Acquire(testkit.Context(t), n))
-	t.Cleanup(func() { brokersAtOnce.Release(n) }) // after the cluster's own
 	cluster := testkit.PrivateKafka(t, opts)
 	// Only now can a young broker be told to make topics.
 	testkit.Await(t, "a cluster that makes topics", func() bool {

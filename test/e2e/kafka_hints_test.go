@@ -8,12 +8,14 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestHintsRestoreService: topics that take no events, each for another reason. The
 // relay says what to do about each, and that is done, with nothing else.
 func TestHintsRestoreService(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	set := func(key, value string) func(name string) {
@@ -72,6 +74,7 @@ func TestHintsRestoreService(t *testing.T) {
 // TestTopicNamesCollide: Kafka makes no topic whose name differs from another's only in "." and "_". The command
 // that status names publishes its events.
 func TestTopicNamesCollide(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("e_f")

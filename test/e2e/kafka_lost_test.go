@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -24,6 +25,7 @@ func (o *outbox) makeAnew(aggregateType string) {
 
 // TestI9LostAndNotInTheTable: a topic has lost events that a refill does not find. The gap stays open, and says why.
 func TestI9LostAndNotInTheTable(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	t.Run("the template has changed", func(t *testing.T) {
 		t.Parallel()
@@ -65,6 +67,7 @@ func TestI9LostAndNotInTheTable(t *testing.T) {
 
 // TestI9ReplayHidesNoLoss: while no relay runs, a replay would fill a topic that was made anew up to its old end.
 func TestI9ReplayHidesNoLoss(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.publishTen().stop()
@@ -80,6 +83,7 @@ func TestI9ReplayHidesNoLoss(t *testing.T) {
 // TestI9FromGivesUpNothingUnsaid: --from is refused where events were never published. Where it counts, the plan of a later
 // recover and its outcome say so.
 func TestI9FromGivesUpNothingUnsaid(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.publishTen().stop()
@@ -101,6 +105,7 @@ func TestI9FromGivesUpNothingUnsaid(t *testing.T) {
 
 // TestI9SharedTopicMadeAnewBeforeTheStop: another producer has filled the new topic beyond the old end. The relay sees it when it stops.
 func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen()
@@ -116,6 +121,7 @@ func TestI9SharedTopicMadeAnewBeforeTheStop(t *testing.T) {
 // TestTopicIDTellsOfALoss: the topic is made anew and filled beyond its old end while no relay runs. Only its id tells (I9). Once the gap is
 // filled, the new id counts.
 func TestTopicIDTellsOfALoss(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	awaitID := func() (id string) {
@@ -170,6 +176,7 @@ func TestI9TopicIDWhileRunning(t *testing.T) {
 
 // TestTablesWithoutTopicIDs: until "walpost init" has added the column, the relay keeps its checkpoint, and notes what Kafka loses.
 func TestTablesWithoutTopicIDs(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.exec(`alter table walpost.checkpoint_offset drop column topic_id`)
@@ -186,6 +193,7 @@ func TestTablesWithoutTopicIDs(t *testing.T) {
 // TestTopicMadeAnewIsDoubtedOnce: events have waited for a topic that was deleted. The relay doubts for some seconds that the new one
 // ends so early. It does that for one partition, and not for each of twelve.
 func TestTopicMadeAnewIsDoubtedOnce(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -83,6 +84,7 @@ func (o *outbox) wantNothingKafkaOnly(r *relay) {
 // TestKafkaOnly: the relay is not there when the database goes back, by a failover or a
 // restore. The next one names exactly the events that only Kafka has.
 func TestKafkaOnly(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, by := range []string{"failover", "restore to a point in time", "restored disk"} {
 		for _, lost := range []int{0, 5} {
@@ -165,6 +167,7 @@ func TestKafkaOnly(t *testing.T) {
 
 // TestKafkaOnlyAfterAYoungBackup: a base backup of some seconds ago is restored, on the same timeline. It has no slot.
 func TestKafkaOnlyAfterAYoungBackup(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{})
 	r := o.publishTen()
@@ -186,6 +189,7 @@ func TestKafkaOnlyAfterAYoungBackup(t *testing.T) {
 // TestKafkaOnlyIDsFromASequence: the new primary's sequence gives new events the ids of lost
 // ones. Those are named all the same, and what ends it is said.
 func TestKafkaOnlyIDsFromASequence(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{Major: 17, FsyncOff: true})
 	o := bareOutbox(t, primary.DSN("postgres"), testkit.Kafka(t).Addr())
@@ -242,6 +246,7 @@ func TestKafkaOnlyIDsFromASequence(t *testing.T) {
 // TestKafkaOnlyVersions: the new primary gives new events the versions of lost ones, and consumers
 // drop those. The aggregate is named, and the version from which on they do not.
 func TestKafkaOnlyVersions(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")
@@ -290,6 +295,7 @@ func TestKafkaOnlyVersions(t *testing.T) {
 // TestKafkaOnlyCompared: the relay may not read the outbox. An operator who may read it finds
 // out which of the events the database has.
 func TestKafkaOnlyCompared(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{Major: 18})
 	o.createTopic("order")

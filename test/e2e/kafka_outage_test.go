@@ -8,12 +8,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestBrokerOutages: the only broker goes and comes back, in three ways, and one
 // relay lives through all of them: nothing lost, nothing twice, in order.
 func TestBrokerOutages(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, 15).NewDB(t), cluster.Addr())
@@ -74,6 +76,7 @@ func TestBrokerOutages(t *testing.T) {
 // answers, and go silent in one direction. The broker's memory of batches keeps
 // everything once.
 func TestConnectionsCut(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Proxied: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -121,6 +124,7 @@ func TestConnectionsCut(t *testing.T) {
 // of what is being written; with two gone nothing is confirmed, and everything
 // arrives once they are back.
 func TestThreeBrokers(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, 15).NewDB(t), cluster.Addr())

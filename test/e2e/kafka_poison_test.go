@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -27,6 +28,7 @@ func (o *outbox) insertLarge(aggregateType, key string, n, size int) (id string)
 // broker's limit is poison, holds only its partition, and flows by itself when
 // the limit has been raised.
 func TestLargePayloads(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	const partitions = 12
 	o := newOutbox(t, kafkaMajor)
@@ -107,6 +109,7 @@ func TestLargePayloads(t *testing.T) {
 // TestRecordTimeRefused: a record whose time the broker does not take is poison;
 // those before it in the batch are delivered, and those after it wait.
 func TestRecordTimeRefused(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	name := o.topic("clock")
@@ -167,6 +170,7 @@ func TestRecordTimeRefused(t *testing.T) {
 // TestPartitionColumn: the column decides where an event goes; a number that the
 // topic does not have is poison until it has.
 func TestPartitionColumn(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.exec(`alter table ` + o.table + ` add column shard int`)

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // beforeAnotherKafka is an outbox whose relay has published ten events, and its cluster.
@@ -22,6 +23,7 @@ func beforeAnotherKafka(t *testing.T) (*outbox, *relay, *kafkaserver.Cluster) {
 // same address and under a running relay. Events flow on, nothing is published again by
 // itself, and everything tells of the gap until an operator has decided.
 func TestI9KafkaReplaced(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	o, r, cluster := beforeAnotherKafka(t)
 	must.OK(t, cluster.Replace(t.Context()))
@@ -48,6 +50,7 @@ func TestI9KafkaReplaced(t *testing.T) {
 // part. What the table has of the rest is published on request, and only an operator can tell
 // that nothing else is wanted.
 func TestI9MovedToAnotherKafka(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	o, r, cluster := beforeAnotherKafka(t)
 	r.stop()
@@ -129,6 +132,7 @@ func TestI9RelayWithOtherBrokers(t *testing.T) {
 // cluster, which has the same topics and broker ids. Events that are committed then wait. They are published
 // when the address leads back, though the relay was stopped in between.
 func TestI9NameLeadsElsewhere(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	ours, theirs := privateKafka(t, kafkaserver.Options{Proxied: true}), privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), ours.DirectAddr())

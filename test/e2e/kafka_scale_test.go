@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -14,6 +15,7 @@ import (
 // thousand aggregates passes through little memory. Every partition's count is
 // what its keys must give, and one partition is read whole.
 func TestMillionRowTransaction(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const rows, aggregates, partitions = 1_000_000, 100_000, 12
 	o := newOutbox(t, 15)
@@ -65,6 +67,7 @@ func TestMillionRowTransaction(t *testing.T) {
 
 // TestHundredThousandAggregates: as many keys as events.
 func TestHundredThousandAggregates(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const rows = 100_000
 	o := newOutbox(t, kafkaMajor)

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestKill9InTheMiddle: 50,000 events, and the relay is killed three times while
@@ -19,6 +20,7 @@ import (
 // twice; without the checkpoint, what comes twice comes as an ordered suffix of
 // what had been sent, and the status says that it can.
 func TestKill9InTheMiddle(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	t.Run("checkpoint", func(t *testing.T) {
 		t.Parallel()
@@ -79,7 +81,7 @@ func kill9InTheMiddle(t *testing.T, o *outbox) (repeats int, last admin.Status) 
 // comes twice after the next start.
 func TestStopUnderLoad(t *testing.T) {
 	t.Parallel()
-	o := newOutbox(t, 15)
+	o := newOutbox(t, 0)
 	o.createTopic("order")
 	r := o.start()
 	l := o.startLoad("order", 1, 20, 101)
@@ -102,6 +104,7 @@ func TestStopUnderLoad(t *testing.T) {
 // TestKafkaDown is about a relay whose only broker is away: how it stops, and
 // what it needs meanwhile.
 func TestKafkaDown(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	dsn := testkit.Postgres(t, kafkaMajor).NewDB(t)

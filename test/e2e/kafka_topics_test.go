@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -19,6 +20,7 @@ import (
 // command that makes it; those of others flow. A crash meanwhile loses none of
 // them; once the topic is there, they flow too.
 func TestTopicMissing(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	o.createTopic("here")
@@ -53,6 +55,7 @@ func TestTopicMissing(t *testing.T) {
 
 // TestTopicCreated: with topics.create a missing topic is made as configured.
 func TestTopicCreated(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("made")
@@ -90,6 +93,7 @@ func TestTopicCreated(t *testing.T) {
 // again, once with more and once with fewer partitions. Whatever was acked had
 // been in the old one; the rest arrives in the new one without a restart.
 func TestTopicMadeAnew(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("order")
@@ -163,6 +167,7 @@ func TestTopicMadeAnew(t *testing.T) {
 // TestPartitionsAdded: under load a topic gets more partitions. Keys move, and
 // yet no event of a key is appended before its predecessors.
 func TestPartitionsAdded(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	const keys = 101
 	o := newOutbox(t, 15)
@@ -241,6 +246,7 @@ func (o *outbox) awaitMoved(name string) {
 
 // TestThousandTopics: a thousand topics are made and written, in little memory. It runs alone: the broker needs a core for that.
 func TestThousandTopics(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	const topics, each = 1000, 5
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -295,6 +301,7 @@ func TestThousandTopics(t *testing.T) {
 // under which it happens tells of it, or the next one that starts, and events flow on. One command
 // publishes what the topic lacks, and nothing to other topics.
 func TestI9TopicMadeAnew(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, running := range []bool{true, false} {
 		t.Run(fmt.Sprintf("running=%t", running), func(t *testing.T) {
@@ -351,6 +358,7 @@ func TestI9TopicMadeAnew(t *testing.T) {
 // TestRecoverBeforeTheRelayKnows: as long as a relay has not seen what Kafka has, recover does not say that
 // nothing is missing.
 func TestRecoverBeforeTheRelayKnows(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := afterTen(t, 0)
 	away := o.viaBrokers("127.0.0.1:1")
@@ -369,6 +377,7 @@ func TestRecoverBeforeTheRelayKnows(t *testing.T) {
 // TestI9LostAfterDelete: a topic has lost an event whose row the application had deleted long before.
 // The relay runs, and the topic gets no event that would tell. Only an operator can close that gap.
 func TestI9LostAfterDelete(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen()
@@ -393,6 +402,7 @@ func TestI9LostAfterDelete(t *testing.T) {
 // TestFewerPartitionsDelayNoStart: a topic is created again with fewer partitions, and has lost what it had.
 // Once that is a gap, no start waits for the partitions that are gone.
 func TestFewerPartitionsDelayNoStart(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("order")
@@ -428,6 +438,7 @@ func TestFewerPartitionsDelayNoStart(t *testing.T) {
 // TestDeletedTopicDelaysOneStart: the first start notes that a topic is deleted, and the next one waits less. When the topic
 // comes back, what it lacks is a gap.
 func TestDeletedTopicDelaysOneStart(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -468,6 +479,7 @@ func TestDeletedTopicDelaysOneStart(t *testing.T) {
 // stopped. The relay knows of the loss, and still asks for a partition that no broker leads. The ends of the
 // partitions do not tell the next one.
 func TestI9LostJustBeforeTheStop(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())

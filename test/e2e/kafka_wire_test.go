@@ -23,11 +23,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestCompression: with each codec the batches are in fact compressed with it,
 // and what is read back is what was written.
 func TestCompression(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	// One relay after another on the same slot.
@@ -64,6 +66,7 @@ func TestCompression(t *testing.T) {
 // TestPartitionsAgreeWithJava: the Java client, run on the same keys, chooses the
 // same partitions as the relay.
 func TestPartitionsAgreeWithJava(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	counts := []int{3, 12, 100}
@@ -166,6 +169,7 @@ func javaPartitions(t *testing.T, keys []string, args ...string) []int {
 // TestOnlyPrinted: while a relay that prints has the slot, nothing is green, and an instance that
 // waits says which one to stop. Then everything is published.
 func TestOnlyPrinted(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -199,6 +203,7 @@ func TestOnlyPrinted(t *testing.T) {
 // TestStdout: with sink=stdout each event is a JSON line, and nothing is confirmed:
 // it was looked at, not delivered.
 func TestStdout(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	events := []event{newEvent("order", "a-1", 1), newEvent("order", "Zoë 🚚", 2), newEvent("invoice", "a-1", 3)}

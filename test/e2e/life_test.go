@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 var (
@@ -23,6 +24,7 @@ var (
 //
 //	go test ./test/e2e -run TestLifeOfTheTable -v -timeout 30m -life-events 3600000
 func TestLifeOfTheTable(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const aggregates = 1000
 	events := *lifeEvents

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestLogClosed: the process that reads the log has ended. The relay goes on. It stops softly when
 // its terminal is closed, too.
 func TestLogClosed(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

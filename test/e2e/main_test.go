@@ -12,7 +12,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(consumerVariable) != "" {
 		os.Exit(consumerProcess())
 	}
-	testkit.MainBusy(m)
+	testkit.Main(m)
 }
 
 // binary builds cmd/walpost: with the race detector if the tests have it, or

@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestMaintenance: announced work explains a delay, and is shown everywhere. It makes nothing
@@ -69,6 +70,7 @@ func TestMaintenance(t *testing.T) {
 // TestMaintenanceStopped: PostgreSQL is killed right after the maintenance was ended. That is no
 // announced delay.
 func TestMaintenanceStopped(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	away, line := o.viaProxy()

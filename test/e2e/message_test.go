@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	service "github.com/walpost/walpost/outbox"
 )
@@ -43,6 +44,7 @@ func (o *outbox) emitMany(q querier, aggregateType string, n0, count, aggregates
 // TestMessageFlow: events that are in no table, with kills in between. What was rolled back, also to
 // a savepoint, is no event.
 func TestMessageFlow(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := messageOutbox(t, major)
@@ -86,6 +88,7 @@ func TestMessageFlow(t *testing.T) {
 // TestMessageOrder: many writers, each of which locks the aggregate and writes the event last. The
 // order of an aggregate is that of the commits.
 func TestMessageOrder(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := messageOutbox(t, kafkaMajor)
 	o.createTopic("account")
@@ -142,6 +145,7 @@ func contentOf(records []topic.Record) (list []string) {
 
 // TestMessageIsLikeARow: the record of a message is, byte for byte, that of the row with the same content.
 func TestMessageIsLikeARow(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		rows, messages := newOutbox(t, major), messageOutbox(t, major)
@@ -194,6 +198,7 @@ func TestI3CommitBehindAMessage(t *testing.T) {
 
 // TestPoisonMessage: what is no event is set aside, and only its own aggregate waits.
 func TestPoisonMessage(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := messageOutbox(t, major)
@@ -228,6 +233,7 @@ func TestPoisonMessage(t *testing.T) {
 
 // TestMessagesByDBA: what --print shows is all that is needed, and init finds nothing to do.
 func TestMessagesByDBA(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
@@ -249,6 +255,7 @@ func TestMessagesByDBA(t *testing.T) {
 // TestI9MessagesLost: a slot that is gone leaves a gap that nothing fills. Everything says so, and
 // names the way on, which works.
 func TestI9MessagesLost(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := messageOutbox(t, major)
@@ -302,6 +309,7 @@ func TestI9MessagesLost(t *testing.T) {
 
 // TestMessagesRefuse: what needs a table says so.
 func TestMessagesRefuse(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := messageOutbox(t, kafkaMajor)
 	for _, args := range [][]string{
@@ -327,6 +335,7 @@ func TestMessagesRefuse(t *testing.T) {
 // TestMessageWriter: package outbox writes messages that are published as its rows are, with each of
 // its calls, and in the order of the arguments.
 func TestMessageWriter(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	t.Run("JSON", func(t *testing.T) { messageWriter(t, false) })
 	t.Run("binary", func(t *testing.T) { messageWriter(t, true) })
@@ -334,6 +343,7 @@ func TestMessageWriter(t *testing.T) {
 
 // TestBinaryMessageBySQL runs the statement of the contract.
 func TestBinaryMessageBySQL(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/contract.md")
 	must.OK(t, err)
@@ -407,6 +417,7 @@ func messageWriter(t *testing.T, binary bool) {
 // meanwhile. From PostgreSQL 17 on nothing is lost. An older one cannot read that part, and the hint
 // leads past it.
 func TestMessagesWithoutPublication(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := messageOutbox(t, major)

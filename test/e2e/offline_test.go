@@ -7,12 +7,14 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestOffline: what an operator asks a relay for can be done without one, by the command
 // itself.
 func TestOffline(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("doc")

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // splitCluster has two primaries. Ten events waited at the failover: both servers have them.
@@ -60,6 +61,7 @@ func (r *relay) awaitOldPrimary(says string) {
 // TestI9EventsOfAnOldPrimary: an application has written to the old primary before the relay first looks at it. That is a gap, which
 // stays when the server stops. A gap that was given up hides no later one.
 func TestI9EventsOfAnOldPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
 		late := *c.onOld
 		late.db = testkit.Connect(t, late.dsn)
@@ -99,6 +101,7 @@ func TestI9EventsOfAnOldPrimary(t *testing.T) {
 
 // TestI9QuarantineOfAnOldPrimary: the slot there has passed the event, and Kafka does not have it.
 func TestI9QuarantineOfAnOldPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
 		r := c.onOld.start("--source", c.source)
 		c.onOld.insertLarge("order", "a", 11, 2_000_000)
@@ -112,6 +115,7 @@ func TestI9QuarantineOfAnOldPrimary(t *testing.T) {
 
 // TestI9OldPrimaryAsAStandby: the server comes back in recovery, and was not rewound.
 func TestI9OldPrimaryAsAStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
 		c.onOld.insertMany("order", 101, 5, 1)
 		must.OK(t, c.old.Stop(t.Context(), pgserver.Fast))
@@ -122,6 +126,7 @@ func TestI9OldPrimaryAsAStandby(t *testing.T) {
 
 // TestI9TwoStandbysPromoted: both have one timeline. The one that stays knows of the events of the other.
 func TestI9TwoStandbysPromoted(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	onSplitClusters(t, func(t *testing.T, c *splitCluster) {
 		c.old = failOver(t, c.old)
 		c.onOld.at(c.old).insertMany("order", 101, 7, 1)

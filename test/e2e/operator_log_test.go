@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // logged are the rows of walpost.operator_log, as "command arguments: reason: outcome".
@@ -45,6 +46,7 @@ func (o *outbox) limited(grants ...string) *outbox {
 
 // TestRelayEndsNoHold: the relay's role reads the holds, and changes none. The hint names the grant for a role that may.
 func TestRelayEndsNoHold(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.must("hold", "add", "--tenant", "acme", "--reason", "a lawsuit")

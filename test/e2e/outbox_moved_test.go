@@ -3,12 +3,15 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestOutboxMoved: a migration renames the outbox table, or gives it another schema, and the
 // application writes to it on. Every command names the table, and none makes an empty one in its
 // place. With the hints that they give, every event is published.
 func TestOutboxMoved(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for name, sql := range map[string]string{

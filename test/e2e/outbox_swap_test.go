@@ -9,11 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSwapByTheBook runs the statements of docs/retention.md that put another table in the place of the
 // outbox, while the relay runs: each event comes once, and nothing is a gap.
 func TestSwapByTheBook(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/retention.md")
 	must.OK(t, err)
@@ -77,6 +79,7 @@ func TestSwapByTheBook(t *testing.T) {
 // TestSwapGivesIDsAgain: an identity column gives the ids, and begins at 1 again in the table that took the
 // place of the outbox. An operator who asks is told, and new events arrive after the statement that the hint names.
 func TestSwapGivesIDsAgain(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
@@ -123,6 +126,7 @@ func TestSwapGivesIDsAgain(t *testing.T) {
 // TestCopiedRows: the outbox table has a successor that begins with a copy of its rows. They are the same events
 // for verify and for replay, and none comes again, also where Kafka does not have them any more.
 func TestCopiedRows(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	const (
 		successor = `create table successor (like outbox_events including all); insert into successor overriding system value select * from outbox_events`

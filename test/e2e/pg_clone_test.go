@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -72,6 +73,7 @@ func TestCloneDoesNotStopProduction(t *testing.T) {
 // TestCloneBehindKilledRelays: for ten seconds Kafka lists killed relays, which had other addresses of the server, beside the one that
 // lives. The relay of the copy finds that one among them.
 func TestCloneBehindKilledRelays(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()
@@ -92,6 +94,7 @@ func TestCloneBehindKilledRelays(t *testing.T) {
 // TestCloneNeverTakesOver: the server of production is restarted, or its relay is, when the
 // copy's relay has seen it once. Its silence changes nothing.
 func TestCloneNeverTakesOver(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	production := o.publishTen()
@@ -118,6 +121,7 @@ func TestCloneNeverTakesOver(t *testing.T) {
 
 // TestCloneBesideADecodingStandby: production decodes on a standby, and the copy is a primary.
 func TestCloneBesideADecodingStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, primary, standby := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -138,6 +142,7 @@ func TestCloneBesideADecodingStandby(t *testing.T) {
 
 // TestCommandsOnAClone: no command publishes from a copy to production's topics, or waits there for a relay that cannot start.
 func TestCommandsOnAClone(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()
@@ -162,6 +167,7 @@ func TestCommandsOnAClone(t *testing.T) {
 // TestCloneWaitsForKafka: the copy's relay starts while it cannot reach Kafka. When it can,
 // it finds production's relay before it does anything to it.
 func TestCloneWaitsForKafka(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Proxied: true})
 	server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
@@ -185,6 +191,7 @@ func TestCloneWaitsForKafka(t *testing.T) {
 // stopped, and takes its place. Production's says so, goes on when it is told what it is, and
 // the copy's events in its topics can be found.
 func TestOriginalIsTold(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()
@@ -211,6 +218,7 @@ func TestOriginalIsTold(t *testing.T) {
 // TestCloneWithAnotherSlot: a copy's relay has a slot of its own name, from which it would
 // publish what production's has to publish. The copy is recognised all the same.
 func TestCloneWithAnotherSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()
@@ -255,6 +263,7 @@ func TestCloneWithAnotherSlot(t *testing.T) {
 // TestFailoverNeedsNoAnswer: relay and primary are killed together, and a new relay finds the
 // server that was promoted. Kafka takes the dead one for alive for a while.
 func TestFailoverNeedsNoAnswer(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, old := privateOutbox(t, pgserver.Options{})
 	o.createTopic("order")
@@ -274,6 +283,7 @@ func TestFailoverNeedsNoAnswer(t *testing.T) {
 // TestFailoverFromAFrozenServer: the old primary and the relay that streams from it hang,
 // and the connection between the two stays open. The relay on the new primary takes over.
 func TestFailoverFromAFrozenServer(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, old := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")
@@ -297,6 +307,7 @@ func TestFailoverFromAFrozenServer(t *testing.T) {
 
 // TestCopyOnTheSameServer: a database is made from another one as its template.
 func TestCopyOnTheSameServer(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.publishTen().stop()
@@ -338,6 +349,7 @@ func TestCopyOnTheSameServer(t *testing.T) {
 // TestRestartWhileARelayWaits: PostgreSQL restarts while the relay of a second slot waits for a topic. It has no
 // stream that breaks, and the relay of the first slot does not take it for that of a copy.
 func TestRestartWhileARelayWaits(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	production := o.publishTen()
@@ -372,6 +384,7 @@ func TestRestartWhileARelayWaits(t *testing.T) {
 
 // TestCopyInTheSameServer: the slot with that name is production's. Nobody is told to stop its relay.
 func TestCopyInTheSameServer(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	production := o.publishTen()

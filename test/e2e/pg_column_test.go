@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPayloadColumnDropped follows the hints to the end, after a row was written while the table had no payload
 // column. The column comes back empty in all older rows, and none of them becomes a tombstone.
 func TestPayloadColumnDropped(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.singleTopic("order")
@@ -68,6 +70,7 @@ func TestPayloadColumnDropped(t *testing.T) {
 
 // TestInitJudgesAsTheRelay: init refuses a column list, also in a publication that a relay has worked with.
 func TestInitJudgesAsTheRelay(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 18)
 	o.publishTen().stop()

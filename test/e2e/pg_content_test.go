@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -89,6 +90,7 @@ func TestRecordOfTheOwnTable(t *testing.T) {
 
 // TestOptionalColumns: a column that is NULL gives no header.
 func TestOptionalColumns(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 18)
 	o.singleTopic("order")
@@ -108,6 +110,7 @@ func TestOptionalColumns(t *testing.T) {
 // type of the payload; bytea is its bytes, NULL is a tombstone. The tables have
 // Debezium's columns, which need no configuration.
 func TestPayloadTypes(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		const document = `{ "b":1.10,"a" : 123456789012345678901234567890,"a":2, "s":"\u00fc\n\"" }`
@@ -231,6 +234,7 @@ func TestMappedTables(t *testing.T) {
 // TestAnyBytes: in a database without an encoding, text can be any bytes. They are the
 // application's, and arrive as they are, from the stream and from the table.
 func TestAnyBytes(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	for _, major := range []int{14, 18} {
 		server := testkit.PrivatePostgres(t, pgserver.Options{Major: major, FsyncOff: true})
@@ -267,6 +271,7 @@ func TestAnyBytes(t *testing.T) {
 // TestRoleSettings: what an administrator sets for role and database changes no
 // byte, and needs no right but REPLICATION.
 func TestRoleSettings(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())

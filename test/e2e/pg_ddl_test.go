@@ -10,11 +10,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestDDL: each change of the table takes effect with the first row after it,
 // and not before, also for rows that are read later.
 func TestDDL(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareDebezium(t, testkit.Postgres(t, major).NewDB(t))
@@ -143,6 +145,7 @@ func TestRequiredColumnDropped(t *testing.T) {
 // TestRenamedColumn: rows that wait in the WAL have the old name of a column, and new ones
 // the new name. With both names in the configuration, all of them are events.
 func TestRenamedColumn(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, 0).NewDB(t))
 	o.singleTopic("order")
@@ -174,6 +177,7 @@ func text(s *string) []byte {
 // TestRejectedRow: without quarantine a row that makes no event holds; it is named, what came before
 // it is delivered and confirmed, and a stop is not held up.
 func TestRejectedRow(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, 18).NewDB(t))
 	o.singleTopic("order")
@@ -199,6 +203,7 @@ func TestRejectedRow(t *testing.T) {
 // TestTableLocked: a migration has locked the outbox table. Commands that need to read it say which
 // session that is, and how to end it. The relay goes on afterwards.
 func TestTableLocked(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{}) // elsewhere, slots wait for the open transaction
 	o.createTopic("order")
@@ -235,6 +240,7 @@ func TestTableLocked(t *testing.T) {
 
 // TestHeaderColumnIsRenamed: the events flow on without the header, and the log and status say so.
 func TestHeaderColumnIsRenamed(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

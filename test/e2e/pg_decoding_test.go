@@ -8,11 +8,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9DecodingStandbyPromotedUnderTheRelay: the stream goes on through the promotion. If the old primary is stopped, nothing
 // is missing, also for the next session. If the application still writes there, the relay says so.
 func TestI9DecodingStandbyPromotedUnderTheRelay(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, old := range []string{"stopped", "in use"} {
 		t.Run(old, func(t *testing.T) {
@@ -55,6 +57,7 @@ func TestI9DecodingStandbyPromotedUnderTheRelay(t *testing.T) {
 
 // TestDecodingStandbyGoneForGood: only the primary is left. The hints lead to it.
 func TestDecodingStandbyGoneForGood(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, primary, standby := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -77,6 +80,7 @@ func TestDecodingStandbyGoneForGood(t *testing.T) {
 // TestI9PrimaryBehindItsDecodingStandby: the primary lacks what the standby has sent. The relay is restarted, as an operator would. It takes
 // nothing of the new primary for published. When the standby is made anew, these events come, and those that only Kafka has are named.
 func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, by := range []string{"restored disk", "failover"} {
 		t.Run(by, func(t *testing.T) {
@@ -142,6 +146,7 @@ func TestI9PrimaryBehindItsDecodingStandby(t *testing.T) {
 
 // TestPreferredStandbyRestarts: the primary answers meanwhile, and lacks the slot. That is no reason to end, or to make another slot.
 func TestPreferredStandbyRestarts(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _, primary, standby := onStandby(t, 17)
 	there := o.viaHosts(primary.Addr(), standby.Addr()).withParam("target_session_attrs", "prefer-standby")
@@ -161,6 +166,7 @@ func TestPreferredStandbyRestarts(t *testing.T) {
 
 // TestStandbyWaitsForThePrimarysTransaction: for a new slot, and to fill a gap. The standby does not know whose it is.
 func TestStandbyWaitsForThePrimarysTransaction(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, _, standby := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -193,6 +199,7 @@ func TestStandbyWaitsForThePrimarysTransaction(t *testing.T) {
 
 // TestStandbyAloneInTheDSN: the relay cannot note a gap. All hints lead to the primary, and there the gap is filled.
 func TestStandbyAloneInTheDSN(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, _, standby := onStandby(t, 17)
 	there.must("init", "--create-table")

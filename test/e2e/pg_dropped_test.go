@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestDroppedStagingTable: a publication of all tables, as Debezium makes it, brings rows of tables that do not
 // exist any more when the relay reads them. They are no outbox, and nothing stops.
 func TestDroppedStagingTable(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -34,6 +36,7 @@ func TestDroppedStagingTable(t *testing.T) {
 // TestDroppedUnknownPartition: where partitions are published under their own names, a table that is gone may have
 // been one. The relay holds, and the way that it names leads on.
 func TestDroppedUnknownPartition(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := bareOutbox(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
 	o.table = "public.out"
@@ -64,6 +67,7 @@ func TestDroppedUnknownPartition(t *testing.T) {
 // TestDroppedCopy: with a publication of all tables, an operator makes a copy of the outbox while no relay runs, and drops
 // it again. Its rows are not published as new events. There is a gap, which an operator closes: it may have been an outbox.
 func TestDroppedCopy(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // viaHosts returns the outbox whose relay knows these addresses.
@@ -49,6 +50,7 @@ func startAgain(t *testing.T, server *pgserver.Server) {
 // never streamed from while the newest one has rows, whether it is there at the
 // start, takes the place of the newest one, or was the only one for a while.
 func TestNewestPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, old := privateOutbox(t, pgserver.Options{Major: major})
@@ -101,6 +103,7 @@ func TestNewestPrimary(t *testing.T) {
 // TestProxyLeadsToNewPrimary: after a failover a proxy leads new connections to the new
 // primary, and the relay's own stay open to the old one, which runs on.
 func TestProxyLeadsToNewPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, old := privateOutbox(t, pgserver.Options{Major: major})
@@ -130,6 +133,7 @@ func TestProxyLeadsToNewPrimary(t *testing.T) {
 
 // TestTwoPrimaries: with a clone among the hosts nothing tells where the rows are.
 func TestTwoPrimaries(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	o.createTopic("order")
@@ -150,6 +154,7 @@ func TestTwoPrimaries(t *testing.T) {
 // TestTwoServersBehindOneName: a position that was read on one server is never
 // used on another. Whichever connection goes astray, the relay tries again.
 func TestTwoServersBehindOneName(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})
@@ -186,6 +191,7 @@ func TestTwoServersBehindOneName(t *testing.T) {
 // the old primary. walpost follows the newer one, and is not green over what it does not see.
 // What the hint says restores service.
 func TestOldPrimaryInUse(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, old := privateOutbox(t, pgserver.Options{})
 	o.createTopic("order")
@@ -212,6 +218,7 @@ func TestOldPrimaryInUse(t *testing.T) {
 
 // TestPromotedForATestWithoutTheSlot: the relay ends, and no hint leads it away from the primary that the application uses.
 func TestPromotedForATestWithoutTheSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, old := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()
@@ -232,6 +239,7 @@ func TestPromotedForATestWithoutTheSlot(t *testing.T) {
 
 // TestStandbyRefusesTheLogin: after a failover to it the relay would stay with the old primary, and see no event.
 func TestStandbyRefusesTheLogin(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -248,6 +256,7 @@ func TestStandbyRefusesTheLogin(t *testing.T) {
 // TestI9SlotLeftOver: a switchover to a standby with wal_level = replica, and back. The first server still has its slot, and PostgreSQL 15
 // sends nothing of the time in between. The events come from the table, before newer ones.
 func TestI9SlotLeftOver(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, running := range []bool{false, true} {
 		t.Run(fmt.Sprintf("relay runs: %v", running), func(t *testing.T) {
@@ -288,6 +297,7 @@ func TestI9SlotLeftOver(t *testing.T) {
 // TestI2SecondRestoreSoon: the relay has filled a gap a moment ago, and the database is restored with another one. That one
 // is filled before the stream, too.
 func TestI2SecondRestoreSoon(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{})
 	o.publishTen().stop()

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // unfixed is a release before 17.5. It does not tell open transactions of a change of the publication. A session
@@ -30,6 +31,7 @@ func (o *outbox) changeAround(n int) pgx.Tx {
 // TestI9OldMinorWhileAway: the publication was changed during a transaction while no relay ran. The next relay is
 // killed when the slot is behind events that the server has passed over.
 func TestI9OldMinorWhileAway(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Release: unfixed})
 	o.publishTen().stop()
@@ -58,6 +60,7 @@ func TestI9OldMinorWhileAway(t *testing.T) {
 // TestI9OldMinorWithoutSelect: the relay runs, and may not read the table. Events flow again by themselves, and
 // the gap stays open until an operator has mended that.
 func TestI9OldMinorWithoutSelect(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Release: unfixed})
 	for _, sql := range []string{
@@ -87,6 +90,7 @@ func TestI9OldMinorWithoutSelect(t *testing.T) {
 // TestI9OldMinorGivenUp: an operator gives the gap up while the transaction is open. What the server passes over
 // later is a gap again, and is published.
 func TestI9OldMinorGivenUp(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Release: unfixed})
 	r := o.publishTen("--poll-interval", "1s")

@@ -9,10 +9,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestConnectionCut: connections that are reset, everywhere in the stream.
 func TestConnectionCut(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	o.createTopic("order")
@@ -50,6 +52,7 @@ func TestConnectionCut(t *testing.T) {
 // TestConnectionStalled: the network stands still, in both directions or in one,
 // for longer than the server waits. It frees the slot; the relay comes back.
 func TestConnectionStalled(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	for _, tt := range []struct {
 		name  string
@@ -93,6 +96,7 @@ func TestConnectionStalled(t *testing.T) {
 // TestHalfOpenConnection: a proxy keeps the connections that are open, and forwards
 // nothing on them. New ones work.
 func TestHalfOpenConnection(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	o.createTopic("order")
@@ -112,6 +116,7 @@ func TestHalfOpenConnection(t *testing.T) {
 // TestWrongPassword: the relay does not end, and does not print the password. When the
 // password is corrected on the server, the relay goes on.
 func TestWrongPassword(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	const right, wrong = "s3cret-Right", "s3cret-Wrong"
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: 18, FsyncOff: true, Password: right})
@@ -154,6 +159,7 @@ func TestWrongPassword(t *testing.T) {
 
 // TestUnreachableServer: at the start it is waited for.
 func TestUnreachableServer(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 14)
 	o.createTopic("order")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestTransactionShapes: commit order across transactions, statement order
@@ -130,6 +131,7 @@ func TestTransactionShapes(t *testing.T) {
 
 // TestCopy: rows of one COPY share LSNs, and fill several WAL records.
 func TestCopy(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -180,6 +182,7 @@ func (r *textRows) Err() error { return nil }
 // TestMessagesAreIgnored: logical messages of other programs are no events, and
 // hold nothing back.
 func TestMessagesAreIgnored(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareDebezium(t, testkit.Postgres(t, major).NewDB(t))
@@ -202,6 +205,7 @@ func TestMessagesAreIgnored(t *testing.T) {
 // TestRepeatedStops: a stop in the middle of traffic confirms what it has
 // delivered; the next process repeats nothing.
 func TestRepeatedStops(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	o.createTopic("order")

@@ -9,12 +9,14 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPublicationBroken: when the publication does not publish the table any more, the
 // relay holds within a poll interval, says why, and confirms nothing from then on. Once
 // it is mended the stream goes on by itself, and the rows of that time come from the table.
 func TestPublicationBroken(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	const table = `create table out (id uuid primary key default gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload json)`
 	faults := []struct {
@@ -104,6 +106,7 @@ func (o *outbox) statements(sql string) {
 // TestPublicationChangedBack: what was changed and changed back between two looks is a
 // gap, which the relay fills from the table.
 func TestPublicationChangedBack(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	faults := []struct{ name, sql, detail string }{
 		{"made anew", `drop publication PUB; create publication PUB for table out with (publish = 'insert')`, "was dropped and made anew"},
@@ -138,6 +141,7 @@ func TestPublicationChangedBack(t *testing.T) {
 // outbox, and for all operations. What is not an insert into the outbox is
 // counted and ignored, and holds nothing back.
 func TestWidePublication(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
@@ -212,6 +216,7 @@ func TestAllTablesPublication(t *testing.T) {
 // TestQuietOutbox: other tables' WAL is not held back by an outbox into which
 // nothing is written.
 func TestQuietOutbox(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -239,6 +244,7 @@ func TestQuietOutbox(t *testing.T) {
 // time lack the payload in the stream, or only headers. The relay gets past them: they come from
 // the table, once and whole.
 func TestColumnList(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		if major < 15 {
@@ -280,6 +286,7 @@ func TestColumnList(t *testing.T) {
 // TestGapDuringALongTransaction: the publication changes while some other transaction runs for long.
 // PostgreSQL gives no snapshot before that ends. Events flow on, and the gap is filled afterwards.
 func TestGapDuringALongTransaction(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

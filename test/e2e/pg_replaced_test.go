@@ -8,12 +8,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestReplacedOutbox: while the relay is away, another table takes the place of the
 // outbox. Whatever was an outbox when a row was written is one: its rows that wait
 // in the WAL are published.
 func TestReplacedOutbox(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	const again = `create table out (like old including all)`
 	onMajors(t, func(t *testing.T, major int) {
@@ -82,6 +84,7 @@ func TestReplacedOutbox(t *testing.T) {
 // the tables were copied. The relay ends, and a restart by a supervisor does not help: until
 // an operator has decided, the relay says that events may be missing.
 func TestAnotherClusterIsAskedAbout(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")

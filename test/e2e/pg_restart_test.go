@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // fastStop is how long a fast shutdown may take on a busy test machine. Were it
@@ -38,6 +39,7 @@ func stalledKafka(t *testing.T) *proxy.Proxy {
 // TestFastShutdown: an administrator can stop the server while events are stuck,
 // be they few or all that the relay may hold, and afterwards all arrive once.
 func TestFastShutdown(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, tt := range []struct {
@@ -83,6 +85,7 @@ func TestFastShutdown(t *testing.T) {
 // TestFastShutdownIdle: a relay that has nothing to do does not hold it up
 // either, also with other tables' WAL after the last event.
 func TestFastShutdownIdle(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})
@@ -108,6 +111,7 @@ func TestFastShutdownIdle(t *testing.T) {
 // nothing is lost, order stays, and the process, which stays up and knows what
 // it has delivered, repeats nothing even if the slot comes back older.
 func TestServerRestarts(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})
@@ -162,7 +166,7 @@ func TestServerRestarts(t *testing.T) {
 // newer position. Events may be repeated, but none is lost, and the order is kept.
 func TestRelayAndServerKilled(t *testing.T) {
 	t.Parallel()
-	o, server := privateOutbox(t, pgserver.Options{Major: 15})
+	o, server := privateOutbox(t, pgserver.Options{})
 	o.createTopic("order")
 	w := o.startTraffic("order")
 	for range 3 {
@@ -181,6 +185,7 @@ func TestRelayAndServerKilled(t *testing.T) {
 // TestBackendsTerminated: the server ends the stream, and the connection for
 // looking, again and again.
 func TestBackendsTerminated(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -211,6 +216,7 @@ func TestBackendsTerminated(t *testing.T) {
 
 // TestSideConnectionTerminated: the stream goes on when only looking fails.
 func TestSideConnectionTerminated(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 18)
 	o.createTopic("order")

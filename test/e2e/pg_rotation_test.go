@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestRotatedPassword: role and password are replaced while the relay runs, in the file of
@@ -61,6 +62,7 @@ func TestRotatedPassword(t *testing.T) {
 
 // TestConnectionLimit: the limit that "init --print" proposes is enough for two instances.
 func TestConnectionLimit(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSlotMissing: a slot that is not there is never made again in silence,
@@ -115,6 +116,7 @@ func TestSlotLost(t *testing.T) {
 
 // TestUnfitSlot: slots that are not the relay's, each told apart.
 func TestUnfitSlot(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		tests := []struct{ name, sql, words, hint string }{
@@ -163,6 +165,7 @@ func TestUnfitSlot(t *testing.T) {
 // TestSlotWithoutItsWAL: the slot came back with a copy of its directory, and the WAL
 // did not. The catalog does not show it.
 func TestSlotWithoutItsWAL(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, server := privateOutbox(t, pgserver.Options{Major: major})
@@ -202,6 +205,7 @@ func TestSlotWithoutItsWAL(t *testing.T) {
 // TestDamagedWAL: the server cannot read a part of the WAL that the slot needs. The commands of the hint
 // work without reading it, and all events arrive.
 func TestDamagedWAL(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	o.publishTen().stop()
@@ -230,6 +234,7 @@ func TestDamagedWAL(t *testing.T) {
 
 // TestIdleSlotTimeout: init, status and the relay say that the server will give the slot up.
 func TestIdleSlotTimeout(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	const setting = "idle_replication_slot_timeout"
 	o, _ := privateOutbox(t, pgserver.Options{Major: 18, Settings: map[string]string{setting: "10min"}})

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func standbyOf(t *testing.T, primary *pgserver.Server, o pgserver.StandbyOptions) *pgserver.Server {
@@ -24,6 +25,7 @@ func standbyOf(t *testing.T, primary *pgserver.Server, o pgserver.StandbyOptions
 // TestStandbyForAMoment: a proxy leads to a standby for a moment, at the start and while
 // the relay streams, as in a switchover.
 func TestStandbyForAMoment(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")
@@ -52,6 +54,7 @@ func TestStandbyForAMoment(t *testing.T) {
 // TestDecodingOnAStandby: the DSN asks for a standby. The primary in the same DSN
 // gets everything but the slot, also the checkpoint.
 func TestDecodingOnAStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, major := range []int{16, 18} {
 		primary := testkit.PrivatePostgres(t, pgserver.Options{Major: major, FsyncOff: true})
@@ -90,6 +93,7 @@ func TestDecodingOnAStandby(t *testing.T) {
 // primary a standby without the slot. The relay goes on where the slot is, also when it is
 // started again, and status looks there, too.
 func TestDecodingStandbyIsPromoted(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{Major: 17, FsyncOff: true})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -134,6 +138,7 @@ func onStandby(t *testing.T, major int) (o, there *outbox, primary, standby *pgs
 // TestI9AdvancedOnAStandby: after a kill the relay finds out whether the slot was advanced, also
 // on a standby. What it writes for that, and for the cleanup, is written on the primary.
 func TestI9AdvancedOnAStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, _, standby := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -176,6 +181,7 @@ func TestI9AdvancedOnAStandby(t *testing.T) {
 
 // TestSnapshotOnAStandby: the rows that are there are read from the standby, and the slot is made there.
 func TestSnapshotOnAStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, _, standby := onStandby(t, 17)
 	there.must("init", "--create-table", "--snapshot", "initial")
@@ -194,6 +200,7 @@ func TestSnapshotOnAStandby(t *testing.T) {
 // TestStandbyIsCutOff: the standby that decodes gets nothing more from its primary, where
 // events are committed. Nothing is green over that, and the hint mends it.
 func TestStandbyIsCutOff(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, _, standby := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -224,6 +231,7 @@ func TestStandbyIsCutOff(t *testing.T) {
 // TestSeveralStandbys: the standby with the slot is the one to read. While it is away the relay waits, and
 // recover makes no other slot. When it is gone for good, recover makes the slot on another one.
 func TestSeveralStandbys(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, primary, holder := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -278,6 +286,7 @@ func TestSeveralStandbys(t *testing.T) {
 // cannot follow it. The relay says so, also while the new primary is not as far as the old one was. What was
 // committed there is not taken for published, and comes when the standby is made anew.
 func TestStandbyOfADeadPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, primary, standby := onStandby(t, 17)
 	next := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -319,6 +328,7 @@ func TestStandbyOfADeadPrimary(t *testing.T) {
 // one that decodes is made anew from that. Nothing is missing then, also not the numbers that the new
 // primary has skipped.
 func TestDecodingStandbyMadeAnew(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, there, primary, _ := onStandby(t, 17)
 	next := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -357,6 +367,7 @@ func TestDecodingStandbyMadeAnew(t *testing.T) {
 // TestSynchronizedStandbyAway: the documented set-up for failover slots keeps events back
 // while the standby is away. The relay waits, says why, and goes on.
 func TestSynchronizedStandbyAway(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, major := range []int{17, 18} {
 		o, primary := privateOutbox(t, pgserver.Options{Major: major})
@@ -384,6 +395,7 @@ func TestSynchronizedStandbyAway(t *testing.T) {
 
 // TestSynchronizedStandbyHangs: the standby stays connected, so the server gives no warning. The relay names it all the same.
 func TestSynchronizedStandbyHangs(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 18, Settings: map[string]string{"wal_sender_timeout": "1h"}})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
@@ -401,6 +413,7 @@ func TestSynchronizedStandbyHangs(t *testing.T) {
 
 // TestWalsenderHangs: the server answers, and has the slot in use. No new connection helps, so the relay names the process.
 func TestWalsenderHangs(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{FsyncOff: true})
 	r := o.publishTen("--poll-interval", "1s")
@@ -430,6 +443,7 @@ func freeze(t *testing.T, pid int) (goOn func()) {
 // TestFailoverSlot: with failover slots and a DSN of both servers, the relay goes on
 // after the death of the primary, without an operator.
 func TestFailoverSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, major := range []int{17, 18} {
 		o, primary := privateOutbox(t, pgserver.Options{Major: major})
@@ -466,6 +480,7 @@ func TestFailoverSlot(t *testing.T) {
 
 // TestFailoverWouldLoseTheSlot: that is a problem where failover slots are set up, and none where they are not.
 func TestFailoverWouldLoseTheSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")
@@ -499,6 +514,7 @@ func TestFailoverWouldLoseTheSlot(t *testing.T) {
 // relay goes on by itself, whether that held events or only other tables' rows, and names
 // the events.
 func TestAsynchronousFailover(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, events := range []int{0, 5} {
 		o, primary := privateOutbox(t, pgserver.Options{Major: 17})
@@ -551,6 +567,7 @@ func awaitSynced(t *testing.T, o *outbox, standby *pgserver.Server) {
 // TestTakenForASynchronousStandby: with synchronous_standby_names = '*' every commit waits
 // for the relay. Its own must not, and it says what is wrong.
 func TestTakenForASynchronousStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o, _ := privateOutbox(t, pgserver.Options{Major: major})
@@ -581,6 +598,7 @@ func TestTakenForASynchronousStandby(t *testing.T) {
 // TestSetAsideByASynchronousStandby: the server takes the relay for one, and Kafka refuses an event. The relay does not
 // wait for itself when it stores the event, also where its role may not see who the standbys are.
 func TestSetAsideByASynchronousStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, sees := range []bool{true, false} {
 		t.Run(fmt.Sprintf("sees standbys: %v", sees), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // takeover is how soon after the slot is free the standby must stream.
@@ -43,6 +44,7 @@ func (r *relay) awaitTakeover() {
 // TestTakeover: a second instance waits and takes over, again and again, when
 // the first one is stopped and when it is killed.
 func TestTakeover(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -88,6 +90,7 @@ func TestTakeover(t *testing.T) {
 // TestFrozenInstance: the server frees the slot of an instance that does not
 // move; the standby takes it, and the first one, thawed, becomes the standby.
 func TestFrozenInstance(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	o := newOutbox(t, 15)
 	o.createTopic("order")

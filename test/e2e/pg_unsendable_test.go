@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // passUnsendable follows the hint of a relay that holds at a row which PostgreSQL cannot send.
@@ -36,6 +37,7 @@ func (o *outbox) passUnsendable(r *relay, says string) *relay {
 
 // TestCharacterThatUTF8Lacks: the database has another encoding. Only the row with such a character is set aside.
 func TestCharacterThatUTF8Lacks(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	testkit.ExecOn(t, testkit.Connect(t, server.DSN("postgres")), `create database windows encoding 'WIN1252' lc_collate 'C' lc_ctype 'C' template template0`)
@@ -58,6 +60,7 @@ func TestCharacterThatUTF8Lacks(t *testing.T) {
 // TestMessageThatCannotBeSent: the way past a message with a character that UTF-8 lacks loses no event, not even
 // one whose commit is right behind it.
 func TestMessageThatCannotBeSent(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
 	testkit.ExecOn(t, testkit.Connect(t, server.DSN("postgres")), `create database windows encoding 'WIN1252' lc_collate 'C' lc_ctype 'C' template template0`)
@@ -88,6 +91,7 @@ func TestMessageThatCannotBeSent(t *testing.T) {
 
 // TestRowFilterThatFailed: the server applies a filter to the rows of its time, also after it was taken away.
 func TestRowFilterThatFailed(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{Major: 18})
 	r := o.publishTen()

@@ -9,11 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestUpgradeFindsTheSlotRead: pg_upgrade refuses a slot after which a transaction of its
 // database was committed. The last checkpoint of a relay that stops must not be one.
 func TestUpgradeFindsTheSlotRead(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, major := range []int{17, 18} {
 		for _, serverFirst := range []bool{true, false} {
@@ -73,6 +75,7 @@ func upgradeTo(t *testing.T, server *pgserver.Server, major int) error {
 // server is stopped first. The relay goes on by itself, also where it still has the option for a
 // snapshot that it took long ago.
 func TestUpgradeTakesTheSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	for _, serverFirst := range []bool{true, false} {
 		o, server := privateOutbox(t, pgserver.Options{Major: 17})
@@ -97,6 +100,7 @@ func TestUpgradeTakesTheSlot(t *testing.T) {
 
 // TestUpgradeLosesTheSlot: before 17 it stays behind. One command makes it again.
 func TestUpgradeLosesTheSlot(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{Major: 15})
 	o.publishHundred().stop()
@@ -141,6 +145,7 @@ func (o *outbox) goesOn(options ...string) {
 // checkpoint among them. The slot is made there when the application has stopped and the
 // subscription is gone.
 func TestUpgradeByLogicalReplication(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	old, from := privateOutbox(t, pgserver.Options{Major: 15})
 	r := old.publishHundred()

@@ -10,11 +10,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSynchronousStandbyMissing: every commit waits for a standby that is not there, as after the failover of a
 // pair. The relay, status and a command that writes name it, and go on when the hint was followed.
 func TestSynchronousStandbyMissing(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	const said = "commits wait for a synchronous standby"
 	o, _ := privateOutbox(t, pgserver.Options{})
@@ -48,6 +50,7 @@ func TestSynchronousStandbyMissing(t *testing.T) {
 
 // TestStandbyAwayWithAGap: nothing flows, so the standby comes before the gap.
 func TestStandbyAwayWithAGap(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	const said = "a standby of synchronized_standby_slots lacks"
 	o, _ := privateOutbox(t, pgserver.Options{Major: 18})
@@ -89,6 +92,7 @@ func TestStandbyAwayWithAGap(t *testing.T) {
 
 // TestGapWaitsForAStandby: rows from the table wait for a standby of synchronized_standby_slots, as those of the stream do.
 func TestGapWaitsForAStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{SyncSlots: true})
@@ -111,6 +115,7 @@ func TestGapWaitsForAStandby(t *testing.T) {
 
 // TestSlotOnAPausedStandby: the command says why it waits, and goes on.
 func TestSlotOnAPausedStandby(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -129,6 +134,7 @@ func TestSlotOnAPausedStandby(t *testing.T) {
 
 // TestSlotOnAStandbyOfAQuietPrimary: the role may not make the primary log its running transactions. The command names the grant.
 func TestSlotOnAStandbyOfAQuietPrimary(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 18})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{})

@@ -6,11 +6,13 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9PolledTableAltered: rows were written while the table did not give them their transaction's id, or had
 // another name. That is a gap, also when the table is as before at the relay's next look.
 func TestI9PolledTableAltered(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		before, after, detail string
@@ -47,6 +49,7 @@ func TestI9PolledTableAltered(t *testing.T) {
 // TestI9PolledRowsWithoutTx: no look finds a row whose tx is null. The relay holds while there can be one, and its
 // hint publishes them.
 func TestI9PolledRowsWithoutTx(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "poll")
 	r := o.publishTen()
@@ -65,6 +68,7 @@ func TestI9PolledRowsWithoutTx(t *testing.T) {
 
 // TestPolledSequenceWithACache: the probe and status agree, and name the statement that mends it.
 func TestPolledSequenceWithACache(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "poll")
 	r := o.publishTen()
@@ -82,6 +86,7 @@ func TestPolledSequenceWithACache(t *testing.T) {
 
 // TestI9PolledQuarantineLost: walpost's schema is dropped while an event is in quarantine. That is a gap, and its hint publishes the event.
 func TestI9PolledQuarantineLost(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "poll")
 	r := o.publishTen()
@@ -106,6 +111,7 @@ func TestI9PolledQuarantineLost(t *testing.T) {
 
 // TestI9PolledSwappedTwice: no command reads the table in the middle. The gap names it, and no other.
 func TestI9PolledSwappedTwice(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "poll")
 	o.exec(`create table older (like outbox_events including all)`)

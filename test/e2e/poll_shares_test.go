@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -57,6 +58,7 @@ func (o *outbox) awaitMarks() {
 // TestShares: three instances publish at once. Kafka refuses events of all shares. Then one instance is killed, and one is frozen
 // until the third has their shares. Nothing is lost, nothing comes twice, and each aggregate keeps its order.
 func TestShares(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const shares, aggregates, refused = 4, 61, 12
 	o := newMarkedOutbox(t)
@@ -128,6 +130,7 @@ func TestShares(t *testing.T) {
 // TestSharesOfAnotherTemplate: an instance with another topic template gets no share, until all with the first one have ended. That
 // also holds beside one that came later.
 func TestSharesOfAnotherTemplate(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
 	o.createTopic("new.order")
@@ -154,6 +157,7 @@ func TestSharesOfAnotherTemplate(t *testing.T) {
 
 // TestReadyBesideAKeptShare: after an outage, another instance may keep a share whose turn is here. This one publishes the rest, and is ready.
 func TestReadyBesideAKeptShare(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
 	o.must(inShares(2, "init")...)
@@ -170,6 +174,7 @@ func TestReadyBesideAKeptShare(t *testing.T) {
 
 // TestShareThatIsNotPublished: status tells on any machine why the owner of a share does not publish.
 func TestShareThatIsNotPublished(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
 	o.must(inShares(2, "init")...)
@@ -189,6 +194,7 @@ func TestShareThatIsNotPublished(t *testing.T) {
 
 // TestAnotherNumberOfShares: the number does not change beside the old cursors, nor while events are in quarantine, or a gap is open.
 func TestAnotherNumberOfShares(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
 	refuses := func(shares int, why string) (stderr string) {
@@ -235,6 +241,7 @@ func TestAnotherNumberOfShares(t *testing.T) {
 // TestSharesRole: an administrator runs the SQL of "init --print", and gives the relay's role what it says, but two of the grants
 // late. The relay publishes all shares meanwhile, and its log tells of both.
 func TestSharesRole(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
 	sql := o.must(inShares(2, "init", "--print")...)

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // noSlots are the settings of a server that gives no slot.
@@ -39,6 +40,7 @@ func (o *outbox) awaitPolled() {
 
 // TestPoll: the server gives no slot, and is of the oldest version. The events arrive, and after a clean stop nothing is done again.
 func TestPoll(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newPolledOutbox(t, testkit.PrivatePostgres(t, pgserver.Options{Major: 13, FsyncOff: true, Settings: noSlots}).DSN("postgres"))
 	o.createTopic("order")
@@ -58,6 +60,7 @@ func TestPoll(t *testing.T) {
 // TestO5 kills the relay, and then the server, while half of the writers do not wait for the disk. Nothing is
 // lost, nothing comes that a crash has taken back, and the order stays.
 func TestO5(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{Settings: noSlots})
 	o := newPolledOutbox(t, server.DSN("postgres"))
@@ -89,6 +92,7 @@ func TestO5(t *testing.T) {
 
 // TestPollDrills: each drill holds on a server that gives no slot, and leaves only what was there before.
 func TestPollDrills(t *testing.T) {
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	o := newPolledOutbox(t, testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: noSlots}).DSN("postgres"))
 	var list struct{ Drills []struct{ Name string } }
@@ -109,6 +113,7 @@ func TestPollDrills(t *testing.T) {
 // TestPollThroughPgBouncer: the relay shares its sessions with the application, and changes nothing in
 // them. An event that makes no record goes into quarantine, and is published from there.
 func TestPollThroughPgBouncer(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	direct := testkit.Postgres(t, kafkaMajor).NewDB(t)
 	o := newPolledOutbox(t, testkit.PgBouncer(t, direct))
@@ -182,6 +187,7 @@ func TestPollRole(t *testing.T) {
 // TestPollFailover: a standby that lacks the newest events is promoted while the relay runs. The cursor went
 // back with them. What is committed there afterwards arrives, and the events that only Kafka has are named.
 func TestPollFailover(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Major: 17, Settings: noSlots})
 	standby := standbyOf(t, primary, pgserver.StandbyOptions{})
@@ -208,6 +214,7 @@ func TestPollFailover(t *testing.T) {
 
 // TestPollSameRecords: both sources make the same records of a row, byte by byte.
 func TestPollSameRecords(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	slot := newOutbox(t, kafkaMajor)
 	other := *slot
@@ -245,6 +252,7 @@ func TestPollSameRecords(t *testing.T) {
 // TestPollSwitch goes from one source to the other and back, as docs/polling.md says, while events are written.
 // Nothing is lost, and first copies keep their order.
 func TestPollSwitch(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	polled := newPolledOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	slot := *polled
@@ -291,6 +299,7 @@ func TestPollSwitch(t *testing.T) {
 
 // TestPollCleanup: the relay's cursor tells what may go. What is published, and then deleted, is proven all the same.
 func TestPollCleanup(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	// Long transactions in other databases of a server keep the cleanup waiting.
 	o := newPolledOutbox(t, testkit.PrivatePostgres(t, pgserver.Options{Major: 13, FsyncOff: true, Settings: noSlots}).DSN("postgres"))
@@ -321,6 +330,7 @@ func TestPollCleanup(t *testing.T) {
 
 // TestPollPartitions: the table has partitions, and events in all of them.
 func TestPollPartitions(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, major := range []int{13, kafkaMajor} {
 		t.Run(fmt.Sprint(major), func(t *testing.T) {
@@ -350,6 +360,7 @@ func TestPollPartitions(t *testing.T) {
 
 // TestPollTwoTables: each table has a relay and a cursor of its own, in one database.
 func TestPollTwoTables(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	first := newPolledOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	if _, stderr, code := first.run("run", "--table", "public.other"); code != 2 || !strings.Contains(stderr, "run one relay for each table") {
@@ -377,6 +388,7 @@ func TestPollTwoTables(t *testing.T) {
 // TestPollAnotherTable: rows wait while another table takes the name of theirs. That is a gap, and an operator
 // publishes them. The server gives no slot.
 func TestPollAnotherTable(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for major, stopped := range map[int]bool{13: true, kafkaMajor: false} {
 		t.Run(fmt.Sprintf("%d, stopped=%t", major, stopped), func(t *testing.T) {
@@ -425,6 +437,7 @@ func anotherTable(t *testing.T, major int, stopped bool) {
 
 // TestPollMoved: the table gets another name or schema. With the option that the hints name, the relay goes on where it was.
 func TestPollMoved(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for name, sql := range map[string]string{
 		"app.outbox_events": "create schema app; alter table outbox_events set schema app",
@@ -461,6 +474,7 @@ func TestPollMoved(t *testing.T) {
 // TestPollUpgraded: pg_upgrade gives the server another system identifier. With the statements of the error, the relay goes on, and
 // there is no gap.
 func TestPollUpgraded(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newPolledOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("order")
@@ -489,6 +503,7 @@ func TestPollUpgraded(t *testing.T) {
 
 // TestPollMarks: a loop of the application polls a table that may not be altered. The relay takes the loop's place.
 func TestPollMarks(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())
 	o.polled = true

@@ -1,9 +1,14 @@
 package e2e
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
 
 // TestPolledTableSetUnlogged: a crash would empty the table. The relay is not ready until it is logged again.
 func TestPolledTableSetUnlogged(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

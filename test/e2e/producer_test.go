@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI11IDsOfStrangers: two databases count their events from 1, and publish them to
@@ -18,7 +19,7 @@ import (
 // that the first one is about to use.
 func TestI11IDsOfStrangers(t *testing.T) {
 	t.Parallel()
-	a := newOutbox(t, 15)
+	a := newOutbox(t, 0)
 	b := newOutbox(t, kafkaMajor)
 	b.prefix = a.prefix
 	name := a.createTopic("order")
@@ -53,8 +54,9 @@ func TestI11IDsOfStrangers(t *testing.T) {
 // TestI11GapOfStrangers: the same, where events are missing and come from the table. Those of the other
 // database do not count, though they say the same under the same ids.
 func TestI11GapOfStrangers(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
-	a := newOutbox(t, 15)
+	a := newOutbox(t, 0)
 	b := newOutbox(t, kafkaMajor)
 	b.prefix = a.prefix
 	name := a.createTopic("order")
@@ -83,6 +85,7 @@ func TestI11GapOfStrangers(t *testing.T) {
 // used. After a relay has run for longer than that, its successor still gets the
 // producer id that shuts it out.
 func TestFenceOutlivesItsExpiration(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Settings: map[string]string{
 		"transactional.id.expiration.ms": "40000", "transaction.remove.expired.transaction.cleanup.interval.ms": "500",

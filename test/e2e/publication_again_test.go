@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPublicationAgain: the publication was dropped. Every command names the same way back,
 // and it brings back everything that was written, whether a relay has ever run or not.
 func TestPublicationAgain(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for name, before := range map[string]int{"published before": 10, "never published": 0} {
@@ -51,6 +53,7 @@ func TestPublicationAgain(t *testing.T) {
 // TestRecoverNamesTheGrant: the relay may not read the table from which what is missing would
 // come. That is said before anything is changed, with the statement.
 func TestRecoverNamesTheGrant(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

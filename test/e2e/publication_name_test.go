@@ -6,11 +6,13 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestI9AnotherPublication: the configuration names another publication than before. PostgreSQL does not
 // publish what was written before that one had the table, or before it had its name.
 func TestI9AnotherPublication(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for name, order := range map[string]struct{ before, after string }{
@@ -64,6 +66,7 @@ func TestI9AnotherPublication(t *testing.T) {
 // TestHintPastAMissingPublication: the same, where no checkpoint tells what was published. The relay cannot get past
 // that part of the WAL by itself. The hint is right when it is followed to the end.
 func TestHintPastAMissingPublication(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, testkit.Majors(t)[0])
 	o.exec(`drop schema walpost cascade`)
@@ -135,6 +138,7 @@ func (o *outbox) followsHint(waits bool) *relay {
 // TestAdvanceWithAnotherPublication: from a publication that did not have the table, PostgreSQL counts no events.
 // An operator does not give them up by that.
 func TestAdvanceWithAnotherPublication(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, 0)
 	other := *o
@@ -154,6 +158,7 @@ func TestAdvanceWithAnotherPublication(t *testing.T) {
 // TestSlotDropAfterAnAlteredPublication: the publication left inserts out for a while, and PostgreSQL counts none of
 // these events. An operator does not give them up by that.
 func TestSlotDropAfterAnAlteredPublication(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.exec(`alter publication ` + o.slot + ` set (publish = 'delete')`)

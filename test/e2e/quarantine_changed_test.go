@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -24,6 +25,7 @@ import (
 // tried again in quarantine. Verify misses them, and recover and replay publish them as they were, in their
 // place. What was discarded does not come back.
 func TestI9ChangedEventsLost(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	small, large := map[string]string{"max.message.bytes": "3000"}, map[string]string{"max.message.bytes": "1000000"}
@@ -135,6 +137,7 @@ func TestI9ChangedEventsLost(t *testing.T) {
 
 // TestReplaceSaysWhatIsOdd: the file was cut off, and the new key is held.
 func TestReplaceSaysWhatIsOdd(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})
@@ -156,6 +159,7 @@ func TestReplaceSaysWhatIsOdd(t *testing.T) {
 // TestI2TemplateTakenBack: a template with a mistake has sent events into quarantine, and is taken back. Later events of their
 // aggregates wait until the operator has moved them. A compacted topic needs --overwrite for that.
 func TestI2TemplateTakenBack(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, source := range []string{"slot", "poll"} {
 		t.Run(source, func(t *testing.T) {
@@ -186,6 +190,7 @@ func TestI2TemplateTakenBack(t *testing.T) {
 
 // TestI2AnotherKeyInACompactedTopic: the old event would take the place of the newest one of that key. So would one that is taken back.
 func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	r := o.publishTen()
@@ -202,6 +207,7 @@ func TestI2AnotherKeyInACompactedTopic(t *testing.T) {
 
 // TestI2CompactionUnknown: Kafka does not tell the principal whether the topic is compacted. So the commands ask as if it were.
 func TestI2CompactionUnknown(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -239,6 +245,7 @@ func TestI2CompactionUnknown(t *testing.T) {
 
 // TestI2TemplateTakenBackNotAllowed: the wrong template has made one topic for two types, and topics.allow lacks it.
 func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -268,6 +275,7 @@ func TestI2TemplateTakenBackNotAllowed(t *testing.T) {
 // limit these rows make events. A refill still does as the operator has decided, and publishes a row that was written again.
 // Where only the long value, which the relay never read, could tell the two apart, it asks once more.
 func TestDecisionsOutlastTheConfiguration(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start("--max-event-bytes", "1MiB")

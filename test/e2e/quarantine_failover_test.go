@@ -9,12 +9,14 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // TestI9QuarantineLostByAFailover: the standby has the rows, and its slot is advanced past them, as Patroni does. It lacks their
 // entries in quarantine. The relay that has set them aside publishes them from the table, before newer events.
 func TestI9QuarantineLostByAFailover(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o, primary := privateOutbox(t, pgserver.Options{Major: 17})
 	o.createTopic("order")
@@ -61,6 +63,7 @@ func TestI9QuarantineLostByAFailover(t *testing.T) {
 // TestDecidedDuringARefill: a refill has set events aside, and an operator decides on them. Then the stream brings the
 // same events, because the slot is older than the refill. The decisions hold.
 func TestDecidedDuringARefill(t *testing.T) {
+	tier.Long(t, tier.Failover)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	name := o.topic("doc")

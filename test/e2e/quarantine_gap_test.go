@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -20,6 +21,7 @@ import (
 // quarantine. None of them comes twice, in their order, and what an operator has discarded
 // or replaced stays as it is.
 func TestQuarantineAndGap(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	name := o.topic("doc")
@@ -91,6 +93,7 @@ func (o *outbox) numbers() map[string]int64 {
 // TestQuarantineNothingBehind: an event is discarded behind which nothing waits. The next
 // one of its aggregate goes on.
 func TestQuarantineNothingBehind(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1})
@@ -108,6 +111,7 @@ func TestQuarantineNothingBehind(t *testing.T) {
 // TestQuarantineRestored: the database is restored to a time when events were in quarantine
 // that are in Kafka since. They do not come again.
 func TestQuarantineRestored(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o, server := privateOutbox(t, pgserver.Options{})
 	name := o.topic("doc")
@@ -226,6 +230,7 @@ func TestReplaceLostByARestore(t *testing.T) {
 // TestI2DiscardLostByARestore: an operator has discarded event 2, event 3 has followed, and the database is restored to a time before that.
 // Kafka would take event 2 now. Nothing publishes it until the operator decides again.
 func TestI2DiscardLostByARestore(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		held, stopped, slotLost bool // held: the restored database has event 3, in quarantine
@@ -307,6 +312,7 @@ func TestI2DiscardLostByARestore(t *testing.T) {
 // TestI2QuarantineRestoredUnderEventsInFlight: the restore takes event 3 out of a full quarantine, while the newer event 4 is in flight.
 // The relay keeps that one before the stream brings event 3 again. It still publishes them in their order.
 func TestI2QuarantineRestoredUnderEventsInFlight(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, source := range []string{"slot", "poll"} {
 		t.Run(source, func(t *testing.T) {
@@ -342,6 +348,7 @@ func TestI2QuarantineRestoredUnderEventsInFlight(t *testing.T) {
 
 // TestFullQuarantineStopsARefill: to create the topic does not help then. status gives the hint that does.
 func TestFullQuarantineStopsARefill(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(10, "--quarantine-topic-missing-after", "1s").stop()
@@ -368,6 +375,7 @@ func TestFullQuarantineStopsARefill(t *testing.T) {
 // TestGapBeforeTheQuarantine: a topic has lost the older events of an aggregate, and its newer ones are in quarantine. Who follows
 // status closes the gap first, and the order is kept.
 func TestGapBeforeTheQuarantine(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("doc")
@@ -398,6 +406,7 @@ func TestGapBeforeTheQuarantine(t *testing.T) {
 
 // TestReasonAfterARestart: the events that a new relay sets aside before Kafka has told it of their topic have a reason, too.
 func TestReasonAfterARestart(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(10, "--quarantine-topic-missing-after", "1s").stop()
@@ -427,6 +436,7 @@ func outboxWithOneRefused(t *testing.T) *outbox {
 
 // TestRetryOverruled: another operator discards an event while retry waits for a relay. retry does not call it published.
 func TestRetryOverruled(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := outboxWithOneRefused(t)
 	var waits sync.WaitGroup
@@ -440,6 +450,7 @@ func TestRetryOverruled(t *testing.T) {
 
 // TestReplaceOverruled: another operator replaces an event again while the first replace waits for a relay.
 func TestReplaceOverruled(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := outboxWithOneRefused(t)
 	number, payload := query[string](o, `select id::text from walpost.quarantine`), filepath.Join(t.TempDir(), "payload")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -55,6 +56,7 @@ func TestI9QuarantineLost(t *testing.T) {
 // TestQuarantineHidden: events wait in quarantine when the relay gets another role, which may not
 // read it. Later ones of their aggregates must not come before them.
 func TestQuarantineHidden(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for name, tt := range map[string]struct{ sql, mended, says string }{
 		"no rights": {``, `do $$ begin execute 'grant usage on schema walpost to ROLE'; execute 'grant select, insert, update, delete on all tables in schema walpost to ROLE';
@@ -104,6 +106,7 @@ func TestQuarantineHidden(t *testing.T) {
 
 // TestI10TablesDroppedWhileIdle: a relay that has nothing to write notices, too, that its tables are gone.
 func TestI10TablesDroppedWhileIdle(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	r := o.start()
@@ -117,6 +120,7 @@ func TestI10TablesDroppedWhileIdle(t *testing.T) {
 
 // TestRecoverIntoQuarantine: the topic that is made anew refuses what the old one had. recover says where that is.
 func TestRecoverIntoQuarantine(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("doc")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 var byReference = []string{"--quarantine-by-reference", "--quarantine-topic-missing-after", "1s"}
@@ -75,6 +76,7 @@ func TestI8KeptByReference(t *testing.T) {
 
 // TestReferenceToAnotherTopic: a moved event is kept as it was published. So is one whose row the application has deleted at once.
 func TestReferenceToAnotherTopic(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(10, byReference...)
@@ -91,6 +93,7 @@ func TestReferenceToAnotherTopic(t *testing.T) {
 
 // TestI3ReferenceWithoutARow: an event whose row was deleted or changed is not sent. Only its aggregate waits, until an operator mends that.
 func TestI3ReferenceWithoutARow(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.startWithMissingTopic(30, byReference...)
@@ -128,6 +131,7 @@ func TestI3ReferenceWithoutARow(t *testing.T) {
 
 // TestI2QuarantineOfAnOlderRelease: a relay that cannot read the events in quarantine publishes no later ones before them.
 func TestI2QuarantineOfAnOlderRelease(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(10, "--quarantine-topic-missing-after", "1s").stop()
@@ -144,6 +148,7 @@ func TestI2QuarantineOfAnOlderRelease(t *testing.T) {
 // TestRowsDeletedUnderTheQuarantine: verify names events of which only the quarantine tells. A discard of those without a payload
 // leaves the one that has got its payload back.
 func TestRowsDeletedUnderTheQuarantine(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(6, byReference...)
@@ -172,6 +177,7 @@ func TestRowsDeletedUnderTheQuarantine(t *testing.T) {
 
 // TestOfflineRetryEndsATry: a relay was killed while it published a topic's events.
 func TestOfflineRetryEndsATry(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.startWithMissingTopic(600, byReference...).stop()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -29,6 +30,7 @@ func (o *outbox) takeLarge() {
 // TestQuarantineAnotherSlotName: a slot gets another name. What it has in quarantine stays with it, because its relay
 // may only be stopped, and comes along when the slot is dropped. Newer events wait behind it.
 func TestQuarantineAnotherSlotName(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	old := refusingLarge(t)
 	r := old.start()
@@ -79,6 +81,7 @@ func TestQuarantineAnotherSlotName(t *testing.T) {
 // TestQuarantineOfADroppedSlot: two relays publish the table. One slot is dropped, and leaves an event in quarantine.
 // A third slot has it, though the other relay runs.
 func TestQuarantineOfADroppedSlot(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	dropped := refusingLarge(t)
 	r := dropped.start()
@@ -102,6 +105,7 @@ func TestQuarantineOfADroppedSlot(t *testing.T) {
 // TestI2QuarantineOff: an operator turns the quarantine off while it has events. The relay publishes no later ones of their aggregates, and
 // says what to do.
 func TestI2QuarantineOff(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start()
@@ -127,6 +131,7 @@ func TestI2QuarantineOff(t *testing.T) {
 // TestQuarantineFullAtTheStart: the quarantine is full, and the relay is started again. It reads what it had
 // read before, has no room for that, and still releases what an operator wants released.
 func TestQuarantineFullAtTheStart(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, way := range []string{"retry", "discard"} {
 		t.Run(way, func(t *testing.T) {
@@ -161,6 +166,7 @@ func TestQuarantineFullAtTheStart(t *testing.T) {
 // TestQuarantineTopicGoesAtARetry: the topic is deleted just before its event is tried again. The event comes by
 // itself when there is a topic, as status says.
 func TestQuarantineTopicGoesAtARetry(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start("--quarantine-topic-missing-after", "1s")
@@ -184,6 +190,7 @@ func TestQuarantineTopicGoesAtARetry(t *testing.T) {
 // TestQuarantineReleaseLostByAFailover: an event out of quarantine is in Kafka, and the new primary does not know that it was
 // being published. The relay finds it in Kafka, also one that was replaced, and newer events of its aggregate follow.
 func TestQuarantineReleaseLostByAFailover(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := refusingLarge(t)
 	r := o.start()
@@ -218,6 +225,7 @@ func TestQuarantineReleaseLostByAFailover(t *testing.T) {
 // TestTopicAllowedLater: events wait in quarantine because topics.allow lacks their topic. When it is allowed, newer
 // events of their aggregates wait for them.
 func TestTopicAllowedLater(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("invoice")

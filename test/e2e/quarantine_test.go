@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -144,6 +145,7 @@ func TestQuarantineMissingTopic(t *testing.T) {
 // TestI2MissingTopicThenMissingPartition: events wait for their topic, in memory or in quarantine. One names a partition that the new topic
 // lacks. The later events of its aggregate stay behind it until the operator has mended it.
 func TestI2MissingTopicThenMissingPartition(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for where, after := range map[string]string{"memory": "1h", "quarantine": "1s"} {
 		t.Run(where, func(t *testing.T) {
@@ -177,6 +179,7 @@ func TestI2MissingTopicThenMissingPartition(t *testing.T) {
 // TestSeveralMissingPartitionsOfAKey: events that are held name a partition that does not exist, too. The operator mends
 // one after the other, and status gives the reason of the one that the others wait for now.
 func TestSeveralMissingPartitionsOfAKey(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.exec(`alter table ` + o.table + ` add column shard int`)
@@ -205,6 +208,7 @@ func TestSeveralMissingPartitionsOfAKey(t *testing.T) {
 // TestQuarantineStop: a relay that is stopped does not wait for a topic that does not exist, also
 // where nothing was written since.
 func TestQuarantineStop(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -278,6 +282,7 @@ func TestQuarantineRow(t *testing.T) {
 // TestQuarantineBack: an event was discarded by mistake. It can be had back, also when the quarantine
 // is empty: after the newer ones of its aggregate, which it says, and proof does not call disorder.
 func TestQuarantineBack(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("doc")
@@ -319,6 +324,7 @@ func TestQuarantineBack(t *testing.T) {
 // TestQuarantineAsks: refusals in a row, for one reason, are the configuration's fault.
 // The relay holds, and says how to go on.
 func TestQuarantineAsks(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	r := o.start("--quarantine-in-a-row", "3")
@@ -339,6 +345,7 @@ func TestQuarantineAsks(t *testing.T) {
 // TestQuarantineKilled: the relay is killed at every step of setting an event aside and of
 // publishing it later. Each event comes once, and in order.
 func TestQuarantineKilled(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, p := range failpoint.Points() {
 		if p.Reach != failpoint.Quarantining {
@@ -379,6 +386,7 @@ func TestQuarantineKilled(t *testing.T) {
 // TestQuarantineLongRelease: more is held behind an event than is published at once. The
 // relay is killed, or is stopped, in between; the next one goes on.
 func TestQuarantineLongRelease(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("doc")
@@ -405,6 +413,7 @@ func TestQuarantineLongRelease(t *testing.T) {
 
 // TestQuarantineFull: more is held than there is room for. What is released makes room for the rest.
 func TestQuarantineFull(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("doc")
@@ -428,6 +437,7 @@ func TestQuarantineFull(t *testing.T) {
 // TestQuarantineManyKeys: many aggregates wait, as behind a partition that was away for long. They are
 // released together, though some of them are refused once more.
 func TestQuarantineManyKeys(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 3, Config: map[string]string{"max.message.bytes": "100"}})
@@ -454,6 +464,7 @@ func TestQuarantineManyKeys(t *testing.T) {
 // TestQuarantineTopicKilled: the relay is killed while it publishes what has waited for a topic.
 // Each event comes once, in order.
 func TestQuarantineTopicKilled(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, point := range []string{"relay.before-released", "relay.after-released"} {
 		t.Run(point, func(t *testing.T) {
@@ -486,6 +497,7 @@ func TestQuarantineTopicKilled(t *testing.T) {
 // TestQuarantineRowKilled: the relay is killed when it has published a row that makes an event by
 // now. The next one finds that in Kafka.
 func TestQuarantineRowKilled(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -513,6 +525,7 @@ func TestQuarantineRowKilled(t *testing.T) {
 // TestQuarantineKeyless: a compacted topic refuses an event without a key, as only a connector
 // makes one.
 func TestQuarantineKeyless(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	alterTopic(t, o.brokers, o.topic("order"), "cleanup.policy", "compact")
@@ -539,6 +552,7 @@ func TestQuarantineKeyless(t *testing.T) {
 // TestGapWithAMissingTopic: the stream waits until a gap is filled. A topic that does not exist
 // must not make that last for ever, also where the gap has events of no other one.
 func TestGapWithAMissingTopic(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for _, others := range []int{0, 5} {
 		o := afterTen(t, 15)

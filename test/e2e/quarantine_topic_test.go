@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -17,6 +18,7 @@ import (
 // among each other. When it is corrected each goes to its own, also while another one still
 // has none; and that one can be given a topic that the relay has never written.
 func TestQuarantineWithoutTopic(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	for _, name := range []string{"Created", "Changed", "other"} {
@@ -73,6 +75,7 @@ func TestQuarantineWithoutTopic(t *testing.T) {
 // longer than their topic keeps them stay in quarantine, until the setting that status names is made, if
 // their time is from a column.
 func TestQuarantineOlderThanItsTopicKeeps(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -111,6 +114,7 @@ func TestQuarantineOlderThanItsTopicKeeps(t *testing.T) {
 // TestI2ReplacedWithoutTopic: an operator replaces an event that waits for a missing topic, with others of its aggregate. When there is
 // a topic, all of them come in their order, and before those that are written then.
 func TestI2ReplacedWithoutTopic(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -136,6 +140,7 @@ func TestI2ReplacedWithoutTopic(t *testing.T) {
 // TestQuarantineTimeOfSending: a column gives the records their time, and has none for some events. They get the
 // time of sending, like those of other tables, and so they do not outlive their topic.
 func TestQuarantineTimeOfSending(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

@@ -9,11 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestRecoverDuringALongTransaction: an operator wants a gap filled, while some other transaction runs for long.
 // PostgreSQL gives no snapshot of the table before that ends. Events flow on, and the transaction is named.
 func TestRecoverDuringALongTransaction(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, running := range []bool{true, false} {
@@ -62,6 +64,7 @@ func TestRecoverDuringALongTransaction(t *testing.T) {
 // TestRecoverWaitsToMakeTheSlot: PostgreSQL makes no slot while a transaction is open. recover says which one that is. So
 // does a relay that starts meanwhile, which finds the slot in use.
 func TestRecoverWaitsToMakeTheSlot(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -95,6 +98,7 @@ func TestRecoverWaitsToMakeTheSlot(t *testing.T) {
 // TestTransactionOfAnotherRole: a role without pg_read_all_stats does not see how old the transaction is that its gap waits for.
 // It is named all the same.
 func TestTransactionOfAnotherRole(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := afterTen(t, kafkaMajor)
 	o.insertMany("order", 11, 5, 3)

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/sink"
 )
@@ -118,6 +119,7 @@ func TestReplay(t *testing.T) {
 
 // TestReplayDebezium: with a connector's configuration they are what that makes.
 func TestReplayDebezium(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.createTopic("again")
@@ -161,6 +163,7 @@ func withoutRun(r topic.Record) (list []string) {
 // TestReplayRefuses: nothing is published that would take the place of something newer, or
 // come between the events of an aggregate in quarantine; and nothing that was given up.
 func TestReplayRefuses(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1})
@@ -213,6 +216,7 @@ func TestReplayRefuses(t *testing.T) {
 
 // TestReplayBesideAnOpenTransaction: what was written since it began is left out, and replay says so, and how it is published later.
 func TestReplayBesideAnOpenTransaction(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o, _ := privateOutbox(t, pgserver.Options{}) // elsewhere, slots wait for the open transaction
 	o.createTopic("order")
@@ -240,6 +244,7 @@ var runName = regexp.MustCompile(`run ([a-z0-9]{12})`)
 // TestReplayResumes: a run that was stopped or killed goes on where it was. Nothing is
 // missing, the order stays, and only a kill repeats something.
 func TestReplayResumes(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		signal  syscall.Signal
@@ -295,6 +300,7 @@ func TestReplayResumes(t *testing.T) {
 // TestI2ReplayIntoANewCompactedTopic: the relay has moved there, and the old events are to follow. No command that
 // walpost takes or names makes an old event the last of its key.
 func TestI2ReplayIntoANewCompactedTopic(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -324,6 +330,7 @@ func TestI2ReplayIntoANewCompactedTopic(t *testing.T) {
 // TestI2RelayStartsDuringAReplay: the replay fills a new compacted topic, and a supervisor starts the relay meanwhile. The replay
 // says so, also where a standby decodes. Its hint makes the newest event of each key the last one.
 func TestI2RelayStartsDuringAReplay(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o, there, _, _ := onStandby(t, 17)
 	there.must("init", "--create-table")
@@ -355,6 +362,7 @@ func TestI2RelayStartsDuringAReplay(t *testing.T) {
 // TestReplayWhileRowsMove: after VACUUM FULL other rows of the same transaction have the places of the selected ones. The replay
 // publishes none of those, and says that it is not complete.
 func TestReplayWhileRowsMove(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

@@ -12,11 +12,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestRightsRevoked: the next start needs rights that are taken away while the relay runs. Status
 // says so within a minute, and events flow.
 func TestRightsRevoked(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())

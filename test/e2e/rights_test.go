@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // rights are what keeps a restart from repeating events.
@@ -29,6 +30,7 @@ type rights struct {
 // relay says in its status, in its log and in "walpost status" which protection
 // is off, and why.
 func TestRights(t *testing.T) {
+	tier.Long(t, tier.Brokers)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Authorizer: true})
 	for _, test := range []struct {
@@ -193,6 +195,7 @@ func killUnderRights(t *testing.T, cluster *kafkaserver.Cluster, granted rights)
 // TestDrainSaysWhatHolds: drain names the cause while it waits, and at its end. Here the relay runs in its own process, where
 // "walpost status" cannot ask it.
 func TestDrainSaysWhatHolds(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.insertMany("missing", 1, 1, 1)
@@ -254,6 +257,7 @@ func TestI10CheckpointRightComesBack(t *testing.T) {
 // TestI9CheckpointDenied: the slot was made anew, and the relay's role has lost its rights, as in a restore without grants.
 // Events flow. Nothing is green until the relay can see the gap, and has filled it.
 func TestI9CheckpointDenied(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.publishTen().stop()
@@ -283,6 +287,7 @@ func TestI9CheckpointDenied(t *testing.T) {
 
 // TestI9StatusMayNotReadTheGaps: status does not say that all is well where its role sees no gap because it may not.
 func TestI9StatusMayNotReadTheGaps(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	limited := o.limited(`grant usage on schema walpost`, `grant select on walpost.checkpoint`)
@@ -299,6 +304,7 @@ func TestI9StatusMayNotReadTheGaps(t *testing.T) {
 // TestRecoverUnderRowSecurity: a policy hides the rows from the relay's role. The plan says so, and does
 // not count what the role sees, and what it says lets the relay publish what is missing.
 func TestRecoverUnderRowSecurity(t *testing.T) {
+	tier.Long(t, tier.Postgres)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -41,6 +42,7 @@ func TestI9SlotAdvanced(t *testing.T) {
 // TestI9SlotAdvancedAfterAKill: a relay that was killed may have moved the slot further than its
 // checkpoint says. So may an operator. Then the next relay finds out which events are missing.
 func TestI9SlotAdvancedAfterAKill(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)
@@ -80,6 +82,7 @@ func TestI9SlotAdvancedAfterAKill(t *testing.T) {
 // TestI9CleanupBeforeTheComparison: the relay after the kill is stopped before it has compared the table with Kafka. Its checkpoint has
 // passed the rows that the slot has skipped. Cleanup keeps them all the same.
 func TestI9CleanupBeforeTheComparison(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -124,6 +127,7 @@ func TestI9CleanupBeforeTheComparison(t *testing.T) {
 // TestSlotAdvancedPastDeletedRows: where the application deletes rows, the table cannot tell whether the slot was
 // advanced past their events. The relay does not claim that it was not.
 func TestSlotAdvancedPastDeletedRows(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	r := o.publishTen()
@@ -163,6 +167,7 @@ func (o *outbox) advance() {
 // TestI9SlotAdvancedCompacted: the same, where the topic keeps the last event of a key: one that was never there
 // is not taken for one that was replaced.
 func TestI9SlotAdvancedCompacted(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}})
@@ -182,6 +187,7 @@ func TestI9SlotAdvancedCompacted(t *testing.T) {
 // TestI9SlotReadBeforeTheFirstRelay: another program has read events from the slot after init, and they are nowhere. The first
 // relay finds out.
 func TestI9SlotReadBeforeTheFirstRelay(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		o := newOutbox(t, major)

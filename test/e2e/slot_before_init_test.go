@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSlotBeforeInit: Patroni makes the slots of its configuration before an operator runs "walpost init",
 // and again whenever one is dropped. One that no program has read from is replaced. One that a program has
 // read from is refused, and the hints lead to the end.
 func TestSlotBeforeInit(t *testing.T) {
+	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
 		for _, read := range []bool{false, true} {

@@ -3,6 +3,8 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // gives up: what an operator gave up is known, with the reason.
@@ -66,6 +68,7 @@ func TestSlotAdvance(t *testing.T) {
 
 // TestSlotDropWithPatroni: Patroni makes the slots of its configuration again. So the command says what to do there.
 func TestSlotDropWithPatroni(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	const warning = "patronictl edit-config"

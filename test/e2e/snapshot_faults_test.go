@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // beforeSlot is an outbox with rows, a topic and no slot.
@@ -37,6 +38,7 @@ func (r *relay) awaitStream() {
 // is no slot, and when there is one and nothing else says so. Its successor knows
 // what to do, and sends nothing twice.
 func TestSnapshotKilled(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	path := failpoints(t)
 	for _, p := range failpoint.Points() {
@@ -76,6 +78,7 @@ func TestSnapshotKilled(t *testing.T) {
 // TestSnapshotServerGone: PostgreSQL is killed, and stopped, in the middle of the
 // snapshot, and the network is cut. The same process takes another one.
 func TestSnapshotServerGone(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const rows = 60_000
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: kafkaMajor, FsyncOff: true})
@@ -107,6 +110,7 @@ func TestSnapshotServerGone(t *testing.T) {
 // TestSnapshotTimeouts: whatever timeouts the role has, none ends the snapshot,
 // which has to wait for Kafka here.
 func TestSnapshotTimeouts(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, major := range testkit.Majors(t) {
 		o := beforeSlot(t, testkit.Postgres(t, major).NewDB(t), 200)
@@ -151,6 +155,7 @@ func (o *outbox) asRole(role string) *outbox {
 // TestSnapshotRowSecurity: a policy that hides rows from the relay's role is an
 // error, and not a snapshot without them. So is a table that it may not read.
 func TestSnapshotRowSecurity(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := beforeSlot(t, testkit.Postgres(t, kafkaMajor).NewDB(t), 10)
 	role := testkit.Unique("partial")
@@ -181,6 +186,7 @@ func TestSnapshotRowSecurity(t *testing.T) {
 // TestSnapshotFreeSlots: the second slot that a snapshot needs is looked for
 // before anything is published.
 func TestSnapshotFreeSlots(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	server := testkit.PrivatePostgres(t, pgserver.Options{Major: 15, FsyncOff: true, Settings: map[string]string{"max_replication_slots": "2"}})
 	o := beforeSlot(t, server.DSN("postgres"), 10)
@@ -200,6 +206,7 @@ func TestSnapshotFreeSlots(t *testing.T) {
 // TestSnapshotMissingSlot: a slot that walpost has published from is not made
 // again in passing, as if nothing had been.
 func TestSnapshotMissingSlot(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := beforeSlot(t, testkit.Postgres(t, kafkaMajor).NewDB(t), 10)
 	r := o.start("--snapshot", "initial")
@@ -223,6 +230,7 @@ func TestSnapshotMissingSlot(t *testing.T) {
 // TestSnapshotPoison: at a row that cannot be published the snapshot waits, until
 // it is told to stop; when the row is right, another one finds what is there.
 func TestSnapshotPoison(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.dropSlot()
@@ -247,6 +255,7 @@ func TestSnapshotPoison(t *testing.T) {
 
 // TestSnapshotTables: tables of every shape are read whole, and once.
 func TestSnapshotTables(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const columns = `(id uuid default gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload json`
 	for name, test := range map[string]struct {
@@ -311,6 +320,7 @@ func TestSnapshotTables(t *testing.T) {
 // TestSnapshotChanges: rows that are deleted, changed and truncated while the
 // snapshot is read are in it as they were.
 func TestSnapshotChanges(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := bareDebezium(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	o.dropSlot()
@@ -330,6 +340,7 @@ func TestSnapshotChanges(t *testing.T) {
 // TestSnapshotGivesWay: the relay reads the table for a gap, and Kafka takes nothing. A migration waits for the relay's lock, and
 // an insert waits behind it. The relay lets both go on, and fills the gap later.
 func TestSnapshotGivesWay(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const rows = 60_000 // more than the relay keeps in memory
 	o := newOutbox(t, kafkaMajor)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // connectorOutbox has a table and a publication for a connector, rows, a topic,
@@ -24,6 +25,7 @@ func connectorOutbox(t *testing.T, rows int) *outbox {
 // TestSnapshotModes: what a connector's snapshot.mode does to a slot that is
 // there, used, in use or gone.
 func TestSnapshotModes(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	start := func(o *outbox, mode string) func(flags ...string) *relay {
 		connector, worker := o.connectorFiles(map[string]string{"snapshot.mode": mode})

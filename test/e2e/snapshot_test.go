@@ -8,12 +8,14 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	service "github.com/walpost/walpost/outbox"
 )
 
 // TestSnapshot: rows that were there before the slot are published once, in the
 // order of their key, and what is written meanwhile follows after them.
 func TestSnapshot(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, major := range testkit.Majors(t) {
 		o := bareOutbox(t, testkit.Postgres(t, major).NewDB(t), testkit.Kafka(t).Addr())
@@ -130,6 +132,7 @@ func (o *outbox) awaitDecided() {
 
 // TestRowsBeforeTheCursor: the same with source poll, where only the first relay can publish them.
 func TestRowsBeforeTheCursor(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, first := range []bool{true, false} {
 		t.Run(fmt.Sprint("decided at the first start: ", first), func(t *testing.T) {
@@ -159,6 +162,7 @@ func TestRowsBeforeTheCursor(t *testing.T) {
 // TestRowsBeforeInitStayVisible: status fails until the operator decides, and new events flow. A late snapshot
 // says what it does to the order.
 func TestRowsBeforeInitStayVisible(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, decision := range []string{"initial", "none"} {
 		t.Run(decision, func(t *testing.T) {
@@ -184,6 +188,7 @@ func TestRowsBeforeInitStayVisible(t *testing.T) {
 // TestSnapshotInterrupted: killed in the middle, it starts again and sends
 // nothing twice; there is no slot before everything is delivered.
 func TestSnapshotInterrupted(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	const rows = 60_000
 	o := bareOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t), testkit.Kafka(t).Addr())

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -18,6 +20,7 @@ import (
 // not know which source they have.
 func TestSources(t *testing.T) {
 	t.Parallel()
+	everySource := []string{"keys and payloads", "late commit", "refused event"} // in tier 1; the others only for the slot
 	for name, run := range map[string]func(t *testing.T, source string){
 		"keys and payloads":     sourceContent,
 		"rollbacks":             sourceRollbacks,
@@ -30,6 +33,9 @@ func TestSources(t *testing.T) {
 	} {
 		for _, source := range []string{"slot", "poll", "message"} {
 			t.Run(source+": "+name, func(t *testing.T) {
+				if !slices.Contains(everySource, name) && source != "slot" {
+					tier.Long(t, tier.Sources)
+				}
 				t.Parallel()
 				run(t, source)
 			})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestStatusFromElsewhere: what the relay has noted in the database tells that events wait, where it cannot be asked.
@@ -37,6 +38,7 @@ func TestStatusFromElsewhere(t *testing.T) {
 // TestPollStatus: announced work explains a delay of a relay that polls, too, and that relay tells while PostgreSQL is away. Events in quarantine
 // of a slot that is gone are named.
 func TestPollStatus(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newPolledOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
 	if _, _, code := o.run("status"); code != 3 {

@@ -15,12 +15,14 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	service "github.com/walpost/walpost/outbox"
 )
 
 // TestVerifyDaily: a day is compared until it is proven, and not again. Its fingerprint stays when cleanup deletes its rows.
 func TestVerifyDaily(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -74,6 +76,7 @@ func TestVerifyDaily(t *testing.T) {
 // TestVerifyDailyAcrossMidnight: an event is missing whose id was made before midnight, and whose row was written after it. Cleanup moves
 // it to a day that is proven already.
 func TestVerifyDailyAcrossMidnight(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("tick")
@@ -94,6 +97,7 @@ func TestVerifyDailyAcrossMidnight(t *testing.T) {
 
 // TestVerifyConsumer: each way in which an event has no effect is named, until the consumer has dealt with it.
 func TestVerifyConsumer(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.singleTopic("order")
@@ -163,6 +167,7 @@ func TestVerifyConsumer(t *testing.T) {
 // TestVerifyCopyInAnotherWindow: an event and its second record lie on two sides of a window's edge. Neither window says "exactly once".
 // The sentence also names a gap that was given up.
 func TestVerifyCopyInAnotherWindow(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.publishTen().stop()
@@ -182,6 +187,7 @@ func TestVerifyCopyInAnotherWindow(t *testing.T) {
 
 // TestVerifySharedIDs: different rows have one id. All are in Kafka, and consumers drop all but the first.
 func TestVerifySharedIDs(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -202,6 +208,7 @@ func TestVerifySharedIDs(t *testing.T) {
 // TestVerifyDailyQuarantine: a day is not proven while one of its events waits in quarantine, for it would not be compared
 // again. Records without an id are not passed over, either.
 func TestVerifyDailyQuarantine(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.singleTopic("order")
@@ -235,6 +242,7 @@ func TestVerifyDailyQuarantine(t *testing.T) {
 
 // TestVerifyCleanedAfterQuarantine: an event came late, from quarantine, and cleanup has deleted its row. Its record counts in the ledger.
 func TestVerifyCleanedAfterQuarantine(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})
@@ -256,6 +264,7 @@ func TestVerifyCleanedAfterQuarantine(t *testing.T) {
 // TestVerifyUnknownReplay: the database has lost what it knew of a replay, as by a restore. Its records look like forged ones
 // then. The command that verify names lets them count, and the sentence says so.
 func TestVerifyUnknownReplay(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -281,6 +290,7 @@ func TestVerifyUnknownReplay(t *testing.T) {
 // TestVerifyIDsOfSeveralTables: events of different tables can have one id, and ids of other types. An operator has
 // decided only on one of them, and the command that verify names publishes the others.
 func TestVerifyIDsOfSeveralTables(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	tables := []string{"--table", "public.first", "--table", "public.second"}

@@ -12,6 +12,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -62,6 +63,7 @@ var moreVerified = flag.Int("verify-events", 0, "how many more events TestVerify
 // TestVerify plants one fault of each kind between events that are as they must be. All are
 // found, with the place, and nothing else is. What the findings say mends what can be.
 func TestVerify(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	const partitions = 3
@@ -147,6 +149,7 @@ func TestVerify(t *testing.T) {
 // TestVerifyLateRecords: events are published long after the time that their rows tell, as after an
 // outage. Each window finds all of them, also those whose rows are deleted.
 func TestVerifyLateRecords(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -194,6 +197,7 @@ func TestVerifyLateRecords(t *testing.T) {
 // TestVerifyWrongClock: records that have a time from the future stand before others, and others have
 // a time from before their rows. What is in Kafka is not called missing, and what is missing is.
 func TestVerifyWrongClock(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1})
@@ -233,6 +237,7 @@ func TestVerifyWrongClock(t *testing.T) {
 // TestVerifyNamesTheOldestFirst: more events are missing than one command publishes. The next one publishes
 // newer events.
 func TestVerifyNamesTheOldestFirst(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 1})
@@ -322,6 +327,7 @@ func TestVerifyDeletedRows(t *testing.T) {
 
 // TestVerifyOtherOutbox: what cleanup has deleted from the outbox of another service is not missing here.
 func TestVerifyOtherOutbox(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -351,6 +357,7 @@ func TestVerifyOtherOutbox(t *testing.T) {
 // TestVerifyRefilledGap: events that come again when a gap is filled are explained, and no other copy
 // is.
 func TestVerifyRefilledGap(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.insertMany("order", 11, 10, 3) // the slot is gone before a relay has read them
@@ -380,6 +387,7 @@ func TestVerifyRefilledGap(t *testing.T) {
 
 // TestVerifyWithoutTheSlot: what waits does not come from a slot that is gone, also before a relay has noted the gap.
 func TestVerifyWithoutTheSlot(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := afterTen(t, 0)
 	o.insertMany("order", 11, 1, 3)
@@ -408,6 +416,7 @@ func TestVerifyWithoutTheSlot(t *testing.T) {
 
 // TestVerifyReplay: one command publishes all that is missing, also what is not named.
 func TestVerifyReplay(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("order"), Partitions: 3, Config: map[string]string{"max.message.bytes": "3000"}})
@@ -431,6 +440,7 @@ func TestVerifyReplay(t *testing.T) {
 // TestVerifyLateReplay: what was skipped and then published by the command that verify names is
 // all there, and not in order. Verify says both, also when the rows are deleted since.
 func TestVerifyLateReplay(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -473,6 +483,7 @@ func (o *outbox) replayFound() {
 // TestVerifyWrongTopics: a relay had another configuration for a while. One command mends it for
 // good, also when the rows are deleted since.
 func TestVerifyWrongTopics(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -511,6 +522,7 @@ func TestVerifyWrongTopics(t *testing.T) {
 
 // TestVerifyReplaced: what an operator has changed in quarantine is where it must be.
 func TestVerifyReplaced(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -529,6 +541,7 @@ func TestVerifyReplaced(t *testing.T) {
 // TestVerifyAuditor: a role that may only read the outbox is told which grants are missing, and needs
 // no others.
 func TestVerifyAuditor(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	o.createTopic("order")
@@ -550,6 +563,7 @@ func TestVerifyAuditor(t *testing.T) {
 // TestVerifySwappedTable: the old table is found under its new name, and what is missing from it is
 // published again. A new table counts from 1 again: its events are not compared with those of the old one.
 func TestVerifySwappedTable(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -579,6 +593,7 @@ func TestVerifySwappedTable(t *testing.T) {
 // TestVerifyInfiniteTimes: a row that says that it was written never, or always, is looked at
 // like the others.
 func TestVerifyInfiniteTimes(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -600,6 +615,7 @@ func TestVerifyInfiniteTimes(t *testing.T) {
 // TestVerifyRowsPutBack: rows that cleanup had deleted are put back from a backup, and published as new
 // ones. The ledger explains each copy of their events, also when they are deleted again, and no other one.
 func TestVerifyRowsPutBack(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	o.createTopic("order")
@@ -638,6 +654,7 @@ func TestVerifyRowsPutBack(t *testing.T) {
 // TestI9VerifyLostOrRemoved: an event that no relay has published is no old one that its topic has removed, and none
 // that a newer one has replaced.
 func TestI9VerifyLostOrRemoved(t *testing.T) {
+	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
 	for name, config := range map[string]map[string]string{"last": {"cleanup.policy": "compact"}, "quiet": {"retention.ms": "86400000"}} {

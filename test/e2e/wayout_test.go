@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // says demands an exit code and words of a command, and gives all that it has printed.
@@ -24,6 +25,7 @@ func (o *outbox) says(code int, words string, command ...string) string {
 
 // TestI9PolledTableDropped: rows waited in a table that is gone. Each command on the way to the end of the gap says so.
 func TestI9PolledTableDropped(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, stopped := range []bool{false, true} {
 		o := outboxOf(t, "poll")
@@ -55,6 +57,7 @@ func TestI9PolledTableDropped(t *testing.T) {
 
 // TestStatusKnowsWhyNoRelayPolls: status and recover give the reason with which a relay ends at its start.
 func TestStatusKnowsWhyNoRelayPolls(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "poll")
 	o.exec("create table other (like outbox_events including all)")
@@ -79,6 +82,7 @@ func TestStatusKnowsWhyNoRelayPolls(t *testing.T) {
 
 // TestPollAfterADump follows "Another database" in docs/polling.md to its end, with the statements of that page.
 func TestPollAfterADump(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/polling.md")
 	must.OK(t, err)
@@ -136,6 +140,7 @@ func TestPollAfterADump(t *testing.T) {
 
 // TestMessagesInAnotherCluster: a dump or an upgrade is one gap. The hint of an upgrade says when nothing is missing.
 func TestMessagesInAnotherCluster(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := outboxOf(t, "message")
 	o.createTopic("order")

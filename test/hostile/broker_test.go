@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // hugeAnswer announces two thousand million of whatever it should have.
@@ -20,6 +21,7 @@ func (hugeAnswer) AppendTo(b []byte) []byte { return append(b, bytes.Repeat([]by
 
 // TestHugeLengths: a broker answers with lengths, and fewer bytes than they say.
 func TestHugeLengths(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, r.name+".order"))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -15,6 +16,7 @@ import (
 // of another aggregate has to arrive. The log says how long that took at most; time fails no test.
 // In every second round, a row comes only when the large ones before it are in quarantine.
 func TestOthersPassHostileRows(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.dropChecks()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // connector makes the relay run a Debezium connector with these keys. Its outbox is the table out.
@@ -35,6 +36,7 @@ func (r *rig) connector(more map[string]string) {
 
 // TestExpandedPayloads: a connector that expands JSON takes a hundred times its size for some.
 func TestExpandedPayloads(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	for _, from := range []string{"stream", "table"} {
 		t.Run(from, func(t *testing.T) {
@@ -66,6 +68,7 @@ func TestExpandedPayloads(t *testing.T) {
 // TestMessagesOfAnyRole: a role that may only connect sends logical messages that a connector cannot deliver: too large for
 // the relay, and too large for Kafka. The events pass, and so does a message that fits.
 func TestMessagesOfAnyRole(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.connector(map[string]string{"topic.prefix": r.name})

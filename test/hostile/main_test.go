@@ -27,7 +27,7 @@ import (
 // most is the memory that a relay may have, in bytes.
 const most = 96 << 20
 
-func TestMain(m *testing.M) { testkit.MainBusy(m) }
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // rig is a database with an outbox, and a relay.
 type rig struct {

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestCodeOfTheOwner: the owner of the outbox has an index with a function of its own, which the server runs for
 // each SELECT. No command of a superuser runs it, and the relay delivers.
 func TestCodeOfTheOwner(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -54,6 +56,7 @@ func TestCodeOfTheOwner(t *testing.T) {
 // TestCodeBesideTheTable: the code is in a table that inherits from the outbox, or in a policy. A policy does not hold
 // for a superuser, but for other administrators.
 func TestCodeBesideTheTable(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.event("order", "a", 10)
@@ -93,6 +96,7 @@ func TestCodeBesideTheTable(t *testing.T) {
 // TestOnlyKnownExpressions: an administrator sets up the table of an application. The owner then lets a function of the
 // server evaluate the partition key of another table.
 func TestOnlyKnownExpressions(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.event("order", "a", 10)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // called is what may be a function in the SQL of walpost.
@@ -47,6 +48,7 @@ end $plant$`
 // runs with the rights of the relay or of a command, even where the database is set to look in
 // public first.
 func TestPlantedFunctions(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	names := strings.Join(functionNames(t), " ")

@@ -9,11 +9,13 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestCrowdedPort: thousands of clients of the admin port never finish their request. Probes and scrapes get their answers,
 // and the events flow.
 func TestCrowdedPort(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)

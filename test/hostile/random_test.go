@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -46,6 +47,7 @@ func pick[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values)
 
 // TestRandomRows: what walpost's own table takes, the relay publishes.
 func TestRandomRows(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	random := seeded(t)

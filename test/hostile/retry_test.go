@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // insertMany needs the values from aggregate_type on, and the number of rows. The number of a row is n.
@@ -25,6 +26,7 @@ func (r *rig) awaitKept(n int, where string) {
 // TestLargestEventsAreRetried: events of almost relay.max_event_bytes come out of quarantine, and Kafka refuses them
 // again. More of them come from the stream meanwhile.
 func TestLargestEventsAreRetried(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const large = `'doc', gen_random_uuid(), 'Created', to_jsonb(repeat('x', 12500000)), null`
 	r := newRig(t)
@@ -49,6 +51,7 @@ func TestLargestEventsAreRetried(t *testing.T) {
 // TestManyHeadersInQuarantine: an empty header has four bytes in Kafka, and many times that in memory. Events with
 // thousands of them wait behind a refused one, and are published when that is discarded. It runs alone: PostgreSQL needs a core for these headers.
 func TestManyHeadersInQuarantine(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	const (
 		events = 200
 		many   = `(select jsonb_object_agg(chr(35 + i / 80) || chr(35 + i % 80), '') from generate_series(0, 5599) i)`

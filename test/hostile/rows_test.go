@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -16,6 +17,7 @@ import (
 // aggregate, is kept as it came, and one that is too large for the settings can be published
 // once they are others.
 func TestLargeRows(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	for _, source := range []string{"slot", "poll"} {
 		t.Run(source, func(t *testing.T) {
@@ -66,6 +68,7 @@ func largeRows(t *testing.T, r *rig) {
 // TestManyBadRows: a table that takes anything gets a thousand rows that make no event, and as
 // many that Kafka refuses, each in one statement. The events of other applications do not wait for them.
 func TestManyBadRows(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.exec(`alter table outbox_events drop constraint outbox_events_aggregate_type_check`)
@@ -87,6 +90,7 @@ func TestManyBadRows(t *testing.T) {
 // TestLargestEvent: an event of almost relay.max_event_bytes is read as a whole. That Kafka
 // refuses it, and that the relay is stopped meanwhile, takes no more memory than there is.
 func TestLargestEvent(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("doc", nil)
@@ -109,6 +113,7 @@ func TestLargestEvent(t *testing.T) {
 // TestLargestRowsInARow: several rows of almost relay.max_event_bytes come at once. The memory is enough,
 // whichever column is the large one.
 func TestLargestRowsInARow(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const large = `repeat('x', 12500000)`
 	for name, values := range map[string]string{
@@ -137,6 +142,7 @@ func TestLargestRowsInARow(t *testing.T) {
 
 // TestLargestMessagesInARow: the same for logical messages whose base64 has an escape, as PHP writes it.
 func TestLargestMessagesInARow(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t, "--source", "message")
 	r.topic("doc", nil)
@@ -153,6 +159,7 @@ func TestLargestMessagesInARow(t *testing.T) {
 // TestLargeRowThatMakesNoEvent: it is kept in pieces, and is whole when an operator gives it a topic. When the
 // relay finds it in the table again, it is the same event.
 func TestLargeRowThatMakesNoEvent(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	for _, source := range []string{"slot", "poll"} {
 		t.Run(source, func(t *testing.T) {
@@ -185,6 +192,7 @@ func TestLargeRowThatMakesNoEvent(t *testing.T) {
 
 // TestLargeRowDiscardedByMistake: its pieces stay, so that a retry brings it back.
 func TestLargeRowDiscardedByMistake(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("doc", map[string]string{"max.message.bytes": "30000000"})
@@ -209,6 +217,7 @@ const unprintable = `insert into outbox_events (event_id, aggregate_type, aggreg
 
 // TestRowsOfAGap: what cannot be an event keeps nothing else of a lost slot's gap from Kafka.
 func TestRowsOfAGap(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.exec(`alter table outbox_events drop constraint outbox_events_payload_check`)
@@ -244,6 +253,7 @@ func TestRowsOfAGap(t *testing.T) {
 // TestPassingAnUnprintableRow follows the hint: what else the transaction had stays visible until it
 // is published, and the other commands skip the row.
 func TestPassingAnUnprintableRow(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.exec(`alter table outbox_events drop constraint outbox_events_payload_check`)
@@ -285,6 +295,7 @@ func TestPassingAnUnprintableRow(t *testing.T) {
 // TestPolledRowsThatPrintLarge: rows that are small in a table that is polled, and larger than the memory or than PostgreSQL can print,
 // are set aside, and the others flow.
 func TestPolledRowsThatPrintLarge(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t, "--source", "poll")
 	r.exec(`alter table outbox_events drop constraint outbox_events_payload_check`)
@@ -307,6 +318,7 @@ func TestPolledRowsThatPrintLarge(t *testing.T) {
 
 // TestQuarantineOfZeros: small rows that are large when they are printed do not fill the quarantine.
 func TestQuarantineOfZeros(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.exec(`alter table outbox_events drop constraint outbox_events_payload_check`)

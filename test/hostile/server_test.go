@@ -14,10 +14,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestEndlessRows: a false PostgreSQL lets the relay in, and answers one of its first questions with rows without end.
 func TestEndlessRows(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	for question, addresses := range map[string]int{
 		"nspowner":                 1, // who owns walpost's schema
@@ -41,6 +43,7 @@ func TestEndlessRows(t *testing.T) {
 // TestFalseServerGetsNoPassword: a false PostgreSQL asks for the password in the clear or as MD5, without TLS or with a
 // certificate of its own.
 func TestFalseServerGetsNoPassword(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	pair, err := certs.Write(t.TempDir(), "relay")
 	must.OK(t, err)

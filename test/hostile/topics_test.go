@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -19,6 +20,7 @@ var topics = flag.Int("topics", 8000, "how many topics TestTopicsWithoutEnd inve
 // TestManyEventsForNoTopic: an application can name a topic that does not exist, and write more
 // events for it than the relay has memory for. The events of others must not wait for them.
 func TestManyEventsForNoTopic(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -34,6 +36,7 @@ func TestManyEventsForNoTopic(t *testing.T) {
 
 // TestManyTopicsThatAreNone: each event names another topic, and none exists.
 func TestManyTopicsThatAreNone(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -56,6 +59,7 @@ func TestManyTopicsThatAreNone(t *testing.T) {
 // TestTopicsWithoutEnd: one statement invents more topics than the relay has memory for, and rows of megabytes follow. The
 // events of others flow, also after a restart. A topic that is made later gets its event.
 func TestTopicsWithoutEnd(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -90,6 +94,7 @@ func TestTopicsWithoutEnd(t *testing.T) {
 // TestSmallRecordThatBecomesLarge: another client writes some kilobytes to the topic that unpack to
 // more memory than the relay may have. The relay reads the end of the topic when it starts.
 func TestSmallRecordThatBecomesLarge(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -114,6 +119,7 @@ func TestSmallRecordThatBecomesLarge(t *testing.T) {
 // TestTopicsOfOthers: a writer names the topics of Kafka, of the programs around it and of another team, and then more new
 // topics than the relay may create.
 func TestTopicsOfOthers(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.dropChecks()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -14,6 +15,7 @@ const escaped = `'doc', n::text, 'Created', to_jsonb(repeat('"', 6000000)), null
 
 // TestLargestRowsOfAGap: such rows make no event, and the relay reads them from the table. They stay there until a retry.
 func TestLargestRowsOfAGap(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -42,6 +44,7 @@ func TestLargestRowsOfAGap(t *testing.T) {
 
 // TestLargestRowsFillTheQuarantine: such rows make no event, and there is no room for them. They are kept when there is.
 func TestLargestRowsFillTheQuarantine(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	r := newRig(t)
 	r.topic("order", nil)
@@ -60,6 +63,7 @@ func TestLargestRowsFillTheQuarantine(t *testing.T) {
 // TestLargestEventsFromTheTable: events of almost relay.max_event_bytes are published for a gap. The relay is killed then,
 // and the next one looks for them in Kafka, where they are in several partitions.
 func TestLargestEventsFromTheTable(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	const events = 6
 	r := newRig(t)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 var (
@@ -31,16 +33,24 @@ func bubble(t *testing.T, p *plan) (w *world) {
 
 func TestSchedules(t *testing.T) {
 	t.Parallel()
-	schedules(t, "TestSchedules", 1000, draw)
+	schedules(t, "TestSchedules", 200, draw)
 }
 
 // TestRefusals: events are refused and set aside, topics denied, and the relay is killed
 // around every moment at which something of that becomes durable.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
+	schedules(t, "TestRefusals", 120, drawRefusals)
+}
+
+// TestManySeeds plays five times as many seeds, which is enough for a kill at every trap.
+func TestManySeeds(t *testing.T) {
+	tier.Long(t, tier.Chaos)
+	t.Parallel()
+	schedules(t, "TestSchedules", 1000, draw)
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
 	for _, trap := range traps {
-		if sprung[trap] == 0 && !raceEnabled && !testing.Short() && *flagSchedules == 0 {
+		if sprung[trap] == 0 && !raceEnabled && *flagSchedules == 0 {
 			t.Errorf("nothing was killed when %q %s", trap.call, trap.at)
 		}
 	}

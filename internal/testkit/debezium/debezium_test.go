@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -40,6 +41,7 @@ const table = `create table outboxevent (id uuid primary key default gen_random_
 	aggregatetype text not null, aggregateid text not null, type text not null, payload jsonb)`
 
 func TestRelaysAcrossAKillAndAStop(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	kafka := testkit.Kafka(t)
@@ -80,6 +82,7 @@ func TestRelaysAcrossAKillAndAStop(t *testing.T) {
 }
 
 func TestAFailedTaskIsSaid(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, table)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func start(t *testing.T, opts kafkaserver.Options) (context.Context, *kafkaserver.Cluster) {
@@ -57,6 +58,7 @@ func metadata(ctx context.Context, addr string, transport *kafka.Transport) ([]s
 }
 
 func TestBrokerLifecycle(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, cluster := start(t, kafkaserver.Options{})
 	step := func(name string, err error, began time.Time) {
@@ -85,6 +87,7 @@ func TestBrokerLifecycle(t *testing.T) {
 
 // TestBrokerEndsByItself: a test that waits for a broker which cannot run is told so.
 func TestBrokerEndsByItself(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, cluster := start(t, kafkaserver.Options{})
 	must.OK(t, cluster.Term(ctx, 0))
@@ -97,6 +100,7 @@ func TestBrokerEndsByItself(t *testing.T) {
 
 // TestOlderReleases: clusters of the other releases start, and start again.
 func TestOlderReleases(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	for _, release := range []string{"3.9", "2.8"} {
 		t.Run(release, func(t *testing.T) {
@@ -108,6 +112,7 @@ func TestOlderReleases(t *testing.T) {
 }
 
 func TestSecureListeners(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, cluster := start(t, kafkaserver.Options{SASL: true, TLS: true, Authorizer: true})
 	pool := x509.NewCertPool()

@@ -8,12 +8,14 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
 // A record of 1970 stays, while the broker removes one of the same age from a
 // topic with a retention of its own: so it was looked for.
 func TestOldRecordsStay(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, cluster := start(t, kafkaserver.Options{Settings: map[string]string{
 		"log.initial.task.delay.ms":       "0",

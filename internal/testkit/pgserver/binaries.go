@@ -25,10 +25,10 @@ var artifacts = map[int]string{
 	18: "18.4.0",
 }
 
-const newest = 18
+const Newest = 18
 
 // Majors returns the major versions that can be started, oldest first.
-func Majors() []int { return []int{14, 15, 16, 17, newest} }
+func Majors() []int { return []int{14, 15, 16, 17, Newest} }
 
 // Binaries is an unpacked or installed PostgreSQL.
 type Binaries struct {
@@ -66,7 +66,7 @@ func Find(ctx context.Context, major int, log func(string, ...any)) (Binaries, e
 		return found, nil
 	}
 	if major == 0 {
-		major = newest
+		major = Newest
 	}
 	return fetched(ctx, user, major, strconv.Itoa(major), artifacts[major], log)
 }

@@ -7,14 +7,13 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestSources: each place that servers are fetched from has the same versions.
 func TestSources(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("fetches servers: run without -short")
-	}
 	user, err := proc.Unprivileged()
 	must.OK(t, err)
 	for name, from := range map[string]func() (Binaries, error){

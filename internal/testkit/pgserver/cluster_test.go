@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // identity tells one history from another.
@@ -41,6 +42,7 @@ func wantCounts(t *testing.T, ctx context.Context, server *pgserver.Server, when
 }
 
 func TestSnapshotRestore(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	for _, major := range []int{14, 18} {
 		t.Run("", func(t *testing.T) {
@@ -92,6 +94,7 @@ func standby(t *testing.T, ctx context.Context, primary *pgserver.Server, o pgse
 }
 
 func TestPromoteSynchronousStandby(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, old := start(t, pgserver.Options{Major: 15, FsyncOff: true})
 	server := standby(t, ctx, old, pgserver.StandbyOptions{Synchronous: true})
@@ -114,6 +117,7 @@ func TestPromoteSynchronousStandby(t *testing.T) {
 }
 
 func TestPromoteDetachedStandbyWithSlots(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, old := start(t, pgserver.Options{Major: 17, FsyncOff: true})
 	execute(t, ctx, old, "create table t (n int)", "insert into t values (1)",

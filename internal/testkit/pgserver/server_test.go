@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func start(t *testing.T, opts pgserver.Options) (context.Context, *pgserver.Server) {
@@ -49,6 +50,7 @@ func query[T any](t *testing.T, ctx context.Context, dsn, sql string) T {
 }
 
 func TestInstalledServerLifecycle(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, server := start(t, pgserver.Options{Settings: map[string]string{"work_mem": "7MB"}})
 	dsn := server.DSN("postgres")
@@ -90,6 +92,7 @@ func TestInstalledServerLifecycle(t *testing.T) {
 }
 
 func TestFetchedServer(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, server := start(t, pgserver.Options{Major: 18, FsyncOff: true, FreshIdentity: true})
 	if got := query[string](t, ctx, server.DSN("postgres"), "show server_version"); !strings.HasPrefix(got, "18.") {
@@ -98,6 +101,7 @@ func TestFetchedServer(t *testing.T) {
 }
 
 func TestPasswordAndTLS(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
 	ctx, server := start(t, pgserver.Options{Password: `it's a \secret`, TLS: true})
 	ssl := "select ssl from pg_stat_ssl where pid = pg_backend_pid()"

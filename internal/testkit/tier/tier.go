@@ -1,0 +1,44 @@
+// Package tier marks the tests that a plain "go test ./..." leaves out.
+//
+// Tier 1 is every test without a mark. Tier 2 is split into shards, which ".ci/run long" finds by
+// reading the marks, so a mark has to stand in the body of the Test function itself.
+// CONTRIBUTING.md has the rule for choosing a tier.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// Env is the variable that enables tier 2 when it is not empty.
+const Env = "WALPOST_TEST_LONG"
+
+// Shard is a part of tier 2 that takes at most 15 minutes on two cores.
+type Shard string
+
+// The shards. Each value is the constant's name in lower case.
+const (
+	Gaps       Shard = "gaps"       // lost, advanced and foreign slots, changed publications and tables, backfill
+	Postgres   Shard = "postgres"   // DDL, restarts, privileges and faults of one server
+	Failover   Shard = "failover"   // standbys, promotions, clones, restores and upgrades
+	Kafka      Shard = "kafka"      // topics, partitions, the producer and the quarantine
+	Brokers    Shard = "brokers"    // brokers that stop, are replaced or form a cluster
+	Commands   Shard = "commands"   // verify, replay, cleanup, drain and the other operator commands
+	Sources    Shard = "sources"    // polling, WAL messages, snapshots and Debezium's files
+	Limits     Shard = "limits"     // large data and hostile input, with bounds on memory
+	Timing     Shard = "timing"     // bounds on wall time; few tests run at once
+	Chaos      Shard = "chaos"      // the chaos test, conformance, drills and all simulator seeds
+	Compatible Shard = "compatible" // a real Debezium, and the examples in other languages
+	Builds     Shard = "builds"     // the image, a release, mutants and the test kit's own servers
+)
+
+// Long skips the test unless tier 2 is enabled.
+func Long(t testing.TB, shard Shard) {
+	t.Helper()
+	if !Enabled() {
+		t.Skipf("tier 2: run \".ci/run long %s\", or set %s=1", shard, Env)
+	}
+}
+
+// Enabled reports whether tier 2 runs. It is for tests that do more work there.
+func Enabled() bool { return os.Getenv(Env) != "" && !testing.Short() }
