@@ -448,6 +448,11 @@ func idsOf(gaps []Gap) []int64 { return column(gaps, func(g *Gap) int64 { return
 
 // Refillable says whether the gap needs no operator: it is known which rows may be
 // missing, and that no operator meant to pass them over, as one does who advances a slot.
+//
+// The other gaps wait for "walpost recover". With another_kafka and kafka_lost, the cluster or topic may be
+// new on purpose, and nobody may want years of rows again. With another_cluster, checkpoint_missing and
+// a table that is new in the configuration, nothing shows which rows are old, so all are read. The events
+// of old_primary are on another server, and can only be given up.
 func (g *Gap) Refillable() bool {
 	switch g.Reason {
 	case SlotMissing, SlotLost, PublicationChanged, TableUnknown, Upgraded, Released:

@@ -16,6 +16,17 @@ import (
 // A partition lacks records that it had acknowledged when its end, or the offset of a new record,
 // is below theirs. Its topic was deleted and made again, or a broker without them leads it. What
 // went by retention leaves the end where it was.
+//
+// Ends are checked at each start, with each acknowledgement and every 30 s. Where others write to the topic,
+// the sink checks that its last batch is still in place. These losses go unnoticed, and only "walpost verify" finds them:
+//
+//   - A partition has grown past its old end again, and the topic id does not show it (unclean election, Kafka before
+//     2.8, a topic first written seconds ago), while no relay ran, or one that may not read the topic or has no fence.
+//   - Exactly one record was lost while no relay ran, and the fence's marker takes its offset, where the relay may not
+//     read the topic or is killed in its first second.
+//   - The lost records were written only by "walpost replay".
+//   - The relay is killed, or loses PostgreSQL, before it has recorded the loss or the backfill that wrote the records.
+//   - Retention deletes records at once, because the broker's clock is ahead by more than retention.ms.
 
 // forgetCluster forgets what counts records of a cluster that another one has taken the place of. There it would
 // look like a loss. The mutex is held.

@@ -16,6 +16,18 @@ import (
 
 // What only protects against repeats must not stop delivery (I10): fence and tail get
 // some time, then the sink goes on without them. Protection says so.
+//
+//	what is missing                          waits       what is off
+//	a transaction coordinator                5 s         the fence (30 s if the cluster had one, or does not say)
+//	a written partition's leader             30 s        fence and tail, there
+//	its replicas, below min.insync.replicas  30 s        the fence, and the tail there
+//	a written topic, which was deleted       10 to 20 s  fence and tail, there (1 to 2 s at later starts)
+//	read speed, under a quota                30 s        the tail
+//	READ on a topic                          -           the tail, there
+//	a partition rejects our producer id      -           the fence, until a start after producer.id.expiration.ms
+//
+// A start waits 30 s in all, and up to 2 s more for each further cause. The checkpoint records what was
+// waited for in vain, and the next start waits only 2 s for that.
 
 // patience is how long protections may fail while the cluster serves us otherwise: all those
 // of a start together.

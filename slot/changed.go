@@ -15,6 +15,14 @@ const changedHint = `rows inserted in between may be missing from the stream: "w
 // have: PostgreSQL skips the rows of that time without a word. A new partition
 // is no change, and a table that was in the publication since it was made is none
 // either. It names one difference. Replaced gives all tables that had another name meanwhile.
+//
+// It compares catalog entries, which every relevant change rewrites, even one that was reverted.
+// VACUUM, TRUNCATE, and a table's grants, indexes and owner do not count. It cannot detect these cases:
+//
+//   - Between two checks a table leaves the publication, is written to, and is replaced by a table that is
+//     published from its first row. The catalog keeps no record of when a dropped or renamed table left.
+//   - Two schemas swap names and back, and the other table is dropped or the schema's privileges change, too.
+//   - An unpublished table has the outbox's name only while no relay runs.
 func (p *Published) Changed(now *Published) error {
 	if len(p.Tables) == 0 && len(now.Tables) == 0 {
 		return nil // logical messages come whatever it publishes

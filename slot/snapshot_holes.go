@@ -101,6 +101,10 @@ select before + 1, n - 1 from (
 // Holes looks whether a table lacks rows that were written since WrittenSince, by the numbers that a
 // sequence has given them. It does not use the server's statistics. recent is that of Kept; all says
 // that older rows count, too. An *Error says what is lacking, or why that cannot be told.
+//
+// The sequence must have CACHE 1 and INCREMENT 1. Two kinds of holes are tolerated, so deletions within them go
+// unnoticed: the one of holesSQL, and those that rollbacks explain (usualHoles). A promoted server forgets the time of its
+// promotion when it restarts, and then that hole counts. Before the first published event, no row shows where the numbers begin.
 func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, all bool) error {
 	n, ok := s.numbers[def.OID]
 	none := &Error{

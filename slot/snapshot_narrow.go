@@ -68,6 +68,9 @@ select exists (
    where pg_relation_filenode(c.oid) <> c.oid and (c.reltoastrelid = 0 or pg_relation_filenode(c.reltoastrelid) = c.reltoastrelid))`
 
 // Narrow lets Rows leave out what is known as published where transaction ids do not tell it.
+// Transaction ids are meaningless after a dump, a table rewrite or a bulk copy of rows, which is recognized by one
+// transaction whose rows span more than an hour. The checkpoint's last published sequence number
+// decides then, unless the sequence was restarted.
 func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (Narrowed, error) {
 	doing := "look for what was published of " + def.String()
 	switch {

@@ -111,6 +111,18 @@ func (r *recovery) countDeleted(ctx context.Context) {
 // evidence says whether the tables still have everything that was written since the gaps began:
 // either proof tells by what that is known, or doubt tells what may be missing. older says that
 // rows from before the gaps were found.
+//
+// No table or partition of the gap may have been dropped, detached, truncated, swapped or left out of the
+// configuration; partitions that walpost's cleanup dropped do not count. Then there are two proofs:
+//
+//   - The server's delete counter is valid, and has counted nothing but walpost's cleanup of published rows.
+//   - No deletion by others was ever seen, and the rows' sequence numbers have no hole (slot.Snapshot.Holes). This is
+//     needed where the counter was reset or may be late, or where the table may have been truncated and reloaded.
+//
+// The counter errs in both directions. PostgreSQL 14 misses an application's first deletions while
+// that session stays idle. A period with track_counts off is seen only by a running relay, and so is a partition
+// that was created and dropped again. Two concurrent inserts of one id with "on conflict do nothing"
+// count as a deletion, which leaves the gap open.
 func (r *Relay) evidence(ctx context.Context, gaps []checkpoint.Gap, from Missing, kept slot.Kept, older bool) (proof string, doubt *slot.Error, err error) {
 	missing := func(format string, args ...any) (string, *slot.Error, error) {
 		return "", &slot.Error{

@@ -15,7 +15,7 @@ import (
 )
 
 // At every connection, this file decides where to begin, and whether the server and its slot
-// are the ones from before. The table in docs/guarantees.md has the cases, in another order.
+// are the ones from before. The comment of decideStart lists the cases.
 //
 // One case shows only when the server sends: whether it has the WAL that this process has read.
 // Then sessionStart.proof is set, and pump.prove decides.
@@ -86,6 +86,32 @@ func startOver(format string, args ...any) error {
 }
 
 // decideStart says where the next session begins.
+//
+// PostgreSQL accepts any start position and silently skips the commits below it, so the relay has to
+// check continuity itself. A new process begins at the checkpoint if that is newer than the slot, as after
+// a server crash (but see cutToHistory). Otherwise it begins at the slot, and records this gap;
+// "compare" means slot_moved only if Kafka turns out to lack events (advancedslot.go):
+//
+//	nothing was published yet                                      none
+//	  and the slot is not the one that init created                slot_moved
+//	  and another client has read from the slot                    compare
+//	the last relay stopped cleanly, and left the slot there        none
+//	  and the server was restarted or promoted since               compare
+//	  and the server lacks that relay's last checkpoint            slot_moved
+//	the last relay stopped cleanly, and the slot has moved         slot_moved
+//	the last relay was killed, the slot is at most 2 MB ahead      compare
+//	the slot is further ahead, or was recreated                    slot_moved
+//	the slot is beyond the point where the server was promoted     slot_missing
+//	  or is ahead of the checkpoint, and was not synchronized      slot_missing
+//	the database lost quarantine entries that the slot has passed  slot_missing
+//	before PostgreSQL 16, a slot left from an earlier timeline     slot_missing (leftover.go)
+//	another system identifier, after pg_upgrade                    upgraded
+//	another system identifier, after a dump                        another_cluster
+//
+// A process that reconnects begins at the newest transaction that it has read, and confirms nothing until
+// the server has sent that transaction again. It starts over as a new process if the server cannot, if
+// the database lacks its quarantine entries, or if the slot is newer than the promotion or than what the
+// process confirmed. Another cluster ends it with exit code 4, as does a missing or invalidated slot.
 func (b *priorState) decideStart(found slot.Found) (sessionStart, error) {
 	if b.systemID != "" {
 		return b.continueProcess(found)

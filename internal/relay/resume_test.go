@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// TestI9WhereASessionBegins is the table of docs/guarantees.md, row by row.
+// TestI9WhereASessionBegins covers the cases in the comment of decideStart.
 func TestI9WhereASessionBegins(t *testing.T) {
 	t.Parallel()
 	saved := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
