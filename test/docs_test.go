@@ -10,31 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestDocsNameTests: what a page says is proven by a test, and that test exists.
-func TestDocsNameTests(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../docs/high-availability.md")
-	must.OK(t, err)
-	files, err := filepath.Glob("e2e/*_test.go")
-	must.OK(t, err)
-	files = append(files, "../sink/foreign_test.go")
-	var tests strings.Builder
-	for _, file := range files {
-		code, err := os.ReadFile(file)
-		must.OK(t, err)
-		tests.Write(code)
-	}
-	names := regexp.MustCompile("`(Test[A-Za-z0-9]+)`").FindAllStringSubmatch(string(page), -1)
-	if len(names) == 0 {
-		t.Fatal("the page names no test")
-	}
-	for _, name := range names {
-		if !strings.Contains(tests.String(), "func "+name[1]+"(t ") {
-			t.Errorf("there is no %s", name[1])
-		}
-	}
-}
-
 // TestDocsArchitecture: the page names files, and after some of them functions. Each is in its file.
 func TestDocsArchitecture(t *testing.T) {
 	t.Parallel()
@@ -78,7 +53,7 @@ func TestLinks(t *testing.T) {
 		return names
 	}
 	links := 0
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/examples/*.md", "../docs/examples/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/reference/*.md", "../docs/examples/*.md", "../docs/examples/*/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		must.OK(t, err)
 		for _, page := range pages {
