@@ -16,4 +16,8 @@
 // them, the drill's relay may publish events twice after a kill. The drill counts these,
 // and the consumer recognises them. If the tables are there, the drill's rows are
 // deleted at the end. It does not stop or start any server.
+//
+// The quarantine drill needs those tables, and the ACL to alter its topic's configuration. With
+// source poll, a drill needs no REPLICATION, but the role that ran "walpost init --source poll":
+// it adds a cursor to walpost.poll_cursor.
 package drill

@@ -12,4 +12,8 @@
 // their WAL as well, because the disk does.
 //
 // Only PlanRelease and Plan.Release, for guard.on_critical: release, lead to a change of the slot.
+//
+// A release is refused if the table is empty, or rows or partitions were removed since the last
+// checkpoint. The server's statistics count deletions up to 11 seconds late (later on PostgreSQL 14,
+// while the deleting session is idle), so rows deleted just before or after a release are lost.
 package guard

@@ -11,4 +11,9 @@
 //
 // The records come from a producer of their own and have a header by which a relay knows
 // that they are not its own deliveries (I11).
+//
+// While a transaction is open in any database, PostgreSQL cannot tell which rows written since it
+// began are published, so those are left out. No snapshot is kept during a run: rows deleted,
+// updated or moved before their turn are skipped and counted. A changed topic template is refused,
+// but a changed column mapping cannot be detected; "walpost verify" finds such records.
 package replay

@@ -13,4 +13,14 @@
 // A Sweeper walks through the heap in small pieces, each a short transaction, and rests longer
 // than it works. One process at a time does so. Each piece also writes the ledger
 // (walpost.cleaned), so that "walpost verify" still knows what was committed.
+//
+// Age cannot tell what is published, because a long transaction commits rows that are already old.
+// With two relays of one table, rows stay until both have published them. A relay whose slot is
+// gone keeps no rows, unless it still owes its initial snapshot, or publishes to another Kafka
+// cluster and its slot was not dropped with "walpost slot drop".
+//
+// The table may have the last copy of a deleted topic's events, so a missing topic stops all
+// deletion (missing.go). A topic without any ACL counts as missing: Kafka does not reveal whether
+// it exists. Rows are unprotected until the relay notices, if the topic is recreated before its
+// events are quarantined, and if "walpost cleanup" has neither a relay nor kafka.brokers to ask.
 package retention

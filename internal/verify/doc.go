@@ -23,4 +23,17 @@
 // the sum of the hashes of their ids. Where that cannot tell, it is a finding: Unproven.
 //
 // Consumer (consumer.go) makes the next step of the proof: from the topics to the tables of a consumer.
+//
+// The ledger has only ids, so keys and payloads of deleted rows are not compared. It has one line
+// per hour for version 7 UUIDs and one for all other ids, which only a window that covers all of
+// them can prove. Order comes from a sequence column, or from the header aggregate_version for
+// deleted rows. It is not compared without either, across tables, or after a sequence restart.
+//
+// A wrong record counts as repaired only by a replay that the database has recorded, because
+// anyone who can write to the topic can forge the header walpost-replay.
+//
+// The fingerprint of a day is a sum of id hashes, not a signature. A row counts by its write time
+// and a deleted row by the time in its UUID, so cleanup can move an event across midnight. --daily
+// therefore rechecks the neighbors of an unproven day whose count has dropped. A day is not
+// proven while one of its transactions is open or one of its events is quarantined.
 package verify
