@@ -51,4 +51,14 @@
 // the whole process from its start to its last event, its memory the peak of the
 // resident set. At the end the floors are checked; the exit code is 1 if one is
 // missed.
+//
+// # Optimizations that did not help
+//
+//   - Profile-guided builds: most time goes to system calls, copies and checksums.
+//   - A soft memory limit: with 12,000 partitions the live heap exceeds it, and the
+//     cost per event grows fivefold.
+//   - Requests of 500 kB instead of 1 MB, or collecting at 15% heap growth instead of
+//     25%: each saves a megabyte at most. 4 MiB in flight instead of 6 costs throughput.
+//   - Pausing between reads, with a Go timer or a timerfd: the kernel still wakes the
+//     poller for each packet. Raising SO_RCVLOWAT (internal/socket) avoids that.
 package main

@@ -39,4 +39,22 @@
 // a failure comes with the history of the event instead of a promise that the
 // same seed fails again. The schedule is then run again with rounds and faults
 // left out, and the shortest one that fails is printed as a command.
+//
+// # Long runs
+//
+// "-faults help" lists the faults. Rounds mostly wait, so split a long run into parts,
+// each with its own servers. The load does not adapt to a slow machine: lower it with
+// -writers and -large-every.
+//
+//	for after in 0 50 100 150; do
+//		go run ./test/chaos -seed 1 -pg 18 -after $after -rounds $((after + 50)) \
+//			-writers 2 -large-every 10m -judge-every 25 -shrink 0 -patience 10m &
+//	done
+//
+// To check that a fault can detect a bug, run it against a binary that has the bug:
+//
+//	go run ./test/chaos -schedule 1:nothing,2:pg-clone -shrink 0 -patience 1m -walpost PATH
+//
+// The judge does not excuse every known limit. With -brokers 3, a relay that starts while
+// two brokers are down continues without the fence, and a resulting duplicate fails the run.
 package main

@@ -38,5 +38,11 @@
 // Debezium published, partition by partition, and nothing else. The same holds for a
 // row that Debezium drops because of errors.tolerance=all.
 //
+// With -swap, Debezium is killed under load with unconfirmed records, walpost takes over its
+// slot and is later stopped, and Debezium resumes without its old offset. No event may be
+// lost or reordered, and duplicates are counted at each change.
+//
+// Package internal/debezium/connectorconfig has the steps for supporting a new Debezium version.
+//
 // It does not test how records survive crashes: chaos and conformance do.
 package main

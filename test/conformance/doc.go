@@ -26,6 +26,27 @@
 // half a second later, as an orchestrator would; the report counts that. After a
 // crash it is started with the same variables and what it left in its folder.
 //
+// # Scenarios
+//
+// Each scenario targets one mistake. The relay in ./wrong makes these mistakes on request,
+// which shows that every scenario can fail.
+//
+//	copy-crash     resuming after the LSN of the last acknowledged row; rows of a COPY share LSNs
+//	savepoint      sending rows of rolled-back savepoints, or dropping the rows after them
+//	ack-order      confirming the newest acknowledged transaction while older ones are in flight
+//	keepalive      confirming a keepalive's position while events are in flight
+//	walstart-len   confirming WALStart plus the message length, which passes later commits
+//	end-lsn        confirming the start of the commit record, so the last transaction repeats
+//	quiet          confirming only with events, so an idle outbox retains WAL
+//	publication    continuing past rows written while the publication was dropped
+//	slot-back      resending everything when a PostgreSQL crash moves the slot back
+//	fast-shutdown  blocking a fast shutdown, or confirming events in flight
+//	statements     reordering multi-row inserts, or sending a rolled-back prepared transaction
+//	update-delete  sending updates and deletes as events
+//
+// Debezium runs with its defaults, except snapshot.mode=no_data and
+// offset.flush.interval.ms=1000; -debezium-set changes a setting.
+//
 // # How a scenario is judged
 //
 // Each scenario has a PostgreSQL server, a slot and topics of its own; the Kafka,

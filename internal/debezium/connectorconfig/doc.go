@@ -1,5 +1,5 @@
 // Package connectorconfig reads the configuration of a Debezium PostgreSQL connector
-// with an outbox router, in the forms in which people keep it: docs/debezium-keys.md
+// with an outbox router, in the forms in which people keep it: docs/reference/debezium.md
 // has the list.
 //
 // It guarantees that the report names every key. One table says for each key whether
@@ -13,4 +13,30 @@
 //
 // The package connects to nothing. Package start checks what depends on tables and
 // columns.
+//
+// # Supporting a new Debezium version
+//
+// Record the corpora with the new version and compare them. Only clocks, positions and
+// the version should differ; reproduce any other difference in version.go. If the
+// connector does not start, update Kafka Connect in internal/testkit/debezium/pom.xml.
+//
+//	go run ./test/compat -debezium 3.8.0.Final -regenerate test/compat/testdata -out /tmp/new
+//	diff -r test/compat/testdata /tmp/new
+//
+// List the plugin's keys, and add each new one to testdata/keys.tsv with a tab and the
+// version. TestEveryKey fails until every key has a rule.
+//
+//	curl -s http://CONNECT:8083/connector-plugins/PostgresConnector/config | jq -r '.[].name'
+//
+// That list omits the router's options. Look for changes in Debezium's repository:
+//
+//	git diff v3.7.1.Final..v3.8.0.Final -- '*/transforms/outbox/*' '*/converters/*'
+//
+// Run random and published configurations through both programs:
+//
+//	go run ./test/compat -debezium 3.8.0.Final -seed $RANDOM -random 40
+//	go run ./test/compat -debezium 3.8.0.Final -configs test/compat/published -rows 20
+//
+// Add the version to parseVersion and patches. If consumers would notice no difference,
+// make it DefaultVersion, and update pom.xml and options.go in internal/testkit/debezium.
 package connectorconfig

@@ -11,7 +11,7 @@ import (
 )
 
 // TestEveryKey: testdata/keys.tsv has the keys that Debezium itself lists, with the
-// versions that do. docs/next-debezium.md says how it is made.
+// versions that do. The package comment says how it is made.
 func TestEveryKey(t *testing.T) {
 	t.Parallel()
 	list, err := os.ReadFile("testdata/keys.tsv")
