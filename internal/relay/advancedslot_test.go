@@ -112,44 +112,46 @@ func TestMissingEventsProveNoAdvance(t *testing.T) {
 // already past the slot's old position. The next relay compares the events from before that.
 func TestI9ComparisonOutlivesTheRelay(t *testing.T) {
 	t.Parallel()
-	saved := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	killed := leftAt(50, 0)
-	killed.SavedAt, killed.PublishedBefore, killed.Older = saved, "700", map[checkpoint.Partition]int64{{Topic: "t"}: 7}
-	first := &left{loaded: killed, claimed: killed}
-	b := withLeft(t, first)
-	b.relay.opt.CountMissing = func(ctx context.Context, _ time.Time, _ string) (int64, error) {
-		<-ctx.Done()
-		return 0, ctx.Err()
-	}
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	b.stop(nil)
-	if err := b.result(); err != nil {
-		t.Fatal(err)
-	}
-	want := &checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved, PublishedBefore: "700", NotedAt: saved, Offsets: killed.Older}
-	if diff := cmp.Diff(want, first.advanced); diff != "" || first.saved[0] != "advanced true" {
-		t.Fatalf("saved %q; to be compared (-want +got):\n%s", first.saved, diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		saved := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		killed := leftAt(50, 0)
+		killed.SavedAt, killed.PublishedBefore, killed.Older = saved, "700", map[checkpoint.Partition]int64{{Topic: "t"}: 7}
+		first := &left{loaded: killed, claimed: killed}
+		b := withLeft(t, first)
+		b.relay.opt.CountMissing = func(ctx context.Context, _ time.Time, _ string) (int64, error) {
+			<-ctx.Done()
+			return 0, ctx.Err()
+		}
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		b.stop(nil)
+		if err := b.result(); err != nil {
+			t.Fatal(err)
+		}
+		want := &checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved, PublishedBefore: "700", NotedAt: saved, Offsets: killed.Older}
+		if diff := cmp.Diff(want, first.advanced); diff != "" || first.saved[0] != "advanced true" {
+			t.Fatalf("saved %q; to be compared (-want +got):\n%s", first.saved, diff)
+		}
 
-	stopped := leftAt(100, 0)
-	stopped.SavedAt, stopped.PublishedBefore, stopped.Advanced = saved.Add(time.Hour), "800", first.advanced
-	next := &left{loaded: stopped, claimed: stopped, advanced: first.advanced}
-	b = withLeft(t, next)
-	compared := make(chan string, 2)
-	b.relay.opt.CountMissing = func(_ context.Context, since time.Time, before string) (int64, error) {
-		compared <- since.Format(time.DateTime) + ", " + before
-		return 0, nil
-	}
-	b.start()
-	if got := <-compared; got != "2026-01-01 00:00:00, 700" {
-		t.Errorf("compared since %s", got)
-	}
-	b.await("an end of the comparison", func() bool {
-		next.mu.Lock()
-		defer next.mu.Unlock()
-		return next.advanced == nil
+		stopped := leftAt(100, 0)
+		stopped.SavedAt, stopped.PublishedBefore, stopped.Advanced = saved.Add(time.Hour), "800", first.advanced
+		next := &left{loaded: stopped, claimed: stopped, advanced: first.advanced}
+		b = withLeft(t, next)
+		compared := make(chan string, 2)
+		b.relay.opt.CountMissing = func(_ context.Context, since time.Time, before string) (int64, error) {
+			compared <- since.Format(time.DateTime) + ", " + before
+			return 0, nil
+		}
+		b.start()
+		if got := <-compared; got != "2026-01-01 00:00:00, 700" {
+			t.Errorf("compared since %s", got)
+		}
+		b.await("an end of the comparison", func() bool {
+			next.mu.Lock()
+			defer next.mu.Unlock()
+			return next.advanced == nil
+		})
 	})
 }
 

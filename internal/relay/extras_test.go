@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/sink"
@@ -31,41 +32,43 @@ func TestBeside(t *testing.T) {
 	for broken := range len(want) {
 		t.Run(fmt.Sprint(broken), func(t *testing.T) {
 			t.Parallel()
-			b := setup(t)
-			b.relay.pump.extras = marks{}
-			b.start()
-			const commit, end = 500, 508
-			messages := [][]byte{
-				beginMessage(commit), relationMessage(), insertMessage(row{"1", "a", "one"}), deletion(relationOID),
-				insertMessage(row{"2", "a", "two"}), commitMessage(commit, end),
-			}
-			received := []int{1, 3, 4, 4, 5, 6}[broken]
-			add := func(messages [][]byte) {
-				b.mu.Lock()
-				for _, data := range messages {
-					b.add(end, data)
+			synctest.Test(t, func(t *testing.T) {
+				b := setup(t)
+				b.relay.pump.extras = marks{}
+				b.start()
+				const commit, end = 500, 508
+				messages := [][]byte{
+					beginMessage(commit), relationMessage(), insertMessage(row{"1", "a", "one"}), deletion(relationOID),
+					insertMessage(row{"2", "a", "two"}), commitMessage(commit, end),
 				}
-				b.lsn = end
-				b.notify()
-				b.mu.Unlock()
-			}
-			add(messages[:received])
-			b.awaitRecords(max(broken, 1))
-			b.cut()
-			b.await("second session", func() bool { return b.sessions() == 2 })
-			add(messages[received:])
-			b.awaitRecords(len(want))
-			for i := range len(want) - 1 {
-				b.kafka.ack(i)
-			}
-			if got := b.confirmed(); got >= end {
-				t.Errorf("confirmed %v before the end of the transaction is acknowledged", got)
-			}
-			b.kafka.ack(len(want) - 1)
-			b.awaitConfirmed(end)
-			if got := b.kafka.values(); !slices.Equal(got, want) {
-				t.Errorf("submitted %q, want %q", got, want)
-			}
+				received := []int{1, 3, 4, 4, 5, 6}[broken]
+				add := func(messages [][]byte) {
+					b.mu.Lock()
+					for _, data := range messages {
+						b.add(end, data)
+					}
+					b.lsn = end
+					b.notify()
+					b.mu.Unlock()
+				}
+				add(messages[:received])
+				b.awaitRecords(max(broken, 1))
+				b.cut()
+				b.await("second session", func() bool { return b.sessions() == 2 })
+				add(messages[received:])
+				b.awaitRecords(len(want))
+				for i := range len(want) - 1 {
+					b.kafka.ack(i)
+				}
+				if got := b.confirmed(); got >= end {
+					t.Errorf("confirmed %v before the end of the transaction is acknowledged", got)
+				}
+				b.kafka.ack(len(want) - 1)
+				b.awaitConfirmed(end)
+				if got := b.kafka.values(); !slices.Equal(got, want) {
+					t.Errorf("submitted %q, want %q", got, want)
+				}
+			})
 		})
 	}
 }

@@ -218,14 +218,17 @@ func (st *stream) Receive() (slot.Message, error) {
 			st.server.mu.Unlock()
 			return m, nil
 		}
-		changed, fault := st.server.changed, st.server.fault
+		changed, fault, closed := st.server.changed, st.server.fault, st.closed
 		st.server.mu.Unlock()
-		if fault != nil && !st.closed {
+		if fault != nil && !closed {
 			return slot.Message{}, fault
 		}
 		select {
 		case <-st.stop:
-			if st.closed {
+			st.server.mu.Lock()
+			closed = st.closed
+			st.server.mu.Unlock()
+			if closed {
 				st.seen.Do(func() { close(st.end) })
 				return slot.Message{}, slot.ErrClosed
 			}

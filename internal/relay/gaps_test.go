@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/walpost/walpost/checkpoint"
 )
@@ -18,28 +19,30 @@ func (gapless) NoteGap(context.Context, checkpoint.Gap) error { return checkpoin
 // that there is no checkpoint.
 func TestI9GapThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
-	l := &left{}
-	b := withLeft(t, l)
-	b.relay.opt.Store = gapless{l}
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	r := b.relay.recovery
-	r.gaps.note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
-	b.await("that the checkpoint is off", func() bool { return r.whyOff() != "" })
-	l.mu.Lock()
-	saved := len(l.saved)
-	l.mu.Unlock()
-	_, end = b.commit(row{"2", "a", "y"})
-	b.awaitConfirmed(end)
-	for range 2 {
-		if err := r.write(t.Context(), end, nil); !errors.Is(err, checkpoint.ErrNoStore) {
-			t.Errorf("written: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{}
+		b := withLeft(t, l)
+		b.relay.opt.Store = gapless{l}
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		r := b.relay.recovery
+		r.gaps.note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
+		b.await("that the checkpoint is off", func() bool { return r.whyOff() != "" })
+		l.mu.Lock()
+		saved := len(l.saved)
+		l.mu.Unlock()
+		_, end = b.commit(row{"2", "a", "y"})
+		b.awaitConfirmed(end)
+		for range 2 {
+			if err := r.write(t.Context(), end, nil); !errors.Is(err, checkpoint.ErrNoStore) {
+				t.Errorf("written: %v", err)
+			}
 		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.saved) != saved {
-		t.Errorf("saved: %q", l.saved[saved:])
-	}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.saved) != saved {
+			t.Errorf("saved: %q", l.saved[saved:])
+		}
+	})
 }

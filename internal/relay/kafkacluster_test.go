@@ -1,27 +1,32 @@
 package relay
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 // TestKafkaGetsItsIDLate: a cluster that had no id when the session began is compared with the one before as soon as it
 // has one.
 func TestKafkaGetsItsIDLate(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		before, later string
-		changed       bool
-	}{{"k", "", false}, {"k", "k", false}, {"k", "l", true}, {"", "", false}, {"", "k", true}} {
-		l := &left{loaded: leftAt(50, 0), cluster: new(string)}
-		l.loaded.KafkaCluster = c.before
-		l.claimed = l.loaded
-		b := withLeft(t, l)
-		b.start()
-		_, end := b.commit(row{"1", "a", "x"})
-		b.awaitConfirmed(end)
-		b.kafka.mu.Lock()
-		b.kafka.status.Cluster = c.later
-		b.kafka.mu.Unlock()
-		if got := b.relay.recovery.kafkaChanged(); got != c.changed {
-			t.Errorf("before %q, later %q: changed is %t", c.before, c.later, got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			before, later string
+			changed       bool
+		}{{"k", "", false}, {"k", "k", false}, {"k", "l", true}, {"", "", false}, {"", "k", true}} {
+			l := &left{loaded: leftAt(50, 0), cluster: new(string)}
+			l.loaded.KafkaCluster = c.before
+			l.claimed = l.loaded
+			b := withLeft(t, l)
+			b.start()
+			_, end := b.commit(row{"1", "a", "x"})
+			b.awaitConfirmed(end)
+			b.kafka.mu.Lock()
+			b.kafka.status.Cluster = c.later
+			b.kafka.mu.Unlock()
+			if got := b.relay.recovery.kafkaChanged(); got != c.changed {
+				t.Errorf("before %q, later %q: changed is %t", c.before, c.later, got)
+			}
 		}
-	}
+	})
 }

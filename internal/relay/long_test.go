@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -36,24 +37,26 @@ func (s *server) long(r row) {
 // TestRowTooLargeHoldsWithoutQuarantine: it is named, and nothing after it is confirmed.
 func TestRowTooLargeHoldsWithoutQuarantine(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.kafka.auto = true
-	b.start()
-	_, end := b.commit(row{"1", "a", "one"})
-	b.long(row{"2", "a", strings.Repeat("x", 1<<20)})
-	b.commit(row{"3", "b", "three"})
-	b.awaitConfirmed(end)
-	b.await("poison", func() bool { return b.relay.Snapshot().Poison != nil })
-	if p := b.relay.Snapshot().Poison; p.EventID != "2" || !strings.Contains(p.Reason, "relay.max_event_bytes") {
-		t.Errorf("poison %+v", p)
-	}
-	if got := b.kafka.values(); !slices.Equal(got, []string{"one"}) || b.confirmed() != end {
-		t.Errorf("submitted %q, confirmed %v, want the first event and %v", got, b.confirmed(), end)
-	}
-	b.stop(nil)
-	if err := b.result(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.kafka.auto = true
+		b.start()
+		_, end := b.commit(row{"1", "a", "one"})
+		b.long(row{"2", "a", strings.Repeat("x", 1<<20)})
+		b.commit(row{"3", "b", "three"})
+		b.awaitConfirmed(end)
+		b.await("poison", func() bool { return b.relay.Snapshot().Poison != nil })
+		if p := b.relay.Snapshot().Poison; p.EventID != "2" || !strings.Contains(p.Reason, "relay.max_event_bytes") {
+			t.Errorf("poison %+v", p)
+		}
+		if got := b.kafka.values(); !slices.Equal(got, []string{"one"}) || b.confirmed() != end {
+			t.Errorf("submitted %q, confirmed %v, want the first event and %v", got, b.confirmed(), end)
+		}
+		b.stop(nil)
+		if err := b.result(); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+	})
 }
 
 // partStore keeps parts, and fails as told.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/walpost/walpost/checkpoint"
 )
@@ -24,21 +25,23 @@ func (l *lookedAt) Gaps(ctx context.Context) ([]checkpoint.Gap, error) {
 // ends no session. The gap stays, and says what to do.
 func TestI9NothingFillsTheGap(t *testing.T) {
 	t.Parallel()
-	l := &left{gaps: []checkpoint.Gap{{ID: 1, From: 1, To: 2, Reason: checkpoint.SlotLost, Requested: true, PublishedBefore: "7"}}}
-	b := withLeft(t, l)
-	store := &lookedAt{left: l}
-	b.relay.opt.Store = store
-	b.relay.opt.Messages = true
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	before := store.times.Load()
-	b.await("two more looks at the gaps", func() bool { return store.times.Load() >= before+2 })
-	if n := b.sessions(); n != 1 {
-		t.Errorf("%d sessions, want 1", n)
-	}
-	gaps := b.relay.Snapshot().Gaps
-	if len(gaps) != 1 || !strings.Contains(gaps[0].Hint(), "recover --give-up") || strings.Contains(gaps[0].Hint(), "from the table") {
-		t.Errorf("gaps: %+v", gaps)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{gaps: []checkpoint.Gap{{ID: 1, From: 1, To: 2, Reason: checkpoint.SlotLost, Requested: true, PublishedBefore: "7"}}}
+		b := withLeft(t, l)
+		store := &lookedAt{left: l}
+		b.relay.opt.Store = store
+		b.relay.opt.Messages = true
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		before := store.times.Load()
+		b.await("two more looks at the gaps", func() bool { return store.times.Load() >= before+2 })
+		if n := b.sessions(); n != 1 {
+			t.Errorf("%d sessions, want 1", n)
+		}
+		gaps := b.relay.Snapshot().Gaps
+		if len(gaps) != 1 || !strings.Contains(gaps[0].Hint(), "recover --give-up") || strings.Contains(gaps[0].Hint(), "from the table") {
+			t.Errorf("gaps: %+v", gaps)
+		}
+	})
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -118,21 +119,23 @@ func TestAgeAtLeast(t *testing.T) {
 // written more than that.
 func TestAgeBehindBusyServer(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.kafka.auto = true
-	b.start()
-	_, end := b.commit(row{"1", "a", "one"})
-	b.awaitConfirmed(end)
-	b.relay.status.caughtUp(time.Now().Add(-time.Hour))
-	b.monitor.seen.Store(&slot.Observation{At: time.Now().Add(-time.Minute), Info: &slot.Info{CurrentLSN: end + 1<<30}})
-	_, end = b.commit(row{"2", "a", "two"})
-	b.awaitConfirmed(end)
-	if s := b.relay.Snapshot(); !s.AgeKnown || s.AgeExact || s.Age > 30*time.Minute {
-		t.Errorf("age %s: known %t, exact %t", s.Age, s.AgeKnown, s.AgeExact)
-	}
-	if next := b.relay.backlog.unpublished(); next == nil || *next > 30*time.Minute {
-		t.Errorf("the next relay is told %v", next)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.kafka.auto = true
+		b.start()
+		_, end := b.commit(row{"1", "a", "one"})
+		b.awaitConfirmed(end)
+		b.relay.status.caughtUp(time.Now().Add(-time.Hour))
+		b.monitor.seen.Store(&slot.Observation{At: time.Now().Add(-time.Minute), Info: &slot.Info{CurrentLSN: end + 1<<30}})
+		_, end = b.commit(row{"2", "a", "two"})
+		b.awaitConfirmed(end)
+		if s := b.relay.Snapshot(); !s.AgeKnown || s.AgeExact || s.Age > 30*time.Minute {
+			t.Errorf("age %s: known %t, exact %t", s.Age, s.AgeKnown, s.AgeExact)
+		}
+		if next := b.relay.backlog.unpublished(); next == nil || *next > 30*time.Minute {
+			t.Errorf("the next relay is told %v", next)
+		}
+	})
 }
 
 // TestReadyToTakeOver: an instance is no standby of a program that publishes nothing to Kafka.
@@ -152,30 +155,32 @@ func TestReadyToTakeOver(t *testing.T) {
 // TestCheckpointTellsOfWaitingEvents: who cannot ask the relay sees in the database how old they are.
 func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 	t.Parallel()
-	l := &left{}
-	b := withLeft(t, l)
-	b.kafka.auto = false
-	r := b.relay.recovery
-	b.start()
-	b.commit(row{"1", "a", "one"})
-	b.awaitRecords(1)
-	changed := func(saved time.Time) bool {
-		r.writeLock.Lock()
-		defer r.writeLock.Unlock()
-		was := r.savedAt
-		defer func() { r.savedAt = was }()
-		r.savedAt = saved
-		return r.changed(0, nil)
-	}
-	b.await("a checkpoint", func() bool { return !changed(time.Now()) })
-	if !changed(time.Now().Add(-time.Hour)) {
-		t.Error("it is not written again while an event waits")
-	}
-	b.kafka.ack(0)
-	b.await("no event", func() bool { return !b.relay.backlog.eventsWait() })
-	if changed(time.Now().Add(-time.Hour)) {
-		t.Error("it is written again while nothing waits")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{}
+		b := withLeft(t, l)
+		b.kafka.auto = false
+		r := b.relay.recovery
+		b.start()
+		b.commit(row{"1", "a", "one"})
+		b.awaitRecords(1)
+		changed := func(saved time.Time) bool {
+			r.writeLock.Lock()
+			defer r.writeLock.Unlock()
+			was := r.savedAt
+			defer func() { r.savedAt = was }()
+			r.savedAt = saved
+			return r.changed(0, nil)
+		}
+		b.await("a checkpoint", func() bool { return !changed(time.Now()) })
+		if !changed(time.Now().Add(-time.Hour)) {
+			t.Error("it is not written again while an event waits")
+		}
+		b.kafka.ack(0)
+		b.await("no event", func() bool { return !b.relay.backlog.eventsWait() })
+		if changed(time.Now().Add(-time.Hour)) {
+			t.Error("it is written again while nothing waits")
+		}
+	})
 }
 
 // TestWaitingInstanceKeepsNothingOld: only the relay that has the slot knows what is in quarantine now.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pglogrepl"
 
@@ -43,64 +44,68 @@ func (d discarded) InQuarantine(context.Context, pglogrepl.LSN) (*checkpoint.InQ
 // TestDiscardedAndNewAgain: an operator makes polled rows new again, as by taking their marks away. What was discarded is not published.
 func TestDiscardedAndNewAgain(t *testing.T) {
 	t.Parallel()
-	first := setup(t)
-	first.kafka.auto = true
-	first.start()
-	first.commit(row{"1", "a", "x"})
-	first.awaitRecords(1)
-	for _, polls := range []bool{true, false} {
-		b := withLeft(t, &left{})
-		b.relay.opt.Polls = polls
-		q := b.relay.quarantine
-		q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
-		b.start()
-		_, end := b.commit(row{"1", "a", "x"}, row{"2", "a", "y"})
-		b.awaitConfirmed(end)
-		want := first.kafka.values()
-		if polls {
-			want = nil
+	synctest.Test(t, func(t *testing.T) {
+		first := setup(t)
+		first.kafka.auto = true
+		first.start()
+		first.commit(row{"1", "a", "x"})
+		first.awaitRecords(1)
+		for _, polls := range []bool{true, false} {
+			b := withLeft(t, &left{})
+			b.relay.opt.Polls = polls
+			q := b.relay.quarantine
+			q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
+			b.start()
+			_, end := b.commit(row{"1", "a", "x"}, row{"2", "a", "y"})
+			b.awaitConfirmed(end)
+			want := first.kafka.values()
+			if polls {
+				want = nil
+			}
+			if got := b.kafka.values(); !slices.Equal(got[:len(got)-1], want) {
+				t.Errorf("polls=%t: published %q", polls, got)
+			}
 		}
-		if got := b.kafka.values(); !slices.Equal(got[:len(got)-1], want) {
-			t.Errorf("polls=%t: published %q", polls, got)
-		}
-	}
+	})
 }
 
 // TestPolledRowWithoutATime: where no column says when a row was written, it has another time when it comes again. That is no sign of a
 // server that was restored, and what is restored has its cursor.
 func TestPolledRowWithoutATime(t *testing.T) {
 	t.Parallel()
-	for name, claims := range map[string]int{"before": 1, "restarted": 2} {
-		l := &left{}
-		b := withLeft(t, l)
-		b.relay.opt.Polls, b.name, b.kafka.auto = true, "before", false
-		b.start()
-		_, end := b.commit(row{"1", "a", "x"})
-		b.awaitRecords(1)
-		b.mu.Lock()
-		b.name = name
-		b.log[0].Data = slices.Clone(b.log[0].Data)
-		b.log[0].Data[16]++ // the last byte of the time in Begin
-		b.mu.Unlock()
-		b.cut()
-		b.await("another session", func() bool { return b.sessions() == 2 })
-		b.kafka.ack(0)
-		if claims == 2 { // it cannot tell whether this server has the row
-			b.awaitRecords(2)
-			b.kafka.ack(1)
+	synctest.Test(t, func(t *testing.T) {
+		for name, claims := range map[string]int{"before": 1, "restarted": 2} {
+			l := &left{}
+			b := withLeft(t, l)
+			b.relay.opt.Polls, b.name, b.kafka.auto = true, "before", false
+			b.start()
+			_, end := b.commit(row{"1", "a", "x"})
+			b.awaitRecords(1)
+			b.mu.Lock()
+			b.name = name
+			b.log[0].Data = slices.Clone(b.log[0].Data)
+			b.log[0].Data[16]++ // the last byte of the time in Begin
+			b.mu.Unlock()
+			b.cut()
+			b.await("another session", func() bool { return b.sessions() == 2 })
+			b.kafka.ack(0)
+			if claims == 2 { // it cannot tell whether this server has the row
+				b.awaitRecords(2)
+				b.kafka.ack(1)
+			}
+			b.awaitConfirmed(end)
+			claimed := slices.DeleteFunc(l.noted(), func(call string) bool { return !strings.HasPrefix(call, "claim") })
+			if len(claimed) != claims {
+				t.Errorf("%s: the relay began %d times", name, len(claimed))
+			}
+			b.stop(nil)
+			if err := b.result(); err != nil {
+				t.Error(err)
+			}
+			b.relay.recovery.restored = true
+			if b.relay.priorState(nil).restored {
+				t.Errorf("%s: the cursor counts as lost", name)
+			}
 		}
-		b.awaitConfirmed(end)
-		claimed := slices.DeleteFunc(l.noted(), func(call string) bool { return !strings.HasPrefix(call, "claim") })
-		if len(claimed) != claims {
-			t.Errorf("%s: the relay began %d times", name, len(claimed))
-		}
-		b.stop(nil)
-		if err := b.result(); err != nil {
-			t.Error(err)
-		}
-		b.relay.recovery.restored = true
-		if b.relay.priorState(nil).restored {
-			t.Errorf("%s: the cursor counts as lost", name)
-		}
-	}
+	})
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -26,24 +27,26 @@ func TestSecondTakeover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := leftAt(50, 0, 1)
-			c.Producers, c.Offsets[checkpoint.Partition{Topic: "quiet"}] = test.producers, 10
-			l := &left{loaded: c, claimed: c, since: map[sink.Partition]int64{
-				{Topic: "t"}: 40, {Topic: "t", Number: 1}: 5, {Topic: "t", Number: 2}: 30, {Topic: "quiet"}: 25, {Topic: "theirs"}: 3,
-			}}
-			b := withLeft(t, l)
-			b.relay.opt.Predecessor = func() *sink.Since { return &sink.Since{Topics: func(string) bool { return true }, All: test.all} }
-			b.relay.opt.Narrow = func(_ context.Context, since *sink.Since) *sink.Since {
-				return &sink.Since{Topics: func(name string) bool { return name == "t" }, All: since.All}
-			}
-			b.start()
-			_, end := b.commit(row{"1", "a", "x"})
-			b.awaitConfirmed(end)
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if diff := cmp.Diff(test.want, l.plan.Offsets); diff != "" {
-				t.Errorf("offsets (-want +got):\n%s", diff)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				c := leftAt(50, 0, 1)
+				c.Producers, c.Offsets[checkpoint.Partition{Topic: "quiet"}] = test.producers, 10
+				l := &left{loaded: c, claimed: c, since: map[sink.Partition]int64{
+					{Topic: "t"}: 40, {Topic: "t", Number: 1}: 5, {Topic: "t", Number: 2}: 30, {Topic: "quiet"}: 25, {Topic: "theirs"}: 3,
+				}}
+				b := withLeft(t, l)
+				b.relay.opt.Predecessor = func() *sink.Since { return &sink.Since{Topics: func(string) bool { return true }, All: test.all} }
+				b.relay.opt.Narrow = func(_ context.Context, since *sink.Since) *sink.Since {
+					return &sink.Since{Topics: func(name string) bool { return name == "t" }, All: since.All}
+				}
+				b.start()
+				_, end := b.commit(row{"1", "a", "x"})
+				b.awaitConfirmed(end)
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				if diff := cmp.Diff(test.want, l.plan.Offsets); diff != "" {
+					t.Errorf("offsets (-want +got):\n%s", diff)
+				}
+			})
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -100,19 +101,21 @@ func TestI9DroppedTableOfAConnector(t *testing.T) {
 	for name, known := range map[string][]string{"new": nil, "known": {"16999 public.former"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-			l.loaded.Tables = known
-			b := withLeft(t, l)
-			b.relay.opt.Translator = &adopting{Translator: b.relay.opt.Translator, selects: "public.former"}
-			b.start()
-			b.raw(beginMessage(500))
-			b.raw(relation(16999, "former"))
-			b.raw(insert(16999, row{"1", "a", "waits"}))
-			b.raw(commitMessage(500, 508))
-			b.await("the end", func() bool { return b.relay.Snapshot().State == Holding || b.confirmed() >= 508 })
-			if got := b.kafka.values(); !slices.Equal(got, []string{"waits"}) {
-				t.Errorf("published %q: %s", got, b.relay.Snapshot().Detail)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+				l.loaded.Tables = known
+				b := withLeft(t, l)
+				b.relay.opt.Translator = &adopting{Translator: b.relay.opt.Translator, selects: "public.former"}
+				b.start()
+				b.raw(beginMessage(500))
+				b.raw(relation(16999, "former"))
+				b.raw(insert(16999, row{"1", "a", "waits"}))
+				b.raw(commitMessage(500, 508))
+				b.await("the end", func() bool { return b.relay.Snapshot().State == Holding || b.confirmed() >= 508 })
+				if got := b.kafka.values(); !slices.Equal(got, []string{"waits"}) {
+					t.Errorf("published %q: %s", got, b.relay.Snapshot().Detail)
+				}
+			})
 		})
 	}
 }
@@ -136,21 +139,23 @@ func changedIn(from, to pglogrepl.LSN) checkpoint.Gap {
 // where the publication was changed since: nothing says that these rows are in its gap.
 func TestI9HeldRowsAreNotJumped(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	l.loaded.Tables = []string{"16999 public.former"}
-	b := withLeft(t, l)
-	store := unpublished{l, []checkpoint.Gap{changedIn(100, 1<<20)}}
-	b.relay.opt.Store = store
-	b.monitor.roots = map[uint32]string{16999: "former"}
-	b.start()
-	b.raw(beginMessage(500))
-	b.raw(relation(16999, "former"))
-	b.raw(insert(16999, row{"1", "a", "waits"}))
-	b.raw(commitMessage(500, 508))
-	b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
-	if s := b.relay.Snapshot(); s.Reason != "mapping" {
-		t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		l.loaded.Tables = []string{"16999 public.former"}
+		b := withLeft(t, l)
+		store := unpublished{l, []checkpoint.Gap{changedIn(100, 1<<20)}}
+		b.relay.opt.Store = store
+		b.monitor.roots = map[uint32]string{16999: "former"}
+		b.start()
+		b.raw(beginMessage(500))
+		b.raw(relation(16999, "former"))
+		b.raw(insert(16999, row{"1", "a", "waits"}))
+		b.raw(commitMessage(500, 508))
+		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
+		if s := b.relay.Snapshot(); s.Reason != "mapping" {
+			t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
+		}
+	})
 }
 
 // unreadableRow appends a transaction to the stream. The column with the event's id has another name there.
@@ -173,18 +178,20 @@ func (b *bench) commitAt(lsn pglogrepl.LSN, rows ...row) {
 // the other table makes no event. The relay holds there: what comes after that row is in no gap.
 func TestI9NewTableJumpsNothing(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	added := checkpoint.Gap{From: 100, To: 1 << 20, Reason: checkpoint.PublicationChanged, Tables: []string{"public.outbox_v2"}}
-	store := unpublished{l, []checkpoint.Gap{added}}
-	b.relay.opt.Store = store
-	b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
-	b.unreadableRow(500)
-	b.start()
-	b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
-	if s := b.relay.Snapshot(); s.Reason != "mapping" {
-		t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		added := checkpoint.Gap{From: 100, To: 1 << 20, Reason: checkpoint.PublicationChanged, Tables: []string{"public.outbox_v2"}}
+		store := unpublished{l, []checkpoint.Gap{added}}
+		b.relay.opt.Store = store
+		b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
+		b.unreadableRow(500)
+		b.start()
+		b.await("holding", func() bool { return b.relay.Snapshot().State == Holding })
+		if s := b.relay.Snapshot(); s.Reason != "mapping" {
+			t.Errorf("holding because of %q: %s", s.Reason, s.Detail)
+		}
+	})
 }
 
 // TestI9BehindTheNearestGap: the publication was changed twice, and the stream lacks columns in the first gap. The relay
@@ -192,36 +199,38 @@ func TestI9NewTableJumpsNothing(t *testing.T) {
 // nothing that Kafka lacks. So the next session begins before the gap, and leaves it out again.
 func TestI9BehindTheNearestGap(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	b.kafka.auto = false
-	store := unpublished{l, []checkpoint.Gap{changedIn(800, 900), changedIn(400, 600)}}
-	b.relay.opt.Store = store
-	b.commit(row{"1", "a", "before"})
-	b.unreadableRow(500)
-	behind := func() bool {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if b.told > 100 {
-			t.Errorf("I1: %s is confirmed, and Kafka lacks an event from before", b.told)
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.kafka.auto = false
+		store := unpublished{l, []checkpoint.Gap{changedIn(800, 900), changedIn(400, 600)}}
+		b.relay.opt.Store = store
+		b.commit(row{"1", "a", "before"})
+		b.unreadableRow(500)
+		behind := func() bool {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			if b.told > 100 {
+				t.Errorf("I1: %s is confirmed, and Kafka lacks an event from before", b.told)
+			}
+			return b.begun == 600
 		}
-		return b.begun == 600
-	}
-	b.start()
-	b.await("a session behind the gap", behind)
-	b.cut()
-	b.await("one before it", func() bool { return !behind() })
-	b.await("another one behind it", behind)
-	b.commitAt(650, row{"2", "a", "between"})
-	b.awaitRecords(2)
-	if s := b.relay.Snapshot(); s.Reason == "publication" {
-		t.Errorf("%s because of the publication, while Kafka is waited for", s.State)
-	}
-	if got := b.kafka.values(); got[1] != "between" {
-		t.Errorf("published %q", got)
-	}
-	b.kafka.ack(0)
-	b.awaitConfirmed(600)
+		b.start()
+		b.await("a session behind the gap", behind)
+		b.cut()
+		b.await("one before it", func() bool { return !behind() })
+		b.await("another one behind it", behind)
+		b.commitAt(650, row{"2", "a", "between"})
+		b.awaitRecords(2)
+		if s := b.relay.Snapshot(); s.Reason == "publication" {
+			t.Errorf("%s because of the publication, while Kafka is waited for", s.State)
+		}
+		if got := b.kafka.values(); got[1] != "between" {
+			t.Errorf("published %q", got)
+		}
+		b.kafka.ack(0)
+		b.awaitConfirmed(600)
+	})
 }
 
 // TestUndecodableBehindASkippedGap: the server cannot decode a transaction that began in a gap, and committed behind it. The
@@ -259,18 +268,20 @@ func TestI9HiddenColumns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-			b := withLeft(t, l)
-			store := withoutColumns{unpublished{l, []checkpoint.Gap{tc.gap}}}
-			b.relay.opt.Store = store
-			b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}
-			b.commitAt(500, row{"1", "a", "hidden"})
-			b.commitAt(650, row{"2", "a", "behind"})
-			b.start()
-			b.awaitRecords(len(tc.want))
-			if got := b.kafka.values(); !slices.Equal(got, tc.want) {
-				t.Errorf("published %q, want %q", got, tc.want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+				b := withLeft(t, l)
+				store := withoutColumns{unpublished{l, []checkpoint.Gap{tc.gap}}}
+				b.relay.opt.Store = store
+				b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}
+				b.commitAt(500, row{"1", "a", "hidden"})
+				b.commitAt(650, row{"2", "a", "behind"})
+				b.start()
+				b.awaitRecords(len(tc.want))
+				if got := b.kafka.values(); !slices.Equal(got, tc.want) {
+					t.Errorf("published %q, want %q", got, tc.want)
+				}
+			})
 		})
 	}
 }
@@ -292,36 +303,40 @@ func TestLengthenedBeforeItIsWritten(t *testing.T) {
 // rows. They are not published once more. There is a gap, because nothing tells that it was a copy.
 func TestI9DroppedCopy(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	b.start()
-	b.raw(beginMessage(500))
-	b.raw(relation(20003, "outbox_backup"))
-	b.raw(insert(20003, row{"1", "a", "copy"}))
-	b.raw(commitMessage(500, 508))
-	b.awaitConfirmed(508)
-	if got := b.kafka.values(); len(got) > 0 {
-		t.Errorf("published %q", got)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.gaps) != 1 || l.gaps[0].Reason != checkpoint.TableUnknown || !slices.Equal(l.gaps[0].Tables, []string{"20003 public.outbox_backup"}) {
-		t.Errorf("gaps %+v", l.gaps)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.start()
+		b.raw(beginMessage(500))
+		b.raw(relation(20003, "outbox_backup"))
+		b.raw(insert(20003, row{"1", "a", "copy"}))
+		b.raw(commitMessage(500, 508))
+		b.awaitConfirmed(508)
+		if got := b.kafka.values(); len(got) > 0 {
+			t.Errorf("published %q", got)
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.gaps) != 1 || l.gaps[0].Reason != checkpoint.TableUnknown || !slices.Equal(l.gaps[0].Tables, []string{"20003 public.outbox_backup"}) {
+			t.Errorf("gaps %+v", l.gaps)
+		}
+	})
 }
 
 // TestLastLook: a relay that ends looks at the publication once more, so that its successor knows which tables it may
 // have passed over.
 func TestLastLook(t *testing.T) {
 	t.Parallel()
-	b := withLeft(t, &left{})
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	b.stop(nil)
-	if err := b.result(); err != nil || b.monitor.looked.Load() < uint64(end) {
-		t.Errorf("%v, looked at %x, want %s", err, b.monitor.looked.Load(), end)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := withLeft(t, &left{})
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		b.stop(nil)
+		if err := b.result(); err != nil || b.monitor.looked.Load() < uint64(end) {
+			t.Errorf("%v, looked at %x, want %s", err, b.monitor.looked.Load(), end)
+		}
+	})
 }
 
 // noting is a store that lets something happen while it writes the first gap.
@@ -422,29 +437,31 @@ func (c complete) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why s
 // table that it has all its rows keeps no gap open. A gap may name a partition, whose rows its table gives.
 func TestRefillOfANewTable(t *testing.T) {
 	t.Parallel()
-	for _, missing := range []string{"public.outbox_new", "public.outbox_new_p1"} {
-		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-		b := withLeft(t, l)
-		mapper, err := event.NewMapper([]event.Table{{Schema: "public", Table: "outbox_events"}, {Schema: "public", Table: "outbox_new"}})
-		must.OK(t, err)
-		router, err := route.New(route.Options{})
-		must.OK(t, err)
-		b.relay.opt.Translator = route.NewRows(mapper, router)
-		store := complete{refilling{l}, make(chan string, 9)}
-		b.relay.opt.Store = store
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-			return twoTables{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, missing != "public.outbox_new"}, nil
+	synctest.Test(t, func(t *testing.T) {
+		for _, missing := range []string{"public.outbox_new", "public.outbox_new_p1"} {
+			l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+			b := withLeft(t, l)
+			mapper, err := event.NewMapper([]event.Table{{Schema: "public", Table: "outbox_events"}, {Schema: "public", Table: "outbox_new"}})
+			must.OK(t, err)
+			router, err := route.New(route.Options{})
+			must.OK(t, err)
+			b.relay.opt.Translator = route.NewRows(mapper, router)
+			store := complete{refilling{l}, make(chan string, 9)}
+			b.relay.opt.Store = store
+			b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+				return twoTables{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, missing != "public.outbox_new"}, nil
+			}
+			l.gaps = []checkpoint.Gap{{ID: 1, From: 100, To: 101, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{missing}}}
+			b.start()
+			b.await("the end of the gap", func() bool { return len(store.problem) > 0 })
+			if why := <-store.problem; why != "" {
+				t.Errorf("%s: the gap stays open: %s", missing, why)
+			}
+			if diff := cmp.Diff([]string{"of outbox_new"}, b.kafka.values()); diff != "" {
+				t.Errorf("%s: published (-want +got):\n%s", missing, diff)
+			}
 		}
-		l.gaps = []checkpoint.Gap{{ID: 1, From: 100, To: 101, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{missing}}}
-		b.start()
-		b.await("the end of the gap", func() bool { return len(store.problem) > 0 })
-		if why := <-store.problem; why != "" {
-			t.Errorf("%s: the gap stays open: %s", missing, why)
-		}
-		if diff := cmp.Diff([]string{"of outbox_new"}, b.kafka.values()); diff != "" {
-			t.Errorf("%s: published (-want +got):\n%s", missing, diff)
-		}
-	}
+	})
 }
 
 // TestNextGaps: gaps of rows of any age are filled by themselves. So are those of which an operator wants only newer rows.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pglogrepl"
 
@@ -48,75 +49,81 @@ func (s *server) message(content string) pglogrepl.LSN {
 // must end intake all the same.
 func TestSoftStopTakesNoMessageIn(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.relay.opt.Translator = messages{b.relay.opt.Translator}
-	b.start()
-	b.message("before")
-	_, end := b.commit(row{"1", "a", "one"})
-	b.awaitRecords(2)
-	b.stop(nil)
-	b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
-	seen := b.relay.pump.turns.Load()
-	late := b.message("after")
-	b.keepalive(0)
-	b.await("the message", func() bool { return b.relay.pump.turns.Load() >= seen+2 })
-	b.kafka.ack(0)
-	b.kafka.ack(1)
-	if err := b.result(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
-	if got := b.kafka.values(); !slices.Equal(got, []string{"before", "one"}) {
-		t.Errorf("submitted %q", got)
-	}
-	if got := b.confirmed(); got != end || got >= late {
-		t.Errorf("confirmed %v, want %v and not the message at %v", got, end, late)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.relay.opt.Translator = messages{b.relay.opt.Translator}
+		b.start()
+		b.message("before")
+		_, end := b.commit(row{"1", "a", "one"})
+		b.awaitRecords(2)
+		b.stop(nil)
+		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		seen := b.relay.pump.turns.Load()
+		late := b.message("after")
+		b.keepalive(0)
+		b.await("the message", func() bool { return b.relay.pump.turns.Load() >= seen+2 })
+		b.kafka.ack(0)
+		b.kafka.ack(1)
+		if err := b.result(); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+		if got := b.kafka.values(); !slices.Equal(got, []string{"before", "one"}) {
+			t.Errorf("submitted %q", got)
+		}
+		if got := b.confirmed(); got != end || got >= late {
+			t.Errorf("confirmed %v, want %v and not the message at %v", got, end, late)
+		}
+	})
 }
 
 // TestNoReleaseAfterTheDrain: a release that has read its events before the stop does not begin once the drain has found nothing pending.
 // Nothing would wait for it, and the stop would fail.
 func TestNoReleaseAfterTheDrain(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.start()
-	b.await("the stream", b.relay.confirmer.onProvenStream)
-	stream, _ := b.relay.confirmer.current()
-	if !b.relay.drain(t.Context(), stream) {
-		t.Fatal("nothing is pending, and the drain is not complete")
-	}
-	if _, ok := b.relay.quarantine.beginRelease(1); ok {
-		t.Fatalf("a release begins, and the stop says: %v", b.relay.undelivered())
-	}
-	b.stop(nil)
-	if err := b.result(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.start()
+		b.await("the stream", b.relay.confirmer.onProvenStream)
+		stream, _ := b.relay.confirmer.current()
+		if !b.relay.drain(t.Context(), stream) {
+			t.Fatal("nothing is pending, and the drain is not complete")
+		}
+		if _, ok := b.relay.quarantine.beginRelease(1); ok {
+			t.Fatalf("a release begins, and the stop says: %v", b.relay.undelivered())
+		}
+		b.stop(nil)
+		if err := b.result(); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+	})
 }
 
 // TestDrainWaitsForTheMessageUnderWay: one that was taken in before the stop is
 // delivered before the end.
 func TestDrainWaitsForTheMessageUnderWay(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.relay.opt.Translator = messages{b.relay.opt.Translator}
-	b.kafka.full = make(chan struct{}) // the second record waits
-	b.start()
-	b.message("one")
-	b.awaitRecords(1)
-	at := b.message("two")
-	b.await("the second message", func() bool { return b.relay.pump.inTransaction.Load() && b.relay.pump.blocked.Load() })
-	b.kafka.ack(0)
-	b.stop(nil)
-	b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
-	close(b.kafka.full)
-	b.awaitRecords(2)
-	b.kafka.ack(1)
-	if err := b.result(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
-	if got := b.confirmed(); got != at {
-		t.Errorf("confirmed %v, want the second message's %v", got, at)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.relay.opt.Translator = messages{b.relay.opt.Translator}
+		b.kafka.full = make(chan struct{}) // the second record waits
+		b.start()
+		b.message("one")
+		b.awaitRecords(1)
+		at := b.message("two")
+		b.await("the second message", func() bool { return b.relay.pump.inTransaction.Load() && b.relay.pump.blocked.Load() })
+		b.kafka.ack(0)
+		b.stop(nil)
+		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
+		close(b.kafka.full)
+		b.awaitRecords(2)
+		b.kafka.ack(1)
+		if err := b.result(); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+		if got := b.confirmed(); got != at {
+			t.Errorf("confirmed %v, want the second message's %v", got, at)
+		}
+	})
 }
 
 // silent is a Translator that asks a catalog without an answer.
@@ -135,26 +142,28 @@ func (s silent) Compile(ctx context.Context, _ *decoder.Relation, _ int) (route.
 // passed over, and come again.
 func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	s := silent{b.relay.opt.Translator, make(chan struct{})}
-	b.relay.opt.Translator = s
-	b.server.tables.Tables = append(b.server.tables.Tables, slot.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
-	b.start()
-	b.raw(beginMessage(500))
-	b.raw(relation(20003, "outbox_events_detached"))
-	b.raw(insert(20003, row{"1", "a", "one"}))
-	b.raw(commitMessage(500, 508))
-	<-s.asked
-	if !b.relay.pump.blocked.Load() {
-		t.Error("the pump does not say that it waits")
-	}
-	b.stop(nil)
-	if err := b.result(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
-	if at := b.confirmed(); at != 100 {
-		t.Errorf("confirmed %s, and the row is at 0/1F4", at)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		s := silent{b.relay.opt.Translator, make(chan struct{})}
+		b.relay.opt.Translator = s
+		b.server.tables.Tables = append(b.server.tables.Tables, slot.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
+		b.start()
+		b.raw(beginMessage(500))
+		b.raw(relation(20003, "outbox_events_detached"))
+		b.raw(insert(20003, row{"1", "a", "one"}))
+		b.raw(commitMessage(500, 508))
+		<-s.asked
+		if !b.relay.pump.blocked.Load() {
+			t.Error("the pump does not say that it waits")
+		}
+		b.stop(nil)
+		if err := b.result(); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+		if at := b.confirmed(); at != 100 {
+			t.Errorf("confirmed %s, and the row is at 0/1F4", at)
+		}
+	})
 }
 
 // sizes notes what is told of transactions.
@@ -185,53 +194,57 @@ func deletion(oid uint32) []byte {
 // middle.
 func TestTransactionEventsAreTheSubmittedOnes(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	metrics := &sizes{}
-	b.relay.opt.Metrics = metrics
-	b.kafka.auto = true
-	b.start()
-	const commit, end = 500, 508
-	b.mu.Lock()
-	for _, data := range [][]byte{
-		beginMessage(commit), relationMessage(),
-		insertMessage(row{"1", "a", "one"}), deletion(relationOID),
-		insertMessage(row{"2", "a", "two"}), deletion(relationOID),
-	} {
-		b.add(end, data)
-	}
-	b.lsn = end
-	b.notify()
-	b.mu.Unlock()
-	b.awaitRecords(2)
-	b.cut()
-	b.await("second session", func() bool { return b.sessions() == 2 })
-	b.mu.Lock()
-	b.add(end, insertMessage(row{"3", "a", "three"}))
-	b.add(end, commitMessage(commit, end))
-	b.notify()
-	b.mu.Unlock()
-	b.awaitConfirmed(end)
-	_, last := b.commit(row{"4", "a", "four"})
-	b.awaitConfirmed(last)
-	metrics.mu.Lock()
-	defer metrics.mu.Unlock()
-	if !slices.Equal(metrics.seen, []int{3, 1}) {
-		t.Errorf("transactions of %d events, want 3 and 1", metrics.seen)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		metrics := &sizes{}
+		b.relay.opt.Metrics = metrics
+		b.kafka.auto = true
+		b.start()
+		const commit, end = 500, 508
+		b.mu.Lock()
+		for _, data := range [][]byte{
+			beginMessage(commit), relationMessage(),
+			insertMessage(row{"1", "a", "one"}), deletion(relationOID),
+			insertMessage(row{"2", "a", "two"}), deletion(relationOID),
+		} {
+			b.add(end, data)
+		}
+		b.lsn = end
+		b.notify()
+		b.mu.Unlock()
+		b.awaitRecords(2)
+		b.cut()
+		b.await("second session", func() bool { return b.sessions() == 2 })
+		b.mu.Lock()
+		b.add(end, insertMessage(row{"3", "a", "three"}))
+		b.add(end, commitMessage(commit, end))
+		b.notify()
+		b.mu.Unlock()
+		b.awaitConfirmed(end)
+		_, last := b.commit(row{"4", "a", "four"})
+		b.awaitConfirmed(last)
+		metrics.mu.Lock()
+		defer metrics.mu.Unlock()
+		if !slices.Equal(metrics.seen, []int{3, 1}) {
+			t.Errorf("transactions of %d events, want 3 and 1", metrics.seen)
+		}
+	})
 }
 
 // TestRecordsKnowTheirCommit: the sink tells with it which record of another tool is a copy.
 func TestRecordsKnowTheirCommit(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.start()
-	b.commit(row{"1", "a", "one"})
-	b.awaitRecords(1)
-	b.kafka.mu.Lock()
-	defer b.kafka.mu.Unlock()
-	if b.kafka.records[0].Committed.IsZero() {
-		t.Error("a record without the time of its commit")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.start()
+		b.commit(row{"1", "a", "one"})
+		b.awaitRecords(1)
+		b.kafka.mu.Lock()
+		defer b.kafka.mu.Unlock()
+		if b.kafka.records[0].Committed.IsZero() {
+			t.Error("a record without the time of its commit")
+		}
+	})
 }
 
 // TestI7AlteredTables: a role that may alter a published table can make the server describe it again and again.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -68,16 +69,18 @@ func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 // TestI2QuarantineOffWithEvents: no relay would publish them, and later events of their aggregates would pass them.
 func TestI2QuarantineOffWithEvents(t *testing.T) {
 	t.Parallel()
-	for holds, store := range map[bool]QuarantineStore{true: tenRefused{}, false: &counted{}} {
-		b := withLeft(t, &left{})
-		b.relay.quarantine.sink, b.relay.opt.Quarantine = nothingDelivered{}, QuarantineOptions{Store: store, Off: true}
-		b.start()
-		b.commit(row{"1", "a", "x"})
-		b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == "quarantine" || len(b.kafka.values()) > 0 })
-		if published := len(b.kafka.values()); published > 0 == holds {
-			t.Errorf("%d events are published, want none: %t", published, holds)
+	synctest.Test(t, func(t *testing.T) {
+		for holds, store := range map[bool]QuarantineStore{true: tenRefused{}, false: &counted{}} {
+			b := withLeft(t, &left{})
+			b.relay.quarantine.sink, b.relay.opt.Quarantine = nothingDelivered{}, QuarantineOptions{Store: store, Off: true}
+			b.start()
+			b.commit(row{"1", "a", "x"})
+			b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == "quarantine" || len(b.kafka.values()) > 0 })
+			if published := len(b.kafka.values()); published > 0 == holds {
+				t.Errorf("%d events are published, want none: %t", published, holds)
+			}
 		}
-	}
+	})
 }
 
 // afterARestore is a quarantine that does not know which of its events were published.
@@ -186,21 +189,23 @@ func TestI2ReplacedWhileItsTopicIsMissing(t *testing.T) {
 // checkpoint is its own again. It would take itself for one that has a successor.
 func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 	t.Parallel()
-	l := &left{}
-	b := withLeft(t, l)
-	q := b.relay.quarantine
-	q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	if !q.on.Load() || !q.replayed.Load() {
-		t.Fatal("the first session releases nothing")
-	}
-	b.refuse(slot.ErrInUse)
-	b.cut()
-	b.await("the look after the loss", b.relay.recovery.mustRecover)
-	b.await("nothing being released", func() bool { return !q.on.Load() && !q.replayed.Load() })
-	b.beginsAnew(l)
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{}
+		b := withLeft(t, l)
+		q := b.relay.quarantine
+		q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		if !q.on.Load() || !q.replayed.Load() {
+			t.Fatal("the first session releases nothing")
+		}
+		b.refuse(slot.ErrInUse)
+		b.cut()
+		b.await("the look after the loss", b.relay.recovery.mustRecover)
+		b.await("nothing being released", func() bool { return !q.on.Load() && !q.replayed.Load() })
+		b.beginsAnew(l)
+	})
 }
 
 // TestNothingIsReleasedWhileKafkaIsRead: a release takes some time to begin. Meanwhile the session may have ended,
@@ -223,18 +228,20 @@ func TestNothingIsReleasedWhileKafkaIsRead(t *testing.T) {
 // TestLeftInQuarantine: an operator who stops the relay for another tool has to know what that one does not publish.
 func TestLeftInQuarantine(t *testing.T) {
 	t.Parallel()
-	b := withLeft(t, &left{})
-	core, logs := observer.New(zap.WarnLevel)
-	b.relay.log = zap.New(core)
-	b.relay.opt.Quarantine.Store, b.relay.quarantine.sink = tenRefused{}, nothingDelivered{}
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	b.stop(nil)
-	must.OK(t, b.result())
-	if said := logs.FilterMessageSnippet("left in quarantine").All(); len(said) != 1 || said[0].ContextMap()["events"] != int64(10) {
-		t.Errorf("said %v", said)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := withLeft(t, &left{})
+		core, logs := observer.New(zap.WarnLevel)
+		b.relay.log = zap.New(core)
+		b.relay.opt.Quarantine.Store, b.relay.quarantine.sink = tenRefused{}, nothingDelivered{}
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		b.stop(nil)
+		must.OK(t, b.result())
+		if said := logs.FilterMessageSnippet("left in quarantine").All(); len(said) != 1 || said[0].ContextMap()["events"] != int64(10) {
+			t.Errorf("said %v", said)
+		}
+	})
 }
 
 // unsure is the plan of a row whose place is not known.
@@ -472,33 +479,35 @@ func (s *taking) Release(list []*sink.Record) error {
 // before a new session has looked what Kafka has.
 func TestReleaseLostByAFailover(t *testing.T) {
 	t.Parallel()
-	r := withLeft(t, &left{}).relay
-	r.confirmer.stream = &stream{}
-	q := r.quarantine
-	kafka := &taking{of: q}
-	q.sink, q.opt.Quarantine.Store = kafka, failing{why: checkpoint.ErrWentBack}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	_, err := q.send(ctx, []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
-	if !errors.Is(err, checkpoint.ErrWentBack) || kafka.noted {
-		t.Errorf("send() = %v, noted: %t", err, kafka.noted)
-	}
-	if _, ok := r.quarantine.beginRelease(1); ok {
-		t.Error("more is released")
-	}
-	go q.run(ctx, ctx)
-	select {
-	case why := <-r.recovery.restart:
-		if !isStartOver(why) {
-			t.Errorf("the session ends with %v", why)
+	synctest.Test(t, func(t *testing.T) {
+		r := withLeft(t, &left{}).relay
+		r.confirmer.stream = &stream{}
+		q := r.quarantine
+		kafka := &taking{of: q}
+		q.sink, q.opt.Quarantine.Store = kafka, failing{why: checkpoint.ErrWentBack}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := q.send(ctx, []checkpoint.Group{{Topic: "t"}}, []checkpoint.Quarantined{{ID: 1}}, []*sink.Record{{Topic: "t"}}, []int64{1})
+		if !errors.Is(err, checkpoint.ErrWentBack) || kafka.noted {
+			t.Errorf("send() = %v, noted: %t", err, kafka.noted)
 		}
-		r.forgetPositions(why)
-		if b := r.priorState(nil); b.restored || !r.recovery.restored {
-			t.Errorf("the slot counts as another one: %t; what the checkpoint lacks is looked up: %t", b.restored, r.recovery.restored)
+		if _, ok := r.quarantine.beginRelease(1); ok {
+			t.Error("more is released")
 		}
-	case <-ctx.Done():
-		t.Error("the session goes on")
-	}
+		go q.run(ctx, ctx)
+		select {
+		case why := <-r.recovery.restart:
+			if !isStartOver(why) {
+				t.Errorf("the session ends with %v", why)
+			}
+			r.forgetPositions(why)
+			if b := r.priorState(nil); b.restored || !r.recovery.restored {
+				t.Errorf("the slot counts as another one: %t; what the checkpoint lacks is looked up: %t", b.restored, r.recovery.restored)
+			}
+		case <-ctx.Done():
+			t.Error("the session goes on")
+		}
+	})
 }
 
 // forgotten is a quarantine that does not know of a release.
@@ -615,36 +624,38 @@ func (s *settling) Settling(on bool) { s.on.Store(on) }
 // the event, and gives the position of a polled row to another.
 func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 	t.Parallel()
-	b := withLeft(t, &left{})
-	b.kafka.auto = false
-	r, kafka, store := b.relay, &settling{}, &keepsTen{}
-	r.opt.Polls = true
-	q := r.quarantine
-	q.opt.Quarantine.Store, q.sink = store, kafka // with a limit of zero
-	b.start()
-	b.commit(row{"1", "a", "x"})
-	b.awaitRecords(1)
-	refused := []sink.Quarantined{{Record: &b.kafka.records[0]}}
-	var full *FullError
-	if err := q.keep(t.Context(), refused); !errors.As(err, &full) {
-		t.Fatalf("while events flow: %v", err)
-	}
-	b.await("the end of the session", func() bool {
-		r.recovery.restartSession(&startOverError{why: "test"})
-		return kafka.on.Load()
+	synctest.Test(t, func(t *testing.T) {
+		b := withLeft(t, &left{})
+		b.kafka.auto = false
+		r, kafka, store := b.relay, &settling{}, &keepsTen{}
+		r.opt.Polls = true
+		q := r.quarantine
+		q.opt.Quarantine.Store, q.sink = store, kafka // with a limit of zero
+		b.start()
+		b.commit(row{"1", "a", "x"})
+		b.awaitRecords(1)
+		refused := []sink.Quarantined{{Record: &b.kafka.records[0]}}
+		var full *FullError
+		if err := q.keep(t.Context(), refused); !errors.As(err, &full) {
+			t.Fatalf("while events flow: %v", err)
+		}
+		b.await("the end of the session", func() bool {
+			r.recovery.restartSession(&startOverError{why: "test"})
+			return kafka.on.Load()
+		})
+		must.OK(t, q.keep(t.Context(), refused))
+		if !store.last.Unplaced {
+			t.Error("the event keeps its position")
+		}
+		b.kafka.ack(0)
+		b.await("the next session", func() bool { return b.sessions() == 2 })
+		if kafka.on.Load() {
+			t.Error("the sink still takes it that nothing else comes")
+		}
+		if err := q.keep(t.Context(), refused); !errors.As(err, &full) {
+			t.Errorf("in the next session: %v", err)
+		}
 	})
-	must.OK(t, q.keep(t.Context(), refused))
-	if !store.last.Unplaced {
-		t.Error("the event keeps its position")
-	}
-	b.kafka.ack(0)
-	b.await("the next session", func() bool { return b.sessions() == 2 })
-	if kafka.on.Load() {
-		t.Error("the sink still takes it that nothing else comes")
-	}
-	if err := q.keep(t.Context(), refused); !errors.As(err, &full) {
-		t.Errorf("in the next session: %v", err)
-	}
 }
 
 // gone is a quarantine whose tables were dropped and made anew.
@@ -656,17 +667,19 @@ func (gone) Keep(context.Context, []checkpoint.Quarantined) error { return check
 // event can be kept nowhere until then. So the relay ends, and an operator has to decide nothing before it is started again.
 func TestCheckpointIsGoneWithAnEventInFlight(t *testing.T) {
 	t.Parallel()
-	b := withLeft(t, &left{})
-	b.kafka.auto = false
-	q := b.relay.quarantine
-	q.opt.Quarantine = QuarantineOptions{Store: gone{}, MaxEvents: 9, MaxBytes: 1000}
-	b.start()
-	b.commit(row{"1", "a", "x"})
-	b.awaitRecords(1)
-	if err := q.keep(t.Context(), []sink.Quarantined{{Record: &b.kafka.records[0]}}); !errors.Is(err, checkpoint.ErrGone) {
-		t.Fatalf("kept: %v", err)
-	}
-	if err := b.result(); !errors.Is(err, checkpoint.ErrGone) || IsFenced(err) || NeedsDecision(err) {
-		t.Errorf("the relay ended with %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := withLeft(t, &left{})
+		b.kafka.auto = false
+		q := b.relay.quarantine
+		q.opt.Quarantine = QuarantineOptions{Store: gone{}, MaxEvents: 9, MaxBytes: 1000}
+		b.start()
+		b.commit(row{"1", "a", "x"})
+		b.awaitRecords(1)
+		if err := q.keep(t.Context(), []sink.Quarantined{{Record: &b.kafka.records[0]}}); !errors.Is(err, checkpoint.ErrGone) {
+			t.Fatalf("kept: %v", err)
+		}
+		if err := b.result(); !errors.Is(err, checkpoint.ErrGone) || IsFenced(err) || NeedsDecision(err) {
+			t.Errorf("the relay ended with %v", err)
+		}
+	})
 }

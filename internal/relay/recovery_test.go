@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -245,17 +246,19 @@ func (l *left) OffsetsSince(_ context.Context, s sink.Since) (map[sink.Partition
 // does not tell where to begin to look. The sink is told to look at all of it, and events flow.
 func TestSilentPartitionStopsNothing(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(50, 0), claimed: leftAt(50, 0), silent: []sink.Partition{{Topic: "t", Number: 1}}}
-	l.loaded.KafkaCluster, l.claimed.KafkaCluster = "other", "other"
-	b := withLeft(t, l)
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if want := map[sink.Partition]int64{{Topic: "t", Number: 1}: 0}; !maps.Equal(l.plan.Offsets, want) {
-		t.Errorf("offsets %v, want %v", l.plan.Offsets, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(50, 0), claimed: leftAt(50, 0), silent: []sink.Partition{{Topic: "t", Number: 1}}}
+		l.loaded.KafkaCluster, l.claimed.KafkaCluster = "other", "other"
+		b := withLeft(t, l)
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if want := map[sink.Partition]int64{{Topic: "t", Number: 1}: 0}; !maps.Equal(l.plan.Offsets, want) {
+			t.Errorf("offsets %v, want %v", l.plan.Offsets, want)
+		}
+	})
 }
 
 // TestRestartKeepsTheAge: the server may read much WAL again before it sends anything to a new relay. Until then
@@ -265,26 +268,28 @@ func TestRestartKeepsTheAge(t *testing.T) {
 	for name, known := range map[string]bool{"with a checkpoint": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := &left{}
-			if known {
-				l.loaded, l.claimed = leftAt(100, 0), leftAt(100, 0)
-				l.loaded.Unpublished = new(time.Hour)
-			}
-			b := withLeft(t, l)
-			b.start()
-			b.await("the relay to be ready", func() bool { return b.relay.Snapshot().Ready })
-			s, next := b.relay.Snapshot(), b.relay.backlog.unpublished()
-			if s.State != CatchingUp || !s.AgeKnown || s.AgeExact || s.AgeAtLeast == known || known != (s.Age >= time.Hour) {
-				t.Errorf("%s, age %s: known %t, exact %t, at least %t", s.State, s.Age, s.AgeKnown, s.AgeExact, s.AgeAtLeast)
-			}
-			if known != (next != nil && *next >= time.Hour) {
-				t.Errorf("the next relay is told %v", next)
-			}
-			b.keepalive(0)
-			b.await("an age of zero", func() bool { s := b.relay.Snapshot(); return s.AgeExact && s.Age == 0 })
-			if next = b.relay.backlog.unpublished(); next == nil || *next >= time.Hour {
-				t.Errorf("the next relay is told %v after all was published", next)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{}
+				if known {
+					l.loaded, l.claimed = leftAt(100, 0), leftAt(100, 0)
+					l.loaded.Unpublished = new(time.Hour)
+				}
+				b := withLeft(t, l)
+				b.start()
+				b.await("the relay to be ready", func() bool { return b.relay.Snapshot().Ready })
+				s, next := b.relay.Snapshot(), b.relay.backlog.unpublished()
+				if s.State != CatchingUp || !s.AgeKnown || s.AgeExact || s.AgeAtLeast == known || known != (s.Age >= time.Hour) {
+					t.Errorf("%s, age %s: known %t, exact %t, at least %t", s.State, s.Age, s.AgeKnown, s.AgeExact, s.AgeAtLeast)
+				}
+				if known != (next != nil && *next >= time.Hour) {
+					t.Errorf("the next relay is told %v", next)
+				}
+				b.keepalive(0)
+				b.await("an age of zero", func() bool { s := b.relay.Snapshot(); return s.AgeExact && s.Age == 0 })
+				if next = b.relay.backlog.unpublished(); next == nil || *next >= time.Hour {
+					t.Errorf("the next relay is told %v after all was published", next)
+				}
+			})
 		})
 	}
 }
@@ -322,33 +327,37 @@ func leftAt(lsn pglogrepl.LSN, partitions ...int32) *checkpoint.Checkpoint {
 // it is what the claim gave: the predecessor went on after the first look.
 func TestClaimComesBeforeTheFence(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(50, 0), claimed: leftAt(90, 0, 1, 2)}
-	b := withLeft(t, l)
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	want := []string{"load", "open, remembering 0/32", "claim 7000 in k", "recover 3 partitions"}
-	if diff := cmp.Diff(want, l.noted()); diff != "" {
-		t.Errorf("calls (-want +got):\n%s", diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(50, 0), claimed: leftAt(90, 0, 1, 2)}
+		b := withLeft(t, l)
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		want := []string{"load", "open, remembering 0/32", "claim 7000 in k", "recover 3 partitions"}
+		if diff := cmp.Diff(want, l.noted()); diff != "" {
+			t.Errorf("calls (-want +got):\n%s", diff)
+		}
+	})
 }
 
 // A position that the predecessor saved after the first look, and that the slot
 // does not have, is where the session has to start.
 func TestCheckpointMovesWhileTheSlotIsTaken(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(50, 0), claimed: leftAt(120, 0)}
-	b := withLeft(t, l)
-	b.start()
-	b.commit(row{"1", "a", "x"})
-	b.awaitRecords(1)
-	want := []string{
-		"load", "open, remembering 0/32", "claim 7000 in k",
-		"load", "open, remembering 0/78", "claim 7000 in k", "recover 1 partitions",
-	}
-	if diff := cmp.Diff(want, l.noted()); diff != "" {
-		t.Errorf("calls (-want +got):\n%s", diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(50, 0), claimed: leftAt(120, 0)}
+		b := withLeft(t, l)
+		b.start()
+		b.commit(row{"1", "a", "x"})
+		b.awaitRecords(1)
+		want := []string{
+			"load", "open, remembering 0/32", "claim 7000 in k",
+			"load", "open, remembering 0/78", "claim 7000 in k", "recover 1 partitions",
+		}
+		if diff := cmp.Diff(want, l.noted()); diff != "" {
+			t.Errorf("calls (-want +got):\n%s", diff)
+		}
+	})
 }
 
 // TestTakenOverRelayEnds: a relay stops publishing when it finds that another one has
@@ -378,23 +387,25 @@ func TestTakenOverRelayEnds(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			l := &left{}
-			b := withLeft(t, l)
-			b.start()
-			_, end := b.commit(row{"1", "a", "x"})
-			b.awaitConfirmed(end)
-			test.spoil(t, l)
-			err := b.result()
-			if !IsFenced(err) || !errors.Is(err, checkpoint.ErrTakenOver) {
-				t.Fatalf("the relay ended with %v", err)
-			}
-			var hinted interface{ Hint() string }
-			if !errors.As(err, &hinted) || hinted.Hint() == "" {
-				t.Error("no hint")
-			}
-			if NeedsDecision(err) {
-				t.Error("a decision is asked for")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{}
+				b := withLeft(t, l)
+				b.start()
+				_, end := b.commit(row{"1", "a", "x"})
+				b.awaitConfirmed(end)
+				test.spoil(t, l)
+				err := b.result()
+				if !IsFenced(err) || !errors.Is(err, checkpoint.ErrTakenOver) {
+					t.Fatalf("the relay ended with %v", err)
+				}
+				var hinted interface{ Hint() string }
+				if !errors.As(err, &hinted) || hinted.Hint() == "" {
+					t.Error("no hint")
+				}
+				if NeedsDecision(err) {
+					t.Error("a decision is asked for")
+				}
+			})
 		})
 	}
 }
@@ -403,23 +414,25 @@ func TestTakenOverRelayEnds(t *testing.T) {
 // makes nothing known.
 func TestClaimDenied(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(50, 0, 1), claim: fmt.Errorf("claim checkpoint: %w: permission denied", checkpoint.ErrNoStore)}
-	b := withLeft(t, l)
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	want := []string{"load", "open, remembering 0/32", "claim 7000 in k", "recover 2 partitions"}
-	if diff := cmp.Diff(want, l.noted()); diff != "" {
-		t.Errorf("calls (-want +got):\n%s", diff)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.plan.Register != nil {
-		t.Error("partitions would be registered")
-	}
-	if why := b.relay.recovery.whyOff(); why != "claim checkpoint: no checkpoint table: permission denied" {
-		t.Errorf("why: %q", why)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(50, 0, 1), claim: fmt.Errorf("claim checkpoint: %w: permission denied", checkpoint.ErrNoStore)}
+		b := withLeft(t, l)
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		want := []string{"load", "open, remembering 0/32", "claim 7000 in k", "recover 2 partitions"}
+		if diff := cmp.Diff(want, l.noted()); diff != "" {
+			t.Errorf("calls (-want +got):\n%s", diff)
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.plan.Register != nil {
+			t.Error("partitions would be registered")
+		}
+		if why := b.relay.recovery.whyOff(); why != "claim checkpoint: no checkpoint table: permission denied" {
+			t.Errorf("why: %q", why)
+		}
+	})
 }
 
 // beginsAnew lets the server open streams again, and demands that the relay claims
@@ -439,36 +452,38 @@ func (b *bench) beginsAnew(l *left) {
 // saved in between under a claim that may be gone.
 func TestNothingIsSavedBeforeTheClaim(t *testing.T) {
 	t.Parallel()
-	l := &left{}
-	b := withLeft(t, l)
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	l.mu.Lock()
-	register := l.plan.Register
-	l.mu.Unlock()
-	b.refuse(slot.ErrInUse)
-	b.cut()
-	b.await("the look after the loss", func() bool {
-		calls := l.noted()
-		return b.relay.recovery.mustRecover() && len(calls) > 5 && calls[len(calls)-1] == "open, remembering 0/0" && calls[len(calls)-2] == "load"
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{}
+		b := withLeft(t, l)
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		register := l.plan.Register
+		l.mu.Unlock()
+		b.refuse(slot.ErrInUse)
+		b.cut()
+		b.await("the look after the loss", func() bool {
+			calls := l.noted()
+			return b.relay.recovery.mustRecover() && len(calls) > 5 && calls[len(calls)-1] == "open, remembering 0/0" && calls[len(calls)-2] == "load"
+		})
+		if err := register(t.Context(), map[sink.Partition]int64{{Topic: "t", Number: 7}: 0}); err == nil {
+			t.Error("a partition was made known by an instance that waits")
+		}
+		b.beginsAnew(l)
+		if err := register(t.Context(), map[sink.Partition]int64{{Topic: "t", Number: 8}: 0}); err == nil {
+			t.Error("a partition was made known with its end from before the claim")
+		}
+		l.mu.Lock()
+		registerProducers := l.plan.RegisterProducers
+		l.mu.Unlock()
+		must.OK(t, registerProducers(t.Context(), nil))
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if all := fmt.Sprint(l.saved); strings.Contains(all, "{t 7}") || strings.Contains(all, "{t 8}") {
+			t.Errorf("saved after the claim: %s", all)
+		}
 	})
-	if err := register(t.Context(), map[sink.Partition]int64{{Topic: "t", Number: 7}: 0}); err == nil {
-		t.Error("a partition was made known by an instance that waits")
-	}
-	b.beginsAnew(l)
-	if err := register(t.Context(), map[sink.Partition]int64{{Topic: "t", Number: 8}: 0}); err == nil {
-		t.Error("a partition was made known with its end from before the claim")
-	}
-	l.mu.Lock()
-	registerProducers := l.plan.RegisterProducers
-	l.mu.Unlock()
-	must.OK(t, registerProducers(t.Context(), nil))
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if all := fmt.Sprint(l.saved); strings.Contains(all, "{t 7}") || strings.Contains(all, "{t 8}") {
-		t.Errorf("saved after the claim: %s", all)
-	}
 }
 
 // TestCheckpointUnreadable: a stream that was opened meanwhile is given up with
@@ -564,22 +579,24 @@ func TestKafkaClusterIsCompared(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := &left{loaded: leftAt(50, c.partitions...), cluster: &c.now}
-			l.loaded.KafkaCluster = c.before
-			l.claimed = l.loaded
-			b := withLeft(t, l)
-			b.start()
-			_, end := b.commit(row{"1", "a", "x"})
-			b.awaitConfirmed(end)
-			gaps := b.relay.gaps.all()
-			if got := len(gaps) == 1 && gaps[0].Reason == checkpoint.AnotherKafka; got != c.gap || len(gaps) > 1 {
-				t.Errorf("gaps: %v", gaps)
-			}
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if len(l.plan.Offsets) != c.read {
-				t.Errorf("reads %v", l.plan.Offsets)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := &left{loaded: leftAt(50, c.partitions...), cluster: &c.now}
+				l.loaded.KafkaCluster = c.before
+				l.claimed = l.loaded
+				b := withLeft(t, l)
+				b.start()
+				_, end := b.commit(row{"1", "a", "x"})
+				b.awaitConfirmed(end)
+				gaps := b.relay.gaps.all()
+				if got := len(gaps) == 1 && gaps[0].Reason == checkpoint.AnotherKafka; got != c.gap || len(gaps) > 1 {
+					t.Errorf("gaps: %v", gaps)
+				}
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				if len(l.plan.Offsets) != c.read {
+					t.Errorf("reads %v", l.plan.Offsets)
+				}
+			})
 		})
 	}
 }
@@ -588,19 +605,21 @@ func TestKafkaClusterIsCompared(t *testing.T) {
 // known here, and was closed a moment ago. It does not hide what this cluster lacks.
 func TestI9KafkaGapOfAnotherCluster(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(50, 0)}
-	l.loaded.KafkaCluster = "theirs"
-	l.claimed = l.loaded
-	b := withLeft(t, l)
-	b.relay.gaps.open = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
-	b.start()
-	_, end := b.commit(row{"1", "a", "x"})
-	b.awaitConfirmed(end)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.gaps) != 1 || l.gaps[0].Lengthened || !strings.Contains(l.gaps[0].Detail, "theirs, and this one is k") {
-		t.Errorf("noted: %+v, want a new gap", l.gaps)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(50, 0)}
+		l.loaded.KafkaCluster = "theirs"
+		l.claimed = l.loaded
+		b := withLeft(t, l)
+		b.relay.gaps.open = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
+		b.start()
+		_, end := b.commit(row{"1", "a", "x"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.gaps) != 1 || l.gaps[0].Lengthened || !strings.Contains(l.gaps[0].Detail, "theirs, and this one is k") {
+			t.Errorf("noted: %+v, want a new gap", l.gaps)
+		}
+	})
 }
 
 // TestNothingIsSavedAfterTheLastCheckpoint: it says that no relay confirms anything any more. With an older position,
@@ -638,31 +657,33 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 		for _, reason := range []string{checkpoint.KafkaLost, checkpoint.AnotherKafka} {
 			t.Run(name+", "+reason, func(t *testing.T) {
 				t.Parallel()
-				l := &left{}
-				b := withLeft(t, l)
-				b.start()
-				_, at := b.commit(row{"1", "a", "x"})
-				b.awaitConfirmed(at)
-				l.mu.Lock()
-				l.grown = map[sink.Partition]int64{{Topic: "t"}: 50}
-				if reason == checkpoint.KafkaLost {
-					l.lost = map[sink.Partition]int64{{Topic: "t"}: 0}
-				} else {
-					b.kafka.mu.Lock()
-					b.kafka.status.Cluster = "l"
-					b.kafka.mu.Unlock()
-				}
-				l.mu.Unlock()
-				end(b)
-				b.result()
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				if len(l.gaps) == 0 || l.gaps[0].Reason != reason {
-					t.Errorf("gaps: %+v", l.gaps)
-				}
-				if l.hidden {
-					t.Error("offsets that hide the loss were saved before the gap")
-				}
+				synctest.Test(t, func(t *testing.T) {
+					l := &left{}
+					b := withLeft(t, l)
+					b.start()
+					_, at := b.commit(row{"1", "a", "x"})
+					b.awaitConfirmed(at)
+					l.mu.Lock()
+					l.grown = map[sink.Partition]int64{{Topic: "t"}: 50}
+					if reason == checkpoint.KafkaLost {
+						l.lost = map[sink.Partition]int64{{Topic: "t"}: 0}
+					} else {
+						b.kafka.mu.Lock()
+						b.kafka.status.Cluster = "l"
+						b.kafka.mu.Unlock()
+					}
+					l.mu.Unlock()
+					end(b)
+					b.result()
+					l.mu.Lock()
+					defer l.mu.Unlock()
+					if len(l.gaps) == 0 || l.gaps[0].Reason != reason {
+						t.Errorf("gaps: %+v", l.gaps)
+					}
+					if l.hidden {
+						t.Error("offsets that hide the loss were saved before the gap")
+					}
+				})
 			})
 		}
 	}

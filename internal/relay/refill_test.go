@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -84,60 +85,64 @@ func (o oneRow) Rows(_ context.Context, _ *slot.Definition, each func([][]byte, 
 // TestStopDuringARefill: Kafka does not answer, and the relay waits for it no more.
 func TestStopDuringARefill(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-		return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}, nil
-	}
-	b.start()
-	_, end := b.commit(row{id: "1", aggregate: "a"})
-	b.awaitConfirmed(end)
-	b.kafka.mu.Lock()
-	b.kafka.auto = false
-	b.kafka.mu.Unlock()
-	l.mu.Lock()
-	l.gaps = []checkpoint.Gap{{ID: 1, From: end, To: end + 1, Reason: checkpoint.PublicationChanged, Requested: true}}
-	l.mu.Unlock()
-	b.awaitRecords(2)
-	b.kill()
-	if err := b.result(); !errors.Is(err, ErrDrainIncomplete) {
-		t.Errorf("the relay ended with %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}, nil
+		}
+		b.start()
+		_, end := b.commit(row{id: "1", aggregate: "a"})
+		b.awaitConfirmed(end)
+		b.kafka.mu.Lock()
+		b.kafka.auto = false
+		b.kafka.mu.Unlock()
+		l.mu.Lock()
+		l.gaps = []checkpoint.Gap{{ID: 1, From: end, To: end + 1, Reason: checkpoint.PublicationChanged, Requested: true}}
+		l.mu.Unlock()
+		b.awaitRecords(2)
+		b.kill()
+		if err := b.result(); !errors.Is(err, ErrDrainIncomplete) {
+			t.Errorf("the relay ended with %v", err)
+		}
+	})
 }
 
 // TestStreamGoesOnAfterARefill: the publication lacked the table for a while. The slot's position is older than
 // what is published. Events from before the gap do not come again after those of the gap.
 func TestStreamGoesOnAfterARefill(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	b.relay.opt.Store = refilling{l}
-	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
-	}
-	open := b.relay.opt.Open
-	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.relay.opt.Store = refilling{l}
+		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
+		}
+		open := b.relay.opt.Open
+		b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+			b.mu.Lock()
+			b.slotAt = 100 // the server keeps what is confirmed when it likes
+			b.mu.Unlock()
+			return open(ctx, begin, expected)
+		}
+		b.start()
+		b.commit(row{id: "1", aggregate: "a"})
+		last, end := b.commit(row{id: "2", aggregate: "a"})
+		b.awaitRecords(2)
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		l.gaps = []checkpoint.Gap{{ID: 1, From: end, To: end + 1, Reason: checkpoint.PublicationChanged, Requested: true}}
+		l.mu.Unlock()
+		b.await("another session", func() bool { return b.sessions() >= 2 })
+		b.commit(row{id: "3", aggregate: "a"})
+		b.awaitRecords(3)
 		b.mu.Lock()
-		b.slotAt = 100 // the server keeps what is confirmed when it likes
-		b.mu.Unlock()
-		return open(ctx, begin, expected)
-	}
-	b.start()
-	b.commit(row{id: "1", aggregate: "a"})
-	last, end := b.commit(row{id: "2", aggregate: "a"})
-	b.awaitRecords(2)
-	b.awaitConfirmed(end)
-	l.mu.Lock()
-	l.gaps = []checkpoint.Gap{{ID: 1, From: end, To: end + 1, Reason: checkpoint.PublicationChanged, Requested: true}}
-	l.mu.Unlock()
-	b.await("another session", func() bool { return b.sessions() >= 2 })
-	b.commit(row{id: "3", aggregate: "a"})
-	b.awaitRecords(3)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.begun < last {
-		t.Errorf("the session after the refill begins at %s, before %s which is published", b.begun, last)
-	}
+		defer b.mu.Unlock()
+		if b.begun < last {
+			t.Errorf("the session after the refill begins at %s, before %s which is published", b.begun, last)
+		}
+	})
 }
 
 // TestRefillWaitsForKafka: the server cannot decode rows that a gap has. These come from the table when Kafka has all older
@@ -145,73 +150,77 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 // nothing makes room.
 func TestRefillWaitsForKafka(t *testing.T) {
 	t.Parallel()
-	gap := changedIn(400, 600)
-	gap.ID, gap.Requested = 1, true
-	l := &left{loaded: leftAt(100), claimed: leftAt(100), gaps: []checkpoint.Gap{gap}}
-	b := withLeft(t, l)
-	b.kafka.auto = false
-	b.kafka.status.Holds = []sink.Hold{{Topic: "t", Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}}
-	b.relay.opt.Store = refilling{l}
-	var refilled atomic.Bool
-	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-		refilled.Store(true)
-		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 600}}, nil
-	}
-	b.start()
-	b.commit(row{"1", "a", "before"})
-	b.awaitRecords(1)
-	b.await("the gap", func() bool { return len(b.relay.gaps.all()) > 0 })
-	fail := func(err error) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.fault = err
-		b.notify()
-	}
-	fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
-	b.await("the end of the session", func() bool { return b.relay.refills.taken.Load() == 600 })
-	fail(nil)
-	b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == "topic_missing" })
-	if n := b.sessions(); n != 1 {
-		t.Errorf("%d sessions before the gap is filled", n)
-	}
-	b.relay.quarantine.full.Store(true)
-	b.commitAt(650, row{"2", "a", "behind"})
-	b.awaitRecords(2)
-	if refilled.Load() {
-		t.Error("the gap is filled while an event is in flight")
-	}
-	b.relay.quarantine.full.Store(false)
-	b.kafka.ack(0)
-	b.kafka.ack(1)
-	b.await("the refill", refilled.Load)
+	synctest.Test(t, func(t *testing.T) {
+		gap := changedIn(400, 600)
+		gap.ID, gap.Requested = 1, true
+		l := &left{loaded: leftAt(100), claimed: leftAt(100), gaps: []checkpoint.Gap{gap}}
+		b := withLeft(t, l)
+		b.kafka.auto = false
+		b.kafka.status.Holds = []sink.Hold{{Topic: "t", Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}}
+		b.relay.opt.Store = refilling{l}
+		var refilled atomic.Bool
+		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+			refilled.Store(true)
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 600}}, nil
+		}
+		b.start()
+		b.commit(row{"1", "a", "before"})
+		b.awaitRecords(1)
+		b.await("the gap", func() bool { return len(b.relay.gaps.all()) > 0 })
+		fail := func(err error) {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.fault = err
+			b.notify()
+		}
+		fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
+		b.await("the end of the session", func() bool { return b.relay.refills.taken.Load() == 600 })
+		fail(nil)
+		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == "topic_missing" })
+		if n := b.sessions(); n != 1 {
+			t.Errorf("%d sessions before the gap is filled", n)
+		}
+		b.relay.quarantine.full.Store(true)
+		b.commitAt(650, row{"2", "a", "behind"})
+		b.awaitRecords(2)
+		if refilled.Load() {
+			t.Error("the gap is filled while an event is in flight")
+		}
+		b.relay.quarantine.full.Store(false)
+		b.kafka.ack(0)
+		b.kafka.ack(1)
+		b.await("the refill", refilled.Load)
+	})
 }
 
 // TestStreamsAfterARestoreBeforeASwap: a new table had taken the place of the outbox. Then the database is restored to a time before
 // that, and it has a gap that an operator wants filled. The relay takes the new table for the one of now until it streams.
 func TestStreamsAfterARestoreBeforeASwap(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100), claimed: leftAt(100)}
-	b := withLeft(t, l)
-	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
-	}
-	l.loaded.Tables = []string{"1 public.outbox_events"}
-	l.claimed.Tables = l.loaded.Tables
-	b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
-	b.start()
-	_, end := b.commit(row{"1", "a", "new"})
-	b.awaitConfirmed(end)
-	restored := leftAt(100)
-	restored.Tables, restored.Gaps = l.loaded.Tables, []checkpoint.Gap{{ID: 1, From: 50, To: 5000, Reason: checkpoint.SlotMissing, Requested: true}}
-	l.mu.Lock()
-	l.loaded, l.claimed, l.gaps = restored, restored, restored.Gaps
-	l.mu.Unlock()
-	b.cut()
-	_, end = b.commit(row{"2", "a", "restored"})
-	b.awaitConfirmed(end)
-	if n := b.sessions(); n > 4 {
-		t.Errorf("%d sessions", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
+		}
+		l.loaded.Tables = []string{"1 public.outbox_events"}
+		l.claimed.Tables = l.loaded.Tables
+		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
+		b.start()
+		_, end := b.commit(row{"1", "a", "new"})
+		b.awaitConfirmed(end)
+		restored := leftAt(100)
+		restored.Tables, restored.Gaps = l.loaded.Tables, []checkpoint.Gap{{ID: 1, From: 50, To: 5000, Reason: checkpoint.SlotMissing, Requested: true}}
+		l.mu.Lock()
+		l.loaded, l.claimed, l.gaps = restored, restored, restored.Gaps
+		l.mu.Unlock()
+		b.cut()
+		_, end = b.commit(row{"2", "a", "restored"})
+		b.awaitConfirmed(end)
+		if n := b.sessions(); n > 4 {
+			t.Errorf("%d sessions", n)
+		}
+	})
 }
 
 func (l *left) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) { return nil, nil }
@@ -243,32 +252,34 @@ func (o otherTopic) OffsetsSince(_ context.Context, since sink.Since) (map[sink.
 // published by their content, in each topic that one of the two slots has written.
 func TestTableFromAnotherSlot(t *testing.T) {
 	t.Parallel()
-	l := &left{loaded: leftAt(100, 0), claimed: leftAt(100, 0)}
-	l.claimed.Producers = []checkpoint.Producer{{ID: 7}}
-	b := withLeft(t, l)
-	store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b", Topics: []string{"other"}}}}
-	b.relay.opt.Store, b.relay.recovery.sink = store, otherTopic{l}
-	b.relay.opt.Topics = func(string) bool { return true } // the router can name them all
-	b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-		return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}, nil
-	}
-	plans := make(chan map[sink.Partition]bool, 9)
-	l.recovering = func(context.Context) error {
-		plans <- l.plan.Inherited
-		return nil
-	}
-	l.gaps = []checkpoint.Gap{{
-		ID: 1, From: 50, To: 100, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{"public.outbox_events"},
-		Entries: []string{"16384 public.outbox_events"}, Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 0},
-	}}
-	b.start()
-	for range 2 {
-		if got := <-plans; len(got) > 0 {
-			if want := (map[sink.Partition]bool{{Topic: "t"}: true, {Topic: "other"}: true}); !maps.Equal(got, want) {
-				t.Errorf("events of all producers count in %v, want %v", got, want)
-			}
-			return
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100, 0), claimed: leftAt(100, 0)}
+		l.claimed.Producers = []checkpoint.Producer{{ID: 7}}
+		b := withLeft(t, l)
+		store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b", Topics: []string{"other"}}}}
+		b.relay.opt.Store, b.relay.recovery.sink = store, otherTopic{l}
+		b.relay.opt.Topics = func(string) bool { return true } // the router can name them all
+		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}, nil
 		}
-	}
-	t.Error("only events of this slot count")
+		plans := make(chan map[sink.Partition]bool, 9)
+		l.recovering = func(context.Context) error {
+			plans <- l.plan.Inherited
+			return nil
+		}
+		l.gaps = []checkpoint.Gap{{
+			ID: 1, From: 50, To: 100, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{"public.outbox_events"},
+			Entries: []string{"16384 public.outbox_events"}, Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 0},
+		}}
+		b.start()
+		for range 2 {
+			if got := <-plans; len(got) > 0 {
+				if want := (map[sink.Partition]bool{{Topic: "t"}: true, {Topic: "other"}: true}); !maps.Equal(got, want) {
+					t.Errorf("events of all producers count in %v, want %v", got, want)
+				}
+				return
+			}
+		}
+		t.Error("only events of this slot count")
+	})
 }
