@@ -37,7 +37,6 @@ type Hosts struct {
 // session is what all connections of one session have in common.
 type session struct {
 	config  *pgx.ConnConfig
-	known   Server
 	located bool // by Locate; guarded by Hosts.mu
 	// primary is for what only a primary can do, where the session is on a standby; nil: no other
 	// server is named. Guarded by Hosts.mu.
@@ -49,6 +48,7 @@ type session struct {
 	any    bool    // the DSN does not say which servers are meant: the primary is
 	free   bool    // nothing holds its connections together any more
 	server *Server // nil before the first connection
+	known  Server  // see Hosts.known
 }
 
 // NewHosts connects to nothing. Where the DSN asks for a standby, it is the one with the slot
@@ -135,7 +135,7 @@ func (h *Hosts) Ended(config *pgx.ConnConfig) {
 	}
 	h.current.over = true
 	h.current.mu.Lock()
-	h.current.free = true
+	h.current.free, h.current.known = true, h.known
 	h.current.mu.Unlock()
 }
 
@@ -304,11 +304,16 @@ func (s *session) check(ctx context.Context, conn *pgconn.PgConn) error {
 	if is.InRecovery && s.any {
 		return isStandby(is)
 	}
-	if was := s.reached(); was == nil && is.Timeline > 0 && is.Timeline < s.known.Timeline {
+	// The checkpoint's connection outlives a session, and must not follow a proxy to an old primary
+	// before the next session begins: that server has the checkpoint of an earlier claim.
+	s.mu.Lock()
+	unbound, known := s.server == nil || s.free, s.known
+	s.mu.Unlock()
+	if unbound && is.Timeline > 0 && is.Timeline < known.Timeline {
 		if err := is.control(ctx, conn); err != nil {
 			return err
 		}
-		if err := outdated(is, nil, s.known); err != nil {
+		if err := outdated(is, nil, known); err != nil {
 			return err
 		}
 	}

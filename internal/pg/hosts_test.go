@@ -219,6 +219,12 @@ func ledElsewhere(t *testing.T, c *cluster) {
 			if err := h.Newer(t.Context()); !errors.Is(err, tt.want) || err != nil && !IsPassing(err) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}
+			if tt.to.Addr() == c.old.Addr() {
+				h.Ended(h.Config())
+				if _, err := reach(t, h); !errors.Is(err, tt.want) {
+					t.Errorf("a connection between two sessions: got %v, want %v", err, tt.want)
+				}
+			}
 		})
 	}
 }
