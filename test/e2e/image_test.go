@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,9 +24,10 @@ func TestImage(t *testing.T) {
 	o := newOutbox(t, 0)
 	o.createTopic("order")
 	docker, err := engine.Start(testkit.Context(t))
-	if err != nil {
+	if errors.Is(err, engine.ErrUnavailable) {
 		t.Skipf("the image was not tried: %v", err)
 	}
+	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, docker.Close()) })
 	name := strings.ToLower(testkit.Unique("walpost"))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -27,7 +27,7 @@ func TestForgedEpoch(t *testing.T) {
 	o.insertMany("order", 1, 100, 13)
 	r.awaitPublished(100)
 	if s, _ := r.status(); s.Protection.Fence != nil {
-		t.Skipf("this cluster gives no fence: %s", value(s.Protection.Fence))
+		t.Fatalf("the relay has no fence: %s", value(s.Protection.Fence))
 	}
 	o.awaitConfirmed()
 	client, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.MaxVersions(kversion.V2_8_0())) // requests of these versions name topics

@@ -24,6 +24,9 @@ import (
 // folders names folders with docker, dockerd, containerd and runc, as in PATH.
 const folders = "WALPOST_TEST_DOCKER"
 
+// ErrUnavailable says that the machine has no Docker engine and lacks the programs to start one.
+var ErrUnavailable = errors.New("no Docker engine")
+
 // Engine is a Docker engine.
 type Engine struct {
 	client string
@@ -45,7 +48,7 @@ func Start(ctx context.Context) (*Engine, error) {
 		}
 	}
 	if e.client = programs["docker"]; e.client == "" {
-		return nil, fmt.Errorf("there is no Docker client: install one, or name its folder in %s", folders)
+		return nil, fmt.Errorf("%w: there is no Docker client; install one, or name its folder in %s", ErrUnavailable, folders)
 	}
 	if host := os.Getenv("DOCKER_HOST"); host != "" {
 		e.env = append(e.env, "DOCKER_HOST="+host)
@@ -55,7 +58,7 @@ func Start(ctx context.Context) (*Engine, error) {
 		return e, nil
 	}
 	if len(programs) < 4 || os.Geteuid() != 0 {
-		return nil, fmt.Errorf("no Docker engine answers, and none can be started: that needs root, and dockerd, containerd and runc in PATH or in %s: %w", folders, err)
+		return nil, fmt.Errorf("%w: none answers, and starting one needs root, and dockerd, containerd and runc in PATH or in %s: %w", ErrUnavailable, folders, err)
 	}
 	if err := e.start(ctx, programs["dockerd"]); err != nil {
 		return nil, errors.Join(err, e.Close())
