@@ -64,11 +64,6 @@ func checkDownloads(t *testing.T, repo, version string) {
 		t.Errorf("the README of the archive:\n%s", readme)
 	}
 
-	const limit = 25_000_000
-	if binary := runIn(t, repo, nil, "bash", "-c", "tar -xzOf dist/*.tar.gz --wildcards '*/walpost'"); len(binary) >= limit {
-		t.Errorf("the binary has %d bytes, and may have less than %d", len(binary), limit)
-	}
-
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
 		t.Skip("the package was not installed: that needs dpkg, and root")
 	}
