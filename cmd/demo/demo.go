@@ -56,6 +56,9 @@ func (d *demonstration) run(ctx context.Context) (err error) {
 		err = errors.Join(err, d.clean(ctx))
 	}()
 	d.names = newNames(d.opt.external())
+	if d.opt.read != "" {
+		return d.read(ctx)
+	}
 	if d.opt.serve {
 		return d.serve(ctx)
 	}

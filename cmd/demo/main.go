@@ -69,6 +69,9 @@ With --serve it only starts the servers, prints how to reach them, as two lines 
 a shell, and keeps them until Ctrl-C: something to try walpost and a service on,
 as docs/quickstart.md does.
 
+With --read and --brokers it only prints the records of a topic, and exits. If the
+topic is missing or empty, it waits up to 30 seconds for the first record.
+
 With --dsn and --brokers it uses servers that run already. There it makes things
 of its own, named walpost_demo_ and a random number (a schema, a publication, a
 slot, a topic), and drops them at the end. Nothing is read from the environment
@@ -85,6 +88,7 @@ Examples:
   go run ./cmd/demo --events 5000 --kafka maven
   go run ./cmd/demo --events 5000 --source poll
   go run ./cmd/demo --serve
+  go run ./cmd/demo --read outbox.event.order --brokers localhost:9092
   go run ./cmd/demo --events 5000 --dsn postgres://owner@db/shop --brokers kafka:9092
 
 Flags:
@@ -101,6 +105,7 @@ type options struct {
 	events  int
 	source  string
 	serve   bool
+	read    string
 	dsn     string
 	brokers []string
 	kafka   string
@@ -116,6 +121,7 @@ func newFlags(o *options) *pflag.FlagSet {
 	fs.IntVar(&o.events, "events", 0, "stop after `N` committed events and check them; 0 goes on until Ctrl-C")
 	fs.StringVar(&o.source, "source", config.SourceSlot, "where events come from, `slot|poll|message`")
 	fs.BoolVar(&o.serve, "serve", false, "start PostgreSQL and Kafka only, print their addresses, and keep them until Ctrl-C")
+	fs.StringVar(&o.read, "read", "", "print the records of this `topic` on --brokers, and exit")
 	fs.StringVar(&o.dsn, "dsn", "", "use the PostgreSQL of this `DSN`; needs a role that may create schemas, and but for --source poll wal_level = logical and the right to replicate")
 	fs.StringSliceVar(&o.brokers, "brokers", nil, "use this Kafka, as `host:port`, comma separated or repeated; a listener without TLS and SASL")
 	fs.StringVar(&o.kafka, "kafka", kafkaFake, "broker to start, `fake|maven`: in this process, or a real one from Maven artifacts (needs Java and Maven)")
@@ -136,6 +142,8 @@ func parse(args []string) (*options, error) {
 		return nil, cli.UsageError(err.Error(), hint)
 	case fs.NArg() > 0:
 		return nil, cli.UsageError(fmt.Sprintf("demo takes no argument, got %q", fs.Arg(0)), hint)
+	case fs.Changed("read") && (o.read == "" || len(o.brokers) == 0 || fs.NFlag() > 2):
+		return nil, cli.UsageError("--read needs a topic and --brokers, and takes no other flag", "go run ./cmd/demo --read outbox.event.order --brokers localhost:9092")
 	case o.events < 0:
 		return nil, cli.UsageError(fmt.Sprintf("--events: %d is less than 0", o.events), "name the number of events to commit")
 	case o.serve && fs.Changed("events"):
