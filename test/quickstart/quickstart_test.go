@@ -2,7 +2,9 @@ package quickstart
 
 import (
 	"fmt"
+	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,57 +18,72 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
+const (
+	quickstart = "docs/quickstart.md"
+	library    = "test/quickstart/testdata/library.md"
+)
+
 // TestQuickstart follows the page, with the servers that it starts.
 func TestQuickstart(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("needs real servers: run without -short")
 	}
-	follow(t, t.TempDir(), nil)
+	if _, err := exec.LookPath("psql"); err != nil {
+		t.Skip("the quickstart needs psql")
+	}
+	follow(t, quickstart, t.TempDir(), nil)
 }
 
-// TestQuickstartOnKafka follows the page from the second terminal on, on a real
-// Kafka.
-func TestQuickstartOnKafka(t *testing.T) {
+// TestLibraryExamples runs the programs in docs/examples/go through duplicates and a kill of the relay.
+func TestLibraryExamples(t *testing.T) {
 	t.Parallel()
-	followOn(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
+	if testing.Short() {
+		t.Skip("needs real servers: run without -short")
+	}
+	t.Run("demo servers", func(t *testing.T) {
+		t.Parallel()
+		follow(t, library, t.TempDir(), nil)
+	})
+	t.Run("Kafka", func(t *testing.T) {
+		t.Parallel()
+		followOn(t, testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr())
+	})
+	// One broker with Kafka's default settings, except offsets.topic.replication.factor:
+	// with the default of three, no consumer group works on one broker.
+	t.Run("Kafka with its defaults", func(t *testing.T) {
+		t.Parallel()
+		// The scenario always uses the same slot name, so it needs its own server.
+		postgres := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
+		followOn(t, postgres.DSN("postgres"), testkit.PrivateKafka(t, kafkaserver.Options{Settings: map[string]string{
+			"transaction.state.log.replication.factor": "3",
+			"transaction.state.log.min.isr":            "2",
+			"transaction.state.log.num.partitions":     "50",
+			"offsets.topic.num.partitions":             "50",
+			"auto.create.topics.enable":                "true",
+			"num.partitions":                           "1",
+			"log.retention.ms":                         "604800000",
+		}}).Addr())
+	})
 }
 
-// TestQuickstartOnDefaults: one broker with the settings that Kafka has by itself. Only
-// offsets.topic.replication.factor is not: with the default of three, no consumer group
-// works on one broker, of whatever client.
-func TestQuickstartOnDefaults(t *testing.T) {
-	t.Parallel()
-	// The slot of the page has the same name everywhere, and is the server's.
-	postgres := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
-	followOn(t, postgres.DSN("postgres"), testkit.PrivateKafka(t, kafkaserver.Options{Settings: map[string]string{
-		"transaction.state.log.replication.factor": "3",
-		"transaction.state.log.min.isr":            "2",
-		"transaction.state.log.num.partitions":     "50",
-		"offsets.topic.num.partitions":             "50",
-		"auto.create.topics.enable":                "true",
-		"num.partitions":                           "1",
-		"log.retention.ms":                         "604800000",
-	}}).Addr())
-}
-
-// followOn follows the page from the second terminal on.
+// followOn follows the library scenario from the second terminal on.
 func followOn(t *testing.T, dsn string, brokers []string) {
 	t.Helper()
 	dir := t.TempDir()
 	env := fmt.Sprintf("export DATABASE_URL='%s'\nexport KAFKA_BROKERS='%s'\n", dsn, strings.Join(brokers, ","))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "walpost.env"), []byte(env), 0o600))
-	follow(t, dir, []string{"1"})
+	follow(t, library, dir, []string{"1"})
 	testkit.DeleteTopic(t, brokers, "outbox.event.order")
 }
 
-// follow does what the page says, except in some terminals, with dir for /tmp.
-func follow(t *testing.T, dir string, without []string) {
+// follow does what a page says, except in some terminals, with dir for /tmp.
+func follow(t *testing.T, file, dir string, without []string) {
 	testkit.DependOn(t, "../..", "docs/examples/go", "outbox")
 	terminals := map[string]*terminal{}
-	blocks := page(t)
+	blocks := page(t, file)
 	for i, b := range blocks {
-		if b.kind == "go" || slices.Contains(without, b.terminal) {
+		if slices.Contains(without, b.terminal) {
 			continue
 		}
 		m := terminals[b.terminal]
@@ -88,12 +105,12 @@ func follow(t *testing.T, dir string, without []string) {
 		}
 		m.expect(b)
 	}
-	for _, name := range []string{"4", "3", "2", "1"} {
-		if m := terminals[name]; m != nil {
-			m.interrupt()
-			m.check()
-		} else if !slices.Contains(without, name) {
-			t.Errorf("the page does not use terminal %s", name)
-		}
+	if len(terminals) == 0 {
+		t.Errorf("%s has no commands", file)
+	}
+	// The first terminal runs the servers, so it is closed last.
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(terminals))) {
+		terminals[name].interrupt()
+		terminals[name].check()
 	}
 }

@@ -131,7 +131,7 @@ func (m *terminal) count(line string) (n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, text := range m.shown {
-		if text == line {
+		if prefix, varies := strings.CutSuffix(line, "…"); text == line || varies && strings.HasPrefix(text, prefix) {
 			n++
 		}
 	}
