@@ -20,6 +20,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
@@ -427,9 +428,21 @@ func TestPage(t *testing.T) {
 	dir := t.TempDir()
 	_, text, _ := strings.Cut(read(t, page), "```yaml\n")
 	text, _, _ = strings.Cut(text, "```")
+	write(t, filepath.Join(dir, "dsn"), "postgres://walpost@localhost/shop")
 	write(t, filepath.Join(dir, "kafka"), "secret")
 	write(t, filepath.Join(dir, "walpost.yaml"), replace(t, text, "/run/secrets/walpost", dir))
-	newProgram(t, "WALPOST_DSN=postgres://walpost@localhost/shop").must("config", "validate", "--config", filepath.Join(dir, "walpost.yaml"))
+	newProgram(t).must("config", "validate", "--config", filepath.Join(dir, "walpost.yaml"))
+}
+
+// TestPageGrants: docs/production.md has every grant that the relay needs on its own tables.
+func TestPageGrants(t *testing.T) {
+	t.Parallel()
+	text := strings.Join(strings.Fields(read(t, page)), " ")
+	for _, grant := range checkpoint.Grants("walpost_relay") {
+		if !strings.Contains(text, grant+";") {
+			t.Errorf("%s lacks: %s;", page, grant)
+		}
+	}
 }
 
 // TestNames: the commands, flags and variables are there that these files and the page name.
@@ -460,6 +473,7 @@ func TestNames(t *testing.T) {
 	if len(commands) < 5 {
 		t.Fatalf("only %v found", commands)
 	}
+	global := p.must("--help") // a command's help lists only its own flags
 	for command := range commands {
 		words := strings.Fields(command)
 		n := slices.IndexFunc(words, func(w string) bool {
@@ -473,7 +487,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("there is no command %q", command)
 		}
 		for _, word := range words[n:] {
-			if flag, _, _ := strings.Cut(word, "="); strings.HasPrefix(flag, "--") && !strings.Contains(help, flag+" ") {
+			if flag, _, _ := strings.Cut(word, "="); strings.HasPrefix(flag, "--") && !strings.Contains(help+global, flag+" ") {
 				t.Errorf("%q: there is no %s", command, flag)
 			}
 		}

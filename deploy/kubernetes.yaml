@@ -7,18 +7,17 @@
 #    There is no public one yet.
 # 2. Write the connection strings into the Secrets, and the brokers into the ConfigMap.
 # 3. kubectl apply -f kubernetes.yaml
-# 4. Let the owner of the database run the grants for the relay's role, which are the last lines of
-#    kubectl exec deploy/walpost -- /walpost init --print
+# 4. As the owner of the database, run the grants under "Roles" in docs/production.md.
 # 5. kubectl exec deploy/walpost -- /walpost status
 #
 # Until the Job has made the slot, the relays end with code 4 and are started again. When the slot is lost or gone
-# later, they do so, too, and "kubectl exec" finds no container: kubernetes-recover.yaml mends that.
+# later, they do so, too, and "kubectl exec" finds no container: use kubernetes-recover.yaml.
 apiVersion: v1
 kind: Secret
 metadata:
   name: walpost
 stringData:
-  # The relay's role needs few rights: docs/production.md. A password that is changed here needs no
+  # The relay's role needs few privileges: docs/production.md. A password that is changed here needs no
   # restart. If your server's certificate is not from a public authority, add that authority as
   # ca.crt, and sslrootcert=/run/secrets/walpost/ca.crt to the address.
   dsn: postgres://walpost_relay:PASSWORD@db:5432/shop?sslmode=verify-full
@@ -136,7 +135,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # It needs 30 to 50 MB, and with the defaults never more than 96, whatever events come.
+          # A relay typically uses 30 to 50 MB. Very large events, a higher relay.max_event_bytes or very
+          # many partitions can exceed this limit: see "Known limits" in docs/guarantees.md.
           # There is no limit for the CPU, because a relay that is slowed down publishes late.
           resources:
             requests: {cpu: 100m, memory: 64Mi}
