@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -232,7 +233,11 @@ func TestFS(t *testing.T) {
 // No session can change an event: not by mistake, and not as a replica.
 func TestAppendOnly(t *testing.T) {
 	t.Parallel()
-	for _, major := range []int{14, 0} {
+	majors := []int{0}
+	if os.Getenv("WALPOST_TEST_LONG") != "" { // tier 2 of the repository's tests
+		majors = append(majors, 14)
+	}
+	for _, major := range majors {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			pg := testkit.Postgres(t, major)

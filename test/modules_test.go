@@ -2,6 +2,7 @@ package test
 
 import (
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestModules runs vet and the tests of the modules below this one, which "go test
+// TestModules runs the tests of the modules below this one, which "go test
 // ./..." leaves out. They are apart so that a service only gets the dependencies of the
 // ones that it uses. One command tests them one after the other, because other tests run
 // at the same time.
@@ -30,13 +31,10 @@ func TestModules(t *testing.T) {
 	if len(below) < 5 {
 		t.Fatalf("only %v: go.work does not name them all, or is off", below)
 	}
-	for _, args := range [][]string{{"vet"}, append([]string{"test", "-p", "1"}, testkit.RaceFlag()...)} {
-		cmd := exec.CommandContext(t.Context(), "go", append(args, below...)...)
-		cmd.Dir = ".."
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("go %s: %v\n%s", args[0], err, out)
-		}
-		t.Logf("go %s\n%s", args[0], out)
+	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"test", "-count=1", "-p=1"}, testkit.RaceFlag(), below)...)
+	cmd.Dir = ".."
+	if out, err = cmd.CombinedOutput(); err != nil {
+		t.Fatalf("go test: %v\n%s", err, out)
 	}
+	t.Logf("%s", out)
 }

@@ -46,12 +46,6 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-func needServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a PostgreSQL server; -short runs the pure tests only")
-	}
-}
-
 // gone says that the server which the demo started does not listen any more.
 func gone(t *testing.T, stderr string) {
 	t.Helper()
@@ -67,7 +61,7 @@ func gone(t *testing.T, stderr string) {
 
 func TestEvents(t *testing.T) {
 	t.Parallel()
-	needServers(t)
+	testkit.NeedServers(t)
 	for _, source := range []string{"slot", "poll", "message"} {
 		t.Run(source, func(t *testing.T) {
 			var stdout, stderr output
@@ -87,7 +81,7 @@ func TestEvents(t *testing.T) {
 
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
-	needServers(t)
+	testkit.NeedServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stdout, stderr := output{want: "order_paid", seen: cancel}, output{}
@@ -115,7 +109,7 @@ func TestInterrupt(t *testing.T) {
 // stays, also when it breaks off.
 func TestExternal(t *testing.T) {
 	t.Parallel()
-	needServers(t)
+	testkit.NeedServers(t)
 	server, err := pgserver.Start(t.Context(), pgserver.Options{FsyncOff: true, Log: t.Logf})
 	must.OK(t, err)
 	t.Cleanup(func() {

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
@@ -26,6 +27,7 @@ const drillLeft = `select (select count(*) from pg_namespace where nspname like 
 
 // TestDrills runs every drill with the real binary, and interrupts one.
 func TestDrills(t *testing.T) {
+	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	cluster := testkit.PrivateKafka(t, kafkaserver.Options{})

@@ -95,13 +95,8 @@ var columns = regexp.MustCompile(`(?m)([^\n ])? {2,}(\S)`)
 var variable = regexp.MustCompile(`\b0/[0-9A-F]+|PID \d+|127\.0\.0\.1:\d+|(lag|retained) [0-9.]+ [KM]?B`)
 
 func TestInitAndStatus(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	t.Parallel()
-	srv, err := pgserver.Start(t.Context(), pgserver.Options{Major: 17, FsyncOff: true, Password: "hunter2", Log: t.Logf})
-	must.OK(t, err)
-	t.Cleanup(func() { _ = srv.Close() })
+	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Password: "hunter2"})
 	cfg, err := pg.ParseDSN(srv.DSN("postgres"))
 	must.OK(t, err)
 	conn, err := pgx.ConnectConfig(t.Context(), cfg)
@@ -297,15 +292,8 @@ func TestRunWithoutPublication(t *testing.T) {
 			t.Errorf("exit code %d, want %d, for a connector's start: %v", got, want, err)
 		}
 	}
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
 	t.Parallel()
-	srv, err := pgserver.Start(t.Context(), pgserver.Options{FsyncOff: true, Log: t.Logf})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = srv.Close() })
+	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	env := []string{"WALPOST_DSN=" + srv.DSN("postgres"), "WALPOST_BROKERS=127.0.0.1:1", "WALPOST_ADMIN_LISTEN=off"}
 	if got := execute(t, env, "init", "--create-table"); got.code != 0 {
 		t.Fatalf("init: %+v", got)

@@ -79,13 +79,9 @@ type planRig struct {
 
 func newPlanRig(t *testing.T) *planRig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs servers: run without -short")
-	}
-	srv, err := pgserver.Start(t.Context(), pgserver.Options{Major: 17, FsyncOff: true, Log: t.Logf, Settings: map[string]string{"max_prepared_transactions": "2"}})
-	must.OK(t, err)
-	t.Cleanup(func() { _ = srv.Close() })
+	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: map[string]string{"max_prepared_transactions": "2"}})
 	r := &planRig{t: t}
+	var err error
 	if r.cfg, err = pg.ParseDSN(srv.DSN("postgres")); err != nil {
 		t.Fatal(err)
 	}

@@ -32,9 +32,7 @@ var leftovers = []string{"target", "node_modules", "__pycache__", "packages", ".
 // needs.
 func (e example) prepare(t *testing.T) command {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
+	testkit.NeedServers(t)
 	for _, name := range e.needs {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skipf("the example %s needs %s, which is not on PATH", e.name, name)

@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"flag"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -11,7 +10,6 @@ import (
 const root = "../.."
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // these compute: each builds and runs programs in other languages
 	testkit.Main(m)
 }
 

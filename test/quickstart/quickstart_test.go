@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -26,9 +27,7 @@ const (
 // TestQuickstart follows the page, with the servers that it starts.
 func TestQuickstart(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
+	testkit.NeedBrokers(t)
 	if _, err := exec.LookPath("psql"); err != nil {
 		t.Skip("the quickstart needs psql")
 	}
@@ -37,10 +36,8 @@ func TestQuickstart(t *testing.T) {
 
 // TestLibraryExamples runs the programs in docs/examples/go through duplicates and a kill of the relay.
 func TestLibraryExamples(t *testing.T) {
+	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs real servers: run without -short")
-	}
 	t.Run("demo servers", func(t *testing.T) {
 		t.Parallel()
 		follow(t, library, t.TempDir(), nil)

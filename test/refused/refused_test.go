@@ -6,13 +6,12 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestRefused is the short form: fewer events, and no look at how long they wait.
 func TestRefused(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	tier.Long(t, tier.Chaos)
 	testkit.DependOn(t, "../..")
 	for _, tt := range []struct {
 		name string
