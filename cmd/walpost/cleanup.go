@@ -29,39 +29,24 @@ func newCleanupCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cleanup [flags]",
 		Short: "Delete published rows from the outbox tables",
-		Long: `cleanup deletes rows of the outbox tables that are published, and were written longer
-ago than retention.published says. With that setting the relay does the same every
-retention.interval; this command is for other roles, for cron, and for a look.
+		Long: `Delete published outbox rows that are older than retention.published. Rows that are
+unpublished, quarantined, in a gap or under a legal hold are kept. A relay with that
+setting cleans up on its own; use this command from cron or with another role.
 
-On a terminal it shows what it would delete, and what keeps the other rows; --yes does
-it. Elsewhere it deletes at once, unless there is --plan.
-
-Never deleted are rows that are not published, that may be missing in Kafka, that are in
-quarantine, or that "walpost hold" covers. What is published is told by the relay's
-checkpoint, not by the age of a row; each other slot of the database must have confirmed
-it, too. The newest published rows stay as well: they are the proof that lets the relay
-fill a gap by itself. No row is deleted while events wait for a topic that had records
-and is missing now, while nobody has decided on rows from before "walpost init", or while
-the relay at admin.listen has yet to look at Kafka after its start. Where no relay answers
-there, cleanup itself asks the configured brokers whether the topics still have their records.
-
---forget-topic says that a missing topic was deleted on purpose. It deletes no row itself.
-Later runs delete the rows of that topic like all others, and its events are gone then.
-
-It works in short transactions, and rests four times as long as it works. A partition whose time is
-over is dropped as a whole if this role owns it.`,
+On a terminal, cleanup only shows its plan unless you pass --yes. Elsewhere it deletes
+at once unless you pass --plan.`,
 		Example: `  walpost cleanup --retention-published 72h --plan
   walpost cleanup --retention-published 72h --yes
-  walpost cleanup --forget-topic outbox.event.cart --reason "the cart service is gone"`,
+  walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.cleanup(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
-	flags.BoolVar(&f.yes, "yes", false, "delete, also on a terminal")
-	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long other readers of the database may take to confirm what is committed now")
-	flags.StringVar(&f.forget, "forget-topic", "", "keep no rows for this missing `topic` any more")
-	flags.StringVar(&f.reason, "reason", "", "why the topic was deleted; for --forget-topic")
+	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
+	flags.BoolVar(&f.yes, "yes", false, "delete rows even when run on a terminal")
+	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the database's other slots to confirm current commits")
+	flags.StringVar(&f.forget, "forget-topic", "", "stop keeping rows for this `topic`, which was deleted on purpose")
+	flags.StringVar(&f.reason, "reason", "", "with --forget-topic: why the topic was deleted")
 	config.AddFlags(flags, func(o *config.Option) bool {
 		return strings.HasPrefix(o.Name, "retention.") && o.Name != "retention.interval" || o.Name == "admin.listen"
 	})

@@ -20,7 +20,7 @@ const everything = config.NeedPostgres | config.NeedSink
 func newConfigCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Show and check the configuration",
+		Short: "Show and validate the configuration",
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
@@ -31,7 +31,7 @@ func newConfigCommand(a *app) *cobra.Command {
 func newConfigPrintCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "print [flags]",
-		Short: "Print each value and where it came from, secrets masked",
+		Short: "Print each setting and its source, with secrets masked",
 		Example: `  walpost config print
   walpost config print --slot orders -o json
   WALPOST_BROKERS=kafka:9092 walpost config print --config /etc/walpost.yaml`,
@@ -67,10 +67,9 @@ func newConfigValidateCommand(a *app) *cobra.Command {
 	var connect bool
 	cmd := &cobra.Command{
 		Use:   "validate [flags]",
-		Short: "Check the configuration as walpost run would",
-		Long: `validate checks the configuration as run would, without connecting to anything. With
---connect it also looks in PostgreSQL whether the outbox tables are there and have the
-columns that the configuration names.`,
+		Short: "Check the configuration for errors",
+		Long: `Check the configuration as "walpost run" would, without connecting to anything unless
+you pass --connect.`,
 		Example: `  walpost config validate
   walpost config validate --connect --config /etc/walpost.yaml`,
 		Args: noArgs,
@@ -99,7 +98,7 @@ columns that the configuration names.`,
 		},
 	}
 	addRelayFlags(cmd)
-	cmd.Flags().BoolVar(&connect, "connect", false, "look in PostgreSQL for the tables and columns, too")
+	cmd.Flags().BoolVar(&connect, "connect", false, "also check that the outbox tables and columns exist in PostgreSQL")
 	return cmd
 }
 
@@ -139,9 +138,10 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 
 func newConfigReferenceCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "reference",
-		Short: "Print every option with its flag, environment variable and default",
-		Args:  noArgs,
+		Use:     "reference",
+		Short:   "List every setting with its flag, variable and default",
+		Example: `  walpost config reference -o json`,
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if a.json() {
 				return cli.WriteJSON(a.stdout, struct {

@@ -16,7 +16,7 @@ import (
 func newDebeziumCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "debezium",
-		Short: "Explain and convert a Debezium connector's configuration, take its slot over",
+		Short: "Check, convert or take over a Debezium connector",
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
@@ -35,11 +35,9 @@ func addReadFlags(cmd *cobra.Command) *cobra.Command {
 func newConvertCommand(a *app) *cobra.Command {
 	return addReadFlags(&cobra.Command{
 		Use:   "convert FILE [flags]",
-		Short: "Print the walpost.yaml that does the same",
-		Long: `convert prints a configuration of walpost's own that gives the same records as
-the connector's file: connection, slot, publication, tables and Kafka become
-walpost's options, and the keys that decide about records stay as they are, under
-debezium.properties. Secrets are not printed; a comment says where they go.`,
+		Short: "Convert a connector's configuration to walpost.yaml",
+		Long: `Print a walpost.yaml that produces the same records as the connector in FILE. Secrets
+are not printed; comments show where to put them.`,
 		Example: `  walpost debezium convert connector.json > walpost.yaml
   walpost debezium convert connector.json --worker connect-distributed.properties`,
 		Args: oneFile,

@@ -20,27 +20,18 @@ func newDrainCommand(a *app) *cobra.Command {
 	var plan bool
 	cmd := &cobra.Command{
 		Use:   "drain [flags]",
-		Short: "Publish everything up to now, then exit",
-		Long: `drain waits until Kafka has every event that was committed before it began, and the
-slot has confirmed that. It prints the position in the WAL and exits with 0. Use it
-before an upgrade, a move to another server, or "walpost slot drop".
-
-Events in quarantine stay there: drain says how many, and exits with 0 all the same.
-It exits with 3 while a gap is open. After a kill it waits until the relay has found
-out whether somebody has advanced the slot.
-
-Where a relay runs, that one does it, and goes on afterwards. Else drain takes the
-slot, relays as "walpost run" does, with the same options, and leaves the slot at the
-end of the WAL. When --wait has passed, that relay still waits for the events in flight,
-for relay.drain_timeout at most.`,
+		Short: "Publish everything committed so far, then exit",
+		Long: `Wait until every event committed so far is in Kafka or in quarantine, and the slot has
+confirmed it. If no relay is running, drain publishes the events itself. Use it before
+an upgrade, a move to another server or "walpost slot drop".`,
 		Example: `  walpost drain
   walpost drain --wait 1h && pg_ctl stop`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.drain(cmd, wait, plan) },
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long it may take")
-	cmd.Flags().BoolVar(&plan, "plan", false, "print what would happen, and change nothing")
-	addHiddenRelayFlags(cmd)
+	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the events to be published")
+	cmd.Flags().BoolVar(&plan, "plan", false, "show what would happen without changing anything")
+	addRelayFlags(cmd)
 	return cmd
 }
 

@@ -31,10 +31,9 @@ const childCommand = "drill-child"
 func newDrillCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drill",
-		Short: "Inject a fault and see what held",
-		Long: `drill breaks something on purpose, in a schema, slot, publication and topic of
-its own, and says what held. It removes them afterwards, also after Ctrl-C.
-Nothing of yours is touched: it may run on a shared server.`,
+		Short: "Inject a fault and check the guarantees",
+		Long: `A drill injects a fault and reports which checks passed. It uses its own schema, slot,
+publication and topic and removes them afterwards, so it can run on a shared server.`,
 		Args: noCommand,
 		RunE: showHelp,
 	}
@@ -44,12 +43,11 @@ Nothing of yours is touched: it may run on a shared server.`,
 
 func newDrillListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the drills, and what killed ones have left",
-		Long: `list names the drills and what each shows. Where a database is configured it
-also names what drills that were killed have left in it.`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.drillList(cmd) },
+		Use:     "list",
+		Short:   "List the drills, and the leftovers of killed drills",
+		Example: `  walpost drill list`,
+		Args:    noArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.drillList(cmd) },
 	}
 }
 
@@ -58,17 +56,10 @@ func newDrillRunCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run NAME [flags]",
 		Short: "Run a drill",
-		Long: `run makes a schema, slot, publication and topic of its own, injects the fault,
-and prints what had to hold, what was expected and what was seen.
-
-The role needs CREATE on the database and REPLICATION; the Kafka principal must
-be allowed to create, write, read and delete topics walpost.drill.* and to use
-groups of that name. With --source poll the drill makes a cursor, and no slot:
-use the role that has run init.
-
-Exit codes: 0 everything held, 3 something did not hold.`,
-		Example: `  walpost drill run kill-relay-after-ack --dsn postgres://walpost@db/shop --brokers kafka:9092
-  walpost drill run repeat-message --config walpost.yaml --events 50 -o json`,
+		Long: `Create a temporary schema, slot, publication and topic, inject the fault, and print the
+expected and observed result of each check. The exit code is 3 if a check fails.`,
+		Example: `  walpost drill run kill-relay-after-ack
+  walpost drill run repeat-message --events 50 -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return cli.UsageError("drill run takes the name of one drill", `see "walpost drill list" for the names`)
@@ -77,8 +68,8 @@ Exit codes: 0 everything held, 3 something did not hold.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return a.drillRun(cmd, args[0], events, keep) },
 	}
-	cmd.Flags().IntVar(&events, "events", events, "how many events to commit")
-	cmd.Flags().BoolVar(&keep, "keep", keep, "leave schema, slot, publication and topic where they are; the slot holds WAL until it is dropped")
+	cmd.Flags().IntVar(&events, "events", events, "number of events to commit")
+	cmd.Flags().BoolVar(&keep, "keep", keep, "keep the schema, slot, publication and topic; the slot retains WAL until it is dropped")
 	addRelayFlags(cmd)
 	return cmd
 }
@@ -86,11 +77,12 @@ Exit codes: 0 everything held, 3 something did not hold.`,
 func newDrillCleanCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "clean",
-		Short: "Remove what killed or kept drills have left",
-		Long: `clean removes the schemas, slots, publications, topics and groups of drills that
-do not run any more. A drill that runs is left alone.`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.drillClean(cmd) },
+		Short: "Remove the leftovers of killed or kept drills",
+		Long: `Remove the schemas, slots, publications, topics and consumer groups of drills that are
+no longer running.`,
+		Example: `  walpost drill clean`,
+		Args:    noArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.drillClean(cmd) },
 	}
 	addRelayFlags(cmd)
 	return cmd

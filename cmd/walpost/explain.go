@@ -17,35 +17,20 @@ func newExplainCommand(a *app) *cobra.Command {
 	all := false
 	cmd := addReadFlags(&cobra.Command{
 		Use:   "explain FILE [flags]",
-		Short: "Say whether walpost runs a connector's configuration, and what needs attention",
-		Long: `explain reads a connector's configuration and says first whether walpost runs it.
-Then come the settings that need your attention, the worst first, each with what to
-do. --all shows the others as well: they do what they do in Debezium, or nothing.
+		Short: "Report whether walpost can run a connector",
+		Long: `Report whether walpost can run a Debezium connector's configuration, and list the
+settings that need attention. FILE is JSON, a .properties file, a Kubernetes resource, a
+Debezium Server configuration or the URL of a connector in Kafka Connect.
 
-FILE is the connector in any form in which people keep it: the JSON of Kafka
-Connect's REST interface or the map in it, a .properties file, a KafkaConnector of
-Strimzi, alone or among what helm template prints, CREATE SOURCE CONNECTOR of ksqlDB,
-or Debezium Server's application.properties, application.yaml or environment. The
-address of a connector in a running Kafka Connect does as well. --worker names the
-Connect worker's file, which often holds converters and brokers.
-
-It connects to nothing else; a reference such as ${env:NAME} that cannot be resolved
-here is no fault.
-
-  refused  walpost does not run with it
-  differs  somebody can notice a difference
-  note     worth knowing
-
-Exit code 0 means that it runs as it is, 3 that it runs with differences, 2 that
-it is refused.`,
-		Example: `  walpost debezium explain connector.json --worker connect-distributed.properties
+The exit code is 0 if the connector runs as it is, 3 if it runs with differences, and 2
+if it is refused.`,
+		Example: `  walpost debezium explain connector.json --worker connect.properties
   walpost debezium explain http://connect:8083/connectors/orders
-  kubectl get kafkaconnector orders -o yaml | walpost debezium explain /dev/stdin
-  walpost debezium explain application.properties -o json | jq '.keys[] | select(.severity != "same")'`,
+  kubectl get kafkaconnector orders -o yaml | walpost debezium explain /dev/stdin`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.explain(cmd, args[0], all) },
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "show every setting")
+	cmd.Flags().BoolVar(&all, "all", false, "also show the settings that need no attention")
 	return cmd
 }
 

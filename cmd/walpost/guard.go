@@ -24,30 +24,17 @@ func newGuardCommand(a *app) *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{
 		Use:   "guard [flags]",
-		Short: "Tell how long there is room for the WAL that the slot holds back",
-		Long: `guard says how near the limit is beyond which the slot is lost, or the disk is full, when
-that will be, and who holds the WAL: this slot, a transaction, another slot, an archiver that
-fails, or wal_keep_size. "walpost status" and the relay's metrics say the same;
-this command is for a time when no relay runs, as from cron with --once.
-
-The limits are the server's max_slot_wal_keep_size, and guard.wal_budget. Exit code 3 means
-that somebody has to do something now.
-
-With guard.on_critical: release it lets the WAL go minutes before the limit, if no relay
-uses the slot; a relay with this setting does it by itself.
-The events are still in the outbox table: the next relay publishes them from
-there, before it streams. Where somebody has deleted rows since the last checkpoint, or has
-taken a partition away, guard keeps the WAL: nothing else may have these events.
-
-A release also ends with exit code 3 where the server still keeps the WAL. It lets WAL go only
-up to its last note of the running transactions, which it writes about every 15 seconds. A later
-run of guard frees the rest, unless an old transaction is still open.`,
+		Short: "Monitor retained WAL while no relay is running",
+		Long: `Report how close retained WAL is to its limit (max_slot_wal_keep_size or
+guard.wal_budget), when it will get there, and what retains it. A running relay reports
+the same through "walpost status" and its metrics. Exit code 3 means that you must act
+now.`,
 		Example: `  walpost guard --once --guard-wal-budget 50GiB
   walpost guard --once --guard-on-critical release`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.guard(cmd, once) },
 	}
-	cmd.Flags().BoolVar(&once, "once", false, "look once, and tell by the exit code")
+	cmd.Flags().BoolVar(&once, "once", false, "check once and exit, for example from cron")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "guard.wal_budget" || o.Name == "guard.on_critical" })
 	return cmd
 }

@@ -4,65 +4,150 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-var updateHelp = flag.Bool("update-help", false, "write testdata/help/*.txt")
+var update = flag.Bool("update", false, "rewrite testdata/help and the pages in docs/reference")
 
-// TestHelpTexts compares what each command says of itself with a file, so that a
-// reviewer sees every change. The global flags are in the file of walpost itself.
-func TestHelpTexts(t *testing.T) {
-	t.Parallel()
-	known := map[string]bool{}
+// listedCommands returns every command that the help lists, in its order.
+func listedCommands() []*cobra.Command {
+	var list []*cobra.Command
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
-		args := strings.Fields(c.CommandPath())[1:]
-		got := execute(t, nil, append(args, "--help")...)
-		if got.code != 0 {
-			t.Errorf("%s --help: %+v", c.CommandPath(), got)
-		}
-		text := got.stdout
-		if len(args) > 0 {
-			text, _, _ = strings.Cut(text, "\n\nGlobal flags")
-			text = strings.TrimSuffix(text, "\n") + "\n"
-		}
-		name := strings.ReplaceAll(c.CommandPath(), " ", "-") + ".txt"
-		known[name] = true
-		compareHelp(t, filepath.Join("testdata", "help", name), text)
-		for _, sub := range c.Commands() {
-			if sub.Name() != "help" && !sub.Hidden {
-				walk(sub)
+		list = append(list, c)
+		for _, section := range commandSections(c) {
+			for _, row := range section.rows {
+				walk(subcommand(c, row.name))
 			}
 		}
 	}
 	walk(newRootCommand(&app{}))
+	return list
+}
+
+func wordsOf(c *cobra.Command) []string { return strings.Fields(c.CommandPath())[1:] }
+
+// TestHelpTexts compares each help screen with a file, so that a reviewer sees every change.
+func TestHelpTexts(t *testing.T) {
+	t.Parallel()
+	known := map[string]bool{}
+	for _, c := range listedCommands() {
+		got := execute(t, nil, append(wordsOf(c), "--help")...)
+		if got.code != 0 {
+			t.Errorf("%s --help: %+v", c.CommandPath(), got)
+		}
+		name := strings.ReplaceAll(c.CommandPath(), " ", "-") + ".txt"
+		known[name] = true
+		compareGenerated(t, filepath.Join("testdata", "help", name), got.stdout)
+	}
 	files, err := os.ReadDir(filepath.Join("testdata", "help"))
 	must.OK(t, err)
 	for _, file := range files {
 		if !known[file.Name()] {
-			t.Errorf("%s is of no command", file.Name())
+			t.Errorf("%s belongs to no command", file.Name())
 		}
 	}
 }
 
-func compareHelp(t *testing.T, file, text string) {
+func compareGenerated(t *testing.T, file, text string) {
 	t.Helper()
-	if *updateHelp {
-		must.OK(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	if *update {
 		must.OK(t, os.WriteFile(file, []byte(text), 0o644))
 		return
 	}
 	want, err := os.ReadFile(file)
 	if err != nil {
-		t.Fatalf("%v: -update-help writes it", err)
+		t.Fatalf(`%v: run "go generate ./cmd/walpost"`, err)
 	}
 	if diff := cmp.Diff(string(want), text); diff != "" {
-		t.Errorf("%s: -update-help writes it anew (-want +got):\n%s", file, diff)
+		t.Errorf("%s is out of date: run \"go generate ./cmd/walpost\" (-want +got):\n%s", file, diff)
+	}
+}
+
+func TestEveryCommandIsInOneGroup(t *testing.T) {
+	t.Parallel()
+	root := newRootCommand(&app{})
+	root.InitDefaultHelpCmd()
+	var want, got []string
+	for _, c := range root.Commands() {
+		want = append(want, c.Name())
+	}
+	for _, group := range commandGroups {
+		got = append(got, group.names...)
+	}
+	slices.Sort(got)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("commandGroups (-want +got):\n%s", diff)
+	}
+}
+
+func TestHelpFitsTheTerminal(t *testing.T) {
+	t.Parallel()
+	for columns, width := range map[int]int{0: 80, 10: 50, 60: 60, 250: 100} {
+		if got := helpWidth(columns); got != width {
+			t.Errorf("%d columns: width %d, want %d", columns, got, width)
+		}
+		for _, c := range listedCommands() {
+			for block := range strings.SplitSeq(helpText(c, width), "\n\n") {
+				if strings.HasPrefix(block, "Usage:") || strings.HasPrefix(block, "Examples:") {
+					continue
+				}
+				for line := range strings.SplitSeq(block, "\n") {
+					if utf8.RuneCountInString(line) > width && len(strings.Fields(line)) > 1 {
+						t.Errorf("%s: wider than %d: %q", c.CommandPath(), width, line)
+					}
+				}
+			}
+		}
+	}
+}
+
+// TestRelayFlagsAreAcceptedButNotListed: scripts pass the flags of run to these
+// commands, although only the help of run lists them.
+func TestRelayFlagsAreAcceptedButNotListed(t *testing.T) {
+	t.Parallel()
+	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(relay, config.IsLocal)
+	for _, command := range []string{
+		"run", "config print", "config validate", "debezium takeover", "drain", "drill clean", "drill run", "quarantine discard",
+		"quarantine replace", "quarantine retry", "recover", "replay", "verify", "verify consumer",
+	} {
+		args := strings.Fields(command)
+		relay.VisitAll(func(f *pflag.Flag) { args = append(args, "--"+f.Name+"=1") })
+		got := execute(t, nil, append(args, "--help")...) // flags are parsed before the help is shown
+		if got.code != 0 {
+			t.Errorf("%s: %+v", command, got)
+		}
+		relay.VisitAll(func(f *pflag.Flag) {
+			listed := slices.ContainsFunc([]string{" ", "\n"}, func(end string) bool { return strings.Contains(got.stdout, "\n  --"+f.Name+end) })
+			if listed != (command == "run") {
+				t.Errorf("%s: --%s listed: %v", command, f.Name, listed)
+			}
+		})
+	}
+	if got := execute(t, nil, "version", "--sink=stdout", "--help"); got.code != 2 {
+		t.Errorf("--help hides an unknown flag, so this test proves nothing: %+v", got)
+	}
+	if got := execute(t, nil, "config", "print", "--kafka-compression", "zstd"); !strings.Contains(got.stdout, "zstd") {
+		t.Errorf("an unlisted flag has no effect: %+v", got)
+	}
+}
+
+func TestCompletion(t *testing.T) {
+	t.Parallel()
+	for _, shell := range []string{"bash", "fish", "powershell", "zsh"} {
+		if got := execute(t, nil, "completion", shell); got.code != 0 || !strings.Contains(got.stdout, "__complete") {
+			t.Errorf("%s: %+v", shell, got)
+		}
 	}
 }

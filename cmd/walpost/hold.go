@@ -29,39 +29,44 @@ func newHoldCommand(a *app) *cobra.Command {
 	f := &holdFlags{}
 	cmd := &cobra.Command{
 		Use:   "hold",
-		Short: "Keep rows of the outbox that would be deleted, as for a lawsuit",
-		Long: `A hold keeps the rows of a tenant, of an aggregate, or of all aggregates of a type in
-the outbox tables, however old they become. It is for all relays and cleanups of the
-database.`,
+		Short: "Exempt outbox rows from cleanup (legal hold)",
+		Long: `A legal hold keeps the outbox rows of a tenant, an aggregate or an aggregate type,
+however old they are. It applies to every relay and cleanup of the database.`,
 		Args: noCommand,
 		RunE: showHelp,
 	}
 	add := &cobra.Command{
 		Use:   "add [flags]",
-		Short: "Keep rows from now on",
-		Example: `  walpost hold add --aggregate order/4711 --reason "lawsuit 12 O 34/26"
+		Short: "Place a legal hold",
+		Example: `  walpost hold add --aggregate order/4711 --reason "litigation"
   walpost hold add --tenant acme --until 2027-06-30 --reason "audit"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.addHold(cmd, f) },
 	}
 	flags := add.Flags()
-	flags.StringVar(&f.aggregate, "aggregate", "", "rows of this aggregate, as TYPE/ID, or of this TYPE")
-	flags.StringVar(&f.tenant, "tenant", "", "rows of this tenant: the column tenant_id or tenant has it")
-	flags.StringVar(&f.until, "until", "", "when it ends by itself, as 2027-06-30, with a time as well; never when not set")
-	flags.StringVar(&f.reason, "reason", "", "why; everybody who looks at the holds sees it")
-	flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
+	flags.StringVar(&f.aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
+	flags.StringVar(&f.tenant, "tenant", "", "keep the rows with this value in the column tenant_id or tenant")
+	flags.StringVar(&f.until, "until", "", "date or `time` at which the hold expires; never by default")
+	flags.StringVar(&f.reason, "reason", "", "reason, shown by \"walpost hold list\"")
+	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
 	list := &cobra.Command{
-		Use: "list", Short: "Show the holds", Args: noArgs,
+		Use:     "list",
+		Short:   "List the legal holds",
+		Example: `  walpost hold list`,
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, _ *config.Config) error { return a.listHolds(ctx, conn) })
 		},
 	}
 	remove := &cobra.Command{
-		Use: "remove ID", Short: "End a hold", Example: `  walpost hold remove 3 --reason "the lawsuit is over"`, Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return a.removeHold(cmd, f, args[0]) },
+		Use:     "remove ID",
+		Short:   "Lift a legal hold",
+		Example: `  walpost hold remove 3 --reason "case closed"`,
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.removeHold(cmd, f, args[0]) },
 	}
-	remove.Flags().StringVar(&f.reason, "reason", "", "why")
-	remove.Flags().BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
+	remove.Flags().StringVar(&f.reason, "reason", "", "why the hold is lifted")
+	remove.Flags().BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
 	cmd.AddCommand(add, list, remove)
 	return cmd
 }

@@ -41,20 +41,12 @@ func newInitCommand(a *app) *cobra.Command {
 	f := initFlags{payload: setup.Payloads[0]}
 	cmd := &cobra.Command{
 		Use:   "init [flags]",
-		Short: "Create publication and slot, and the outbox table if asked to",
-		Long: `init makes what the relay needs in PostgreSQL: a publication of the inserts of
-the outbox tables, and then the replication slot. From then on the server keeps
-the WAL until the relay has confirmed it.
+		Short: "Create the publication, the slot and optionally the table",
+		Long: `Create the publication, the replication slot and walpost's own tables. From then on,
+PostgreSQL retains WAL until the relay confirms it. It is safe to run init again.
 
-It looks at everything first, changes nothing when something does not fit, and
-leaves alone what is there: running it again changes nothing. It needs the owner
-of the tables, with the right to create in the database and with REPLICATION;
---print shows the statements for somebody else, and needs no connection.
-
-With --source poll it makes a cursor in place of publication and slot, and gives
-the outbox table the column and the indexes that polling needs. With --source
-message there are no outbox tables: services write events into the WAL, and the
-publication is empty.`,
+The role must own the outbox tables and have REPLICATION and CREATE on the database.
+Alternatively, give the output of --print to your DBA.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
   walpost init --create-table --payload json --print
   walpost init --slot orders --publication orders --table sales.outbox
@@ -63,17 +55,17 @@ publication is empty.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.init(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.createTable, "create-table", false, "create the outbox tables that are missing, append-only")
-	flags.Var(&choice{&f.payload, setup.Payloads[:]}, "payload", "type of the payload column of a created table")
-	flags.BoolVar(&f.checkpoint, "checkpoint", true, "make the tables that let a restarted relay send nothing twice")
+	flags.BoolVar(&f.createTable, "create-table", false, "create missing outbox tables, as append-only")
+	flags.Var(&choice{&f.payload, setup.Payloads[:]}, "payload", "type of a new table's payload column")
+	flags.BoolVar(&f.checkpoint, "checkpoint", true, "create the tables that prevent duplicates after a restart")
 	flags.BoolVar(&f.failover, "failover", true, "let standbys synchronize the slot (PostgreSQL 17 and later)")
-	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long the slot may wait for open transactions")
-	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it")
-	flags.BoolVar(&f.consumer, "consumer", false, "with --print, also print the tables that a consumer keeps")
-	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print, print only those, for the consumer's database")
-	flags.BoolVar(&f.copy, "copy", false, "the database was copied from another one, and gets a relay and topics of its own")
-	flags.BoolVar(&f.original, "original", false, "the database is no copy, and the relay of the other one is stopped")
-	flags.StringVar(&f.reason, "reason", "", "with --copy, why what is in quarantine or in a gap is given up")
+	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long slot creation may wait for open transactions")
+	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it; needs no connection")
+	flags.BoolVar(&f.consumer, "consumer", false, "with --print: include a consumer's tables")
+	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print: print only a consumer's tables")
+	flags.BoolVar(&f.copy, "copy", false, "declare this database a clone that gets its own relay and topics")
+	flags.BoolVar(&f.original, "original", false, "declare this database the original; the other database's relay is stopped")
+	flags.StringVar(&f.reason, "reason", "", "with --copy: why quarantined events and open gaps are given up")
 	return cmd
 }
 

@@ -24,28 +24,19 @@ func newKafkaOnlyCommand(a *app) *cobra.Command {
 	var plan bool
 	cmd := &cobra.Command{
 		Use:   "kafka-only [flags]",
-		Short: "Events that Kafka has and the database has lost",
-		Long: `After a failover to a standby that lacked the end of the WAL, or a restore, Kafka has
-events whose transactions the database has lost. Consumers have seen them, or will.
-walpost cannot take them back: it names them, so that somebody can make good for what
-they have caused.
-
-The new primary gives the versions of lost events to new ones, which consumers then drop
-as stale. So the command also names the aggregates, and the version that the next event of
-each needs at least.
-
-Where the relay may not read the outbox tables, some of them may be in the database
-after all. Run this command as a role that may: it compares them.
-
---close says that they are dealt with, and keeps the reason.`,
+		Short: "List events that Kafka has but the database lost",
+		Long: `After a restore, or a failover to a lagging standby, Kafka can have events whose
+transactions the database has lost. walpost cannot retract them. This command lists them
+so that you can compensate, with the lowest version that each aggregate's next event
+must have.`,
 		Example: `  walpost kafka-only
   walpost kafka-only -o json | jq -r '.list[].event_id'
-  walpost kafka-only --close "refunded by hand, ticket 4711"`,
+  walpost kafka-only --close "refunded, ticket 4711"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.kafkaOnly(cmd, reason, plan) },
 	}
-	cmd.Flags().StringVar(&reason, "close", "", "they are dealt with, for this reason")
-	cmd.Flags().BoolVar(&plan, "plan", false, "with --close: print what would happen, and change nothing")
+	cmd.Flags().StringVar(&reason, "close", "", "mark the events as resolved, for this `reason`")
+	cmd.Flags().BoolVar(&plan, "plan", false, "with --close: show what would happen without changing anything")
 	return cmd
 }
 

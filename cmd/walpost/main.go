@@ -4,6 +4,9 @@
 // replay_plan.go. root.go lists the commands. app.go has what all of them share. Package wire makes a relay from the options.
 package main
 
+// "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
+//go:generate go test . ../../internal/config ../../internal/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
+
 import (
 	"context"
 	"io"

@@ -24,14 +24,10 @@ const longestMaintenance = 4 * time.Hour
 func newMaintenanceCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance",
-		Short: "Announce planned work, so that a delay raises no alarm",
-		Long: `While maintenance is announced, "walpost status" exits with 0 when nothing is wrong but
-a delay: no relay streams, PostgreSQL or Kafka does not answer. walpost_maintenance is
-1, for the rules of your alarms. It ends by itself. While both PostgreSQL and the relay are
-stopped, nobody can tell of it: "walpost status" exits with 1 then.
-
-It hides nothing: /readyz and the metrics say what is, and what does not pass with the
-work stays a problem, such as a gap, a lost slot or an event that is refused.`,
+		Short: "Announce planned work so that delays raise no alerts",
+		Long: `During a maintenance window, "walpost status" does not count delays as problems, and the
+metric walpost_maintenance is 1 for use in alert rules. Gaps, a lost slot and refused
+events are still reported.`,
 		Args: noCommand,
 		RunE: showHelp,
 	}
@@ -40,22 +36,21 @@ work stays a problem, such as a gap, a lost slot or an event that is refused.`,
 	var plan bool
 	start := &cobra.Command{
 		Use:     "start [flags]",
-		Short:   "Announce it, or give it another end",
+		Short:   "Start a maintenance window, or change its end",
 		Example: `  walpost maintenance start --for 30m --reason "broker upgrade"`,
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.startMaintenance(cmd, last, reason, plan) },
 	}
-	start.Flags().DurationVar(&last, "for", time.Hour, "how long; at most 4h")
-	start.Flags().StringVar(&reason, "reason", "", "what is done; everybody who looks at the status sees it")
-	start.Flags().BoolVar(&plan, "plan", false, "print what would happen, and change nothing")
+	start.Flags().DurationVar(&last, "for", time.Hour, "length of the window, at most 4h")
+	start.Flags().StringVar(&reason, "reason", "", "description of the work, shown by \"walpost status\"")
+	start.Flags().BoolVar(&plan, "plan", false, "show what would happen without changing anything")
 	stop := &cobra.Command{
-		Use:   "stop",
-		Short: "End it before its time",
-		Long: `stop ends the maintenance, and waits until the relay knows it: without PostgreSQL a relay
-goes by what it has read last. While PostgreSQL is stopped, the maintenance cannot be
-ended here. Restart the relay then: it begins without one.`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.stopMaintenance(cmd) },
+		Use:     "stop",
+		Short:   "Close the maintenance window early",
+		Long:    `Close the maintenance window and wait until the relay has noticed.`,
+		Example: `  walpost maintenance stop`,
+		Args:    noArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.stopMaintenance(cmd) },
 	}
 	config.AddFlags(stop.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	cmd.AddCommand(start, stop)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
@@ -20,16 +19,8 @@ import (
 // addOfflineFlags lets a command do its work without a running relay. It
 // takes the options of run then, which its help leaves out.
 func addOfflineFlags(cmd *cobra.Command, offline *bool) {
-	cmd.Flags().BoolVar(offline, "offline", false, "do it here when no relay runs; takes the options of run")
-	addHiddenRelayFlags(cmd)
-}
-
-// addHiddenRelayFlags is addRelayFlags for a command that seldom needs them.
-func addHiddenRelayFlags(cmd *cobra.Command) {
-	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(relay, config.IsLocal)
-	relay.VisitAll(func(f *pflag.Flag) { f.Hidden = true })
-	cmd.Flags().AddFlagSet(relay)
+	cmd.Flags().BoolVar(offline, "offline", false, "do the work in this process if no relay is running")
+	addRelayFlags(cmd)
 }
 
 // inspect looks at the slot. Where the relay polls there is none, and the server may refuse the question.

@@ -31,26 +31,17 @@ func newPeekCommand(a *app) *cobra.Command {
 	f := peekFlags{}
 	cmd := &cobra.Command{
 		Use:   "peek [flags]",
-		Short: "Show the next events, and what each waits for",
-		Long: `peek shows the events that come next, without consuming any: those in quarantine,
-which are oldest, and those that the slot will send. The relay may run meanwhile:
-peek reads a copy of the slot, which is gone afterwards. That needs one free
-replication slot for a moment, and the attribute REPLICATION.
-
-  at         where the event is: its number in quarantine, or the LSN of its commit
-  aggregate  its type and id, as far as the record tells; else its key
-  waits for  what has to happen before it is published
-
-Events that the relay publishes at this moment may be shown, because it confirms
-them to PostgreSQL a little later. Where much WAL lies before the next event, peek
-reads as far as it gets in the time of --wait, and says so.`,
+		Short: "Show the next events and what each is waiting for",
+		Long: `Show quarantined events and the events that the slot will send next, without consuming
+them. The relay can keep running: peek reads a temporary copy of the slot, which needs
+REPLICATION and one free replication slot.`,
 		Example: `  walpost peek
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.peek(cmd, f) },
 	}
-	cmd.Flags().IntVar(&f.limit, "limit", 10, "most events to show, of the quarantine and of the slot")
-	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Second, "how long to read the WAL")
+	cmd.Flags().IntVar(&f.limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
+	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Second, "time limit for reading the WAL")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	return cmd
 }

@@ -43,14 +43,13 @@ func newQuarantineCommand(a *app) *cobra.Command {
 	f := &quarantineFlags{}
 	cmd := &cobra.Command{
 		Use:   "quarantine",
-		Short: "Events that Kafka refuses: list, retry, replace, discard",
-		Long: `An event that Kafka can never take, or whose row makes no event, is set aside in
-walpost.quarantine. Later events of the same aggregate in the same topic are held
-behind it; everything else flows. So are the events of a topic that does not exist,
-which are published by themselves when there is one.
+		Short: "Inspect and resolve events that cannot be published",
+		Long: `The quarantine is walpost's dead-letter store, the table walpost.quarantine. It receives
+events that Kafka refuses and rows that are not valid events. Later events of the same
+aggregate and topic are blocked; all others keep flowing.
 
-The running relay does what these commands ask for, within a second; without one,
-the next that starts does, or the command itself with --offline.`,
+The running relay carries out these commands. If none is running, the next one does, or
+the command itself with --offline.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -61,55 +60,49 @@ the next that starts does, or the command itself with --offline.`,
 		return c
 	}
 	some := func(c *cobra.Command) {
-		c.Flags().StringVar(&f.topic, "in-topic", "", "only events of this topic")
-		c.Flags().BoolVar(&f.noTopic, "without-topic", false, "only events for which no topic is known")
-		c.Flags().StringVar(&f.code, "code", "", "only events with this reason, such as MESSAGE_TOO_LARGE")
+		c.Flags().StringVar(&f.topic, "in-topic", "", "select the events of this `topic`")
+		c.Flags().BoolVar(&f.noTopic, "without-topic", false, "select the events that have no known topic")
+		c.Flags().StringVar(&f.code, "code", "", "select the events with this `reason`, such as MESSAGE_TOO_LARGE")
 	}
 	acts := func(c *cobra.Command) {
-		c.Flags().BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
-		c.Flags().DurationVar(&f.wait, "wait", 30*time.Second, "how long to wait for the relay while nothing moves")
+		c.Flags().BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
+		c.Flags().DurationVar(&f.wait, "wait", 30*time.Second, "how long to wait for the relay without progress")
 		addOfflineFlags(c, &f.offline)
 	}
-	list := sub("list", "Show what is refused, oldest first, and how much is held behind it", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs, (*quarantineRun).list)
+	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs, (*quarantineRun).list)
 	some(list)
-	list.Flags().IntVar(&f.limit, "limit", 50, "most events to show")
+	list.Flags().IntVar(&f.limit, "limit", 50, "maximum number of events to show")
 	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), (*quarantineRun).show).
-		Flags().BoolVar(&f.showPayload, "payload", false, "print the payload alone")
-	retry := sub("retry [ID...]", "Try again, and publish in order what is held behind", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, (*quarantineRun).retry)
-	retry.Long = `retry publishes events that are refused, once the reason is mended, and then in order what is
-held behind them.
-
-It also takes back a discarded event whose ID is given. Newer events of its aggregate that
-were published meanwhile stand before it. So its record has the header walpost-discarded,
-with the time at which it was discarded. The same holds for an event with the reason
-newer_in_kafka, whose discard the database may have lost: --all leaves it out.`
+		Flags().BoolVar(&f.showPayload, "payload", false, "print only the payload")
+	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, (*quarantineRun).retry)
+	retry.Long = `Publish refused events after you have fixed the cause, followed in order by the events
+that they block. Given its ID, retry also publishes a discarded event, after any newer
+events of its aggregate.`
 	some(retry)
 	acts(retry)
-	retry.Flags().BoolVar(&f.all, "all", false, "all events")
-	retry.Flags().BoolVar(&f.overwrite, "overwrite", false, "take a discarded event back in a compacted topic, where it becomes the last of its key")
-	discard := sub("discard ID...", "Never publish an event, and let the others of its aggregate go on", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, (*quarantineRun).discard)
+	retry.Flags().BoolVar(&f.all, "all", false, "select all events")
+	retry.Flags().BoolVar(&f.overwrite, "overwrite", false, "allow a discarded event into a compacted topic, where it becomes the latest value of its key")
+	discard := sub("discard ID...", "Give up events and unblock their aggregates", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, (*quarantineRun).discard)
 	some(discard)
 	acts(discard)
-	discard.Long = `discard gives an event up. It stays in walpost.quarantine, with the reason, and
-"walpost quarantine retry ID" takes it back: behind newer events of its aggregate.
-Only a row that was too large (row_too_large) cannot be taken back.`
-	discard.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
-	replace := sub("replace [ID...]", "Publish events with another topic, key or payload",
-		"  walpost quarantine replace 17 --payload event.json --reason \"cut the attachment\"\n  walpost quarantine replace --without-topic --to-topic orders --reason \"the type had a blank\"",
+	discard.Long = `Give up an event so that later events of its aggregate are published. The event stays in
+walpost.quarantine with your reason, and "walpost quarantine retry ID" can still publish
+it, unless its row was too large.`
+	discard.Flags().StringVar(&f.reason, "reason", "", "reason, stored with the event")
+	replace := sub("replace [ID...]", "Publish events with a different topic, key or payload",
+		"  walpost quarantine replace 17 --payload event.json --reason \"too large\"\n  walpost quarantine replace --without-topic --to-topic orders --reason \"bad type\"",
 		cobra.ArbitraryArgs, (*quarantineRun).replace)
 	some(replace)
 	acts(replace)
-	replace.Flags().StringVar(&f.toTopic, "to-topic", "", "their topic")
-	replace.Flags().StringVar(&f.key, "key", "", "the key of one event, which then gives the partition, too")
-	replace.Flags().StringVar(&f.payload, "payload", "", "file with the payload of one event")
-	replace.Flags().StringVar(&f.reason, "reason", "", "why; it is kept with the event")
-	replace.Flags().StringVar(&f.ofType, "aggregate-type", "", "only events whose header aggregate_type says this")
-	replace.Flags().BoolVar(&f.overwrite, "overwrite", false, "move events to a compacted topic, or to another key there, where an old event becomes the last of its key")
-	replace.Long = `replace publishes events that are refused in another form. What is not replaced stays, also
-the headers. Of a row that made no event, the rest is made of the row, as the configuration
-says. Where that fails and you give topic, key and payload, the event has no other header than its id.
-The events behind one that gets another topic or key are published at once. --to-topic must exist.`
-	some(sub("export", "Print the selected events, and those held behind them, as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*quarantineRun).export))
+	replace.Flags().StringVar(&f.toTopic, "to-topic", "", "new `topic`, which must exist")
+	replace.Flags().StringVar(&f.key, "key", "", "new key of a single event; it also determines the partition")
+	replace.Flags().StringVar(&f.payload, "payload", "", "`file` with the new payload of a single event")
+	replace.Flags().StringVar(&f.reason, "reason", "", "reason, stored with the event")
+	replace.Flags().StringVar(&f.ofType, "aggregate-type", "", "select the events with this aggregate_type header")
+	replace.Flags().BoolVar(&f.overwrite, "overwrite", false, "allow a move to or within a compacted topic, where an old event becomes the latest value of its key")
+	replace.Long = `Publish refused events with a different topic, key or payload. Everything else,
+including the headers, stays the same.`
+	some(sub("export", "Print refused and blocked events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*quarantineRun).export))
 	return cmd
 }
 

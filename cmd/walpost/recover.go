@@ -38,57 +38,25 @@ func newRecoverCommand(a *app) *cobra.Command {
 	f := recoverFlags{}
 	cmd := &cobra.Command{
 		Use:   "recover [flags]",
-		Short: "Publish what is missing in Kafka from the outbox table",
-		Long: `recover closes the gaps that "walpost status" shows: ranges of the WAL whose
-events may be missing in Kafka, because the slot was lost, dropped or not on the
-server that was promoted, or because the publication was changed; or because another
-Kafka cluster answers, which lacks what was published before, or Kafka has lost records.
+		Short: "Backfill missing events from the outbox table",
+		Long: `Close the gaps that "walpost status" shows. A gap is a range of events that may be
+missing from Kafka, for example after the slot was lost.
 
-It makes the slot, if there is none or it is lost. Then the relay reads the rows
-that were written since the gap began, and publishes those that Kafka lacks, before
-it streams on: at once where one is running, else when it starts. recover waits for
-that, and can be stopped and run again at any time. It exits with 3 if events have
-gone into quarantine meanwhile, as for a topic that is missing.
-
-The relay begins without recover where the outbox tables are below 1 GiB, and no
-operator can have meant to leave these events out.
-
-The relay's role needs SELECT on the outbox tables for it. Rows that the application
-has deleted cannot be published: where there may be such rows, the gap stays open until
-you give it up. What is published so comes after the events that
-the relay has streamed since the gap; to keep the order of each aggregate, run
-recover before the relay. That does not help where Kafka has lost records: only a
-relay notes that gap, and it publishes newer events meanwhile.
-
-With --source message no table has the events. Then recover makes the slot anew, and the
-gap stays until you give it up.
-Where a table was written anew, or came from a dump, nothing may tell which rows were
-published long ago, and Kafka may not have their records any more. Then nothing is sent
-again before you say from when on rows are wanted: --from takes a time as
-2026-12-02T14:00, in UTC where it has no zone, or how long ago: 90m; or "all". Older rows
-are given up. So a time is refused where walpost can tell which rows are missing.
-
---give-up closes a gap without publishing anything, and keeps the reason. Where several are
-open, --gap says which: each may have other events. Without --give-up, recover fills all
-gaps. But it asks for --gap where one is of another Kafka cluster, or of records that
-Kafka has lost: that can be meant so.
-
-Where no gap is open, recover asks Kafka whether the partitions that were written still
-reach as far as they did. It exits with 3 while one does not tell, or lacks records.`,
+recover recreates the slot if necessary, then waits while the relay publishes the
+missing rows from the outbox table. It is safe to interrupt and run again. To keep each
+aggregate in order, run it before you start the relay.`,
 		Example: `  walpost recover --plan
   walpost recover
-  walpost recover --gap 11
-  walpost recover --give-up "test data, agreed with the billing team"
-  walpost recover --give-up "no outbox" --gap 12`,
+  walpost recover --gap 12 --give-up "test data"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.recover(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.plan, "plan", false, "print the gaps and what would happen, and change nothing")
-	flags.StringVar(&f.from, "from", "", "publish only rows that were written from this time on; all: of any age")
-	flags.StringVar(&f.giveUp, "give-up", "", "close a gap without publishing anything, for this reason")
-	flags.Int64SliceVar(&f.gaps, "gap", nil, "only this gap, by its number, or several, as 3,4")
-	flags.DurationVar(&f.wait, "wait", 10*time.Minute, "how long to wait for the relay to do it; and before that, for open transactions that keep a new slot from being made")
+	flags.BoolVar(&f.plan, "plan", false, "show the gaps and what would happen, without changing anything")
+	flags.StringVar(&f.from, "from", "", "publish only rows written since this `time` (2026-12-02T14:00, 90m or all), and give up older ones")
+	flags.StringVar(&f.giveUp, "give-up", "", "close a gap without publishing anything, for this `reason`")
+	flags.Int64SliceVar(&f.gaps, "gap", nil, "select gaps by their `numbers`, such as 3,4")
+	flags.DurationVar(&f.wait, "wait", 10*time.Minute, "how long to wait for open transactions that delay a new slot, and then for the relay")
 	addOfflineFlags(cmd, &f.offline)
 	return cmd
 }

@@ -43,36 +43,14 @@ func newReplayCommand(a *app) *cobra.Command {
 	f := &replayFlags{}
 	cmd := &cobra.Command{
 		Use:   "replay [flags]",
-		Short: "Publish events again from the outbox table",
-		Long: `replay publishes events again that the relay has published before, from the rows
-that are still in the outbox table: with the same id, key, payload and headers, and
-one header more, walpost-replay, which names the run. The relay may run meanwhile.
+		Short: "Republish events from the outbox table",
+		Long: `Republish events whose rows are still in the outbox table, with the same id, key,
+payload and headers, plus the header walpost-replay. The relay can keep running.
+Consumers that deduplicate by id skip these events; use --to-topic to rebuild from them.
 
-A consumer that remembers ids passes over them: that is what it is for. To have
-events applied again, give them another topic with --to-topic, or make the consumer
-forget their ids first.
-
-The events come in the order of the table, which --plan names, and behind what the
-topic has. A compacted topic keeps the last record of a key, so that an old event
-takes the place of a newer one: replay refuses that without --overwrite, also for an
-empty topic while the relay publishes to it. Events that the relay publishes during a
-replay come between the old ones. The time of the records is now: retention counts from there.
-
-Left out is what the relay has yet to publish, and what was discarded in quarantine.
-Rows that were written while an older transaction was open are left out, too: replay
-says from when to when. What was replaced in quarantine is published as it was replaced.
-Aggregates that have events in quarantine now are refused. Where an outbox table was
-renamed, and a new one has its name, both are read.
-Where cleanup has deleted rows of the selected time, replay publishes the rest, says so,
-and exits with 3. Without --from, the selected time begins with the first event.
-
-The run stops at Ctrl-C, and when Kafka refuses a record. Its name is printed first;
-with --resume it goes on, at the rate that it began with unless --rate is given. After a
-crash it repeats what it published in the last second. The role needs SELECT on the outbox tables.
-
-Times are 2026-12-02, 2026-12-02T14:00, with seconds or a zone as well, in UTC where
-they have none; or how long ago: 90m, 36h.`,
-		Example: `  walpost replay --from 2026-12-02T14:00 --to 2026-12-02T15:00 --in-topic 'outbox.event.*' --plan
+A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or an age
+(90m).`,
+		Example: `  walpost replay --from 2026-12-02T14:00 --in-topic 'outbox.event.*' --plan
   walpost replay --aggregate order/4711
   walpost replay --from 24h --to-topic orders.rebuild --rate 5000
   walpost replay --resume k3v9q0x2m5ab`,
@@ -80,19 +58,19 @@ they have none; or how long ago: 90m, 36h.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.replay(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.from, "from", "", "only events from this time on")
-	flags.StringVar(&f.to, "to", "", "only events from before this time")
-	flags.StringSliceVar(&f.topics, "in-topic", nil, "only events of this topic; a name, or a pattern with *, ? and [a-z]; repeatable")
-	flags.StringArrayVar(&f.aggregates, "aggregate", nil, "only events of this aggregate, as TYPE/ID, or of this TYPE; repeatable")
-	flags.StringArrayVar(&f.events, "event", nil, "only the event with this id; repeatable")
-	flags.StringVar(&f.toTopic, "to-topic", "", "publish them to this topic instead")
-	flags.Float64Var(&f.rate, "rate", 1000, "events in a second, 0 for as many as Kafka takes")
-	flags.BoolVar(&f.plan, "plan", false, "print what would happen, and how much is still in the topics, and change nothing")
-	flags.StringVar(&f.resume, "resume", "", "go on with this run, which was interrupted")
-	flags.BoolVar(&f.overwrite, "overwrite", false, "publish to a compacted topic, where an old event becomes the last of its key")
-	flags.BoolVar(&f.withoutQuarantined, "without-quarantined", false, "leave aggregates out that have events in quarantine")
-	flags.StringVar(&f.timeColumn, "time-column", "", "column that --from and --to look at; else the one that the server fills with its clock, or the commit")
-	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation, and to read the topics for --plan")
+	flags.StringVar(&f.from, "from", "", "select events from this `time` on")
+	flags.StringVar(&f.to, "to", "", "select events before this `time`")
+	flags.StringSliceVar(&f.topics, "in-topic", nil, "select the events of this `topic`, a name or a pattern with *, ? and [a-z]; repeatable")
+	flags.StringArrayVar(&f.aggregates, "aggregate", nil, "select an aggregate or an aggregate type, as `TYPE[/ID]`; repeatable")
+	flags.StringArrayVar(&f.events, "event", nil, "select the event with this `id`; repeatable")
+	flags.StringVar(&f.toTopic, "to-topic", "", "publish to this `topic` instead")
+	flags.Float64Var(&f.rate, "rate", 1000, "events per second; 0 is unlimited")
+	flags.BoolVar(&f.plan, "plan", false, "show what would happen and how much the topics still have, without changing anything")
+	flags.StringVar(&f.resume, "resume", "", "resume the interrupted run with this `name`")
+	flags.BoolVar(&f.overwrite, "overwrite", false, "allow a compacted topic, where an old event becomes the latest value of its key")
+	flags.BoolVar(&f.withoutQuarantined, "without-quarantined", false, "skip aggregates that have quarantined events")
+	flags.StringVar(&f.timeColumn, "time-column", "", "`column` with the time of a row; by default the column that the server fills from its clock, or else the commit time")
+	flags.DurationVar(&f.wait, "wait", 10*time.Second, "time limit for the relay's confirmation, and for reading the topics with --plan")
 	addRelayFlags(cmd)
 	return cmd
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/logging"
 )
 
-// commands are the subcommands, in the order of the help.
+// commands are the subcommands. commandGroups orders them for the help.
 func commands(a *app) []*cobra.Command {
 	return []*cobra.Command{
 		newRunCommand(a),
@@ -32,23 +31,25 @@ func commands(a *app) []*cobra.Command {
 func newRootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walpost",
-		Short: "Post a PostgreSQL outbox to Kafka, straight from the WAL",
-		Long: `walpost reads the rows that an application commits to its outbox table from
-PostgreSQL's write-ahead log and posts each one to Kafka: every event at least
-once, in the normal set-up exactly once, in commit order per aggregate.
+		Short: "Publish a PostgreSQL outbox to Kafka from the WAL",
+		Long: `walpost publishes a transactional outbox to Kafka. It reads committed rows from
+PostgreSQL's write-ahead log (WAL) and delivers each event at least once, in commit
+order per aggregate.
 
-Options come from flags, the environment (WALPOST_…) or ./walpost.yaml, in this
-order; "walpost config print" shows each value and where it came from. Results
-go to stdout, everything else to stderr.
+Settings come from flags, then WALPOST_* environment variables, then ./walpost.yaml.
+Results go to stdout, everything else to stderr.
 
-Exit codes: 0 ok, 1 failure at run time, 2 usage or configuration, 3 a check
-found problems, 4 needs a decision, 5 another instance took over.`,
+Exit codes: 0 success, 1 run-time failure, 2 usage or configuration error, 3 a check
+found problems, 4 an operator must decide, 5 another instance took over.`,
+		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
+  walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
+  walpost status --dsn postgres://walpost@db/shop`,
 		Args:              noCommand,
 		SilenceErrors:     true, // run prints them, in two lines
 		SilenceUsage:      true,
 		DisableAutoGenTag: true,
 	}
-	versionWanted := root.Flags().Bool("version", false, "print the version, like the command of that name")
+	versionWanted := root.Flags().Bool("version", false, "print the version")
 	root.RunE = func(cmd *cobra.Command, args []string) error {
 		if *versionWanted {
 			return a.printVersion()
@@ -59,20 +60,21 @@ found problems, 4 needs a decision, 5 another instance took over.`,
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
 	root.SetFlagErrorFunc(flagError)
-	root.SetUsageFunc(usage)
-	root.CompletionOptions.HiddenDefaultCmd = true
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c) })
+	root.SetUsageFunc(printHelp)
 
 	flags := root.PersistentFlags()
 	flags.SortFlags = false
 	config.AddFileFlag(flags)
 	config.AddFlags(flags, config.IsGlobal)
 	a.output = outputTable
-	flags.VarP(&choice{&a.output, []string{outputTable, outputJSON}}, "output", "o", "form of the result: table, json")
+	flags.VarP(&choice{&a.output, []string{outputTable, outputJSON}}, "output", "o", "output format")
 
 	for _, c := range commands(a) {
 		root.AddCommand(c)
 	}
 	root.SetHelpCommand(newHelpCommand(root))
+	addCompletionCommand(root)
 	unsorted(root)
 	return root
 }
@@ -85,9 +87,12 @@ func unsorted(cmd *cobra.Command) {
 	}
 }
 
-// addRelayFlags gives a command the options that only the relay needs.
+// addRelayFlags lets a command accept the flags of run. Only the help of run lists them.
 func addRelayFlags(cmd *cobra.Command) {
-	config.AddFlags(cmd.Flags(), config.IsLocal)
+	relay := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(relay, config.IsLocal)
+	relay.VisitAll(func(f *pflag.Flag) { f.Hidden = true })
+	cmd.Flags().AddFlagSet(relay)
 }
 
 func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
@@ -131,8 +136,9 @@ func flagError(cmd *cobra.Command, err error) error {
 
 func newHelpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
-		Use:   "help [command]",
-		Short: "Show the help of a command",
+		Use:     "help [command]",
+		Short:   "Show help for a command",
+		Example: "  walpost help quarantine retry",
 		RunE: func(_ *cobra.Command, args []string) error {
 			target, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
@@ -140,6 +146,22 @@ func newHelpCommand(root *cobra.Command) *cobra.Command {
 			}
 			return target.Help()
 		},
+	}
+}
+
+// addCompletionCommand adds cobra's command, with help texts in the form of the others.
+func addCompletionCommand(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	cmd := subcommand(root, "completion")
+	cmd.Short, cmd.Long = "Print a shell completion script", ""
+	examples := map[string]string{
+		"bash":       "  source <(walpost completion bash)\n  walpost completion bash > /etc/bash_completion.d/walpost",
+		"fish":       "  walpost completion fish > ~/.config/fish/completions/walpost.fish",
+		"powershell": "  walpost completion powershell | Out-String | Invoke-Expression",
+		"zsh":        `  walpost completion zsh > "${fpath[1]}/_walpost"`,
+	}
+	for _, shell := range cmd.Commands() {
+		shell.Short, shell.Long, shell.Example = "Print the completion script for "+shell.Name(), "", examples[shell.Name()]
 	}
 }
 
@@ -163,33 +185,3 @@ func (c *choice) String() string { return *c.at }
 
 // Type is the placeholder in help texts.
 func (c *choice) Type() string { return strings.Join(c.values, "|") }
-
-// usage is cobra's, shortened, with the global flags last. It is no template:
-// with one in the program, the linker has to keep every exported method of every
-// type, an eighth of the binary.
-func usage(c *cobra.Command) error {
-	var b strings.Builder
-	b.WriteString("Usage:\n  ")
-	if c.HasAvailableSubCommands() {
-		b.WriteString(c.CommandPath() + " [command]\n\nCommands:")
-		for _, sub := range c.Commands() {
-			if sub.IsAvailableCommand() || sub.Name() == "help" {
-				fmt.Fprintf(&b, "\n  %-*s  %s", sub.NamePadding(), sub.Name(), sub.Short)
-			}
-		}
-	} else {
-		b.WriteString(c.UseLine())
-	}
-	if c.HasExample() {
-		b.WriteString("\n\nExamples:\n" + c.Example)
-	}
-	if c.HasAvailableLocalFlags() {
-		b.WriteString("\n\nFlags [environment]:\n" + strings.TrimRightFunc(c.LocalFlags().FlagUsages(), unicode.IsSpace))
-	}
-	if c.HasAvailableInheritedFlags() {
-		b.WriteString("\n\nGlobal flags [environment]:\n" + strings.TrimRightFunc(c.InheritedFlags().FlagUsages(), unicode.IsSpace))
-	}
-	b.WriteString("\n")
-	_, err := c.OutOrStderr().Write([]byte(b.String()))
-	return err
-}

@@ -21,25 +21,20 @@ import (
 func newRunCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Relay until stopped",
-		Long: `run streams from the slot and publishes every event to Kafka until it is
-stopped. PostgreSQL and Kafka may come and go: it waits, retries for ever and
-confirms nothing that is not delivered. A second instance on the same slot waits
-and takes over when the first one stops.
+		Short: "Publish events to Kafka until stopped",
+		Long: `Stream events from the replication slot and publish them to Kafka. The relay retries
+while PostgreSQL or Kafka is down, and confirms only what it has delivered. A second
+instance on the same slot waits, and takes over when the first one stops.
 
-SIGTERM, SIGINT or SIGHUP stops it softly: no new transaction is begun, what
-is in flight is delivered and confirmed (relay.drain_timeout bounds that). A
-second signal ends it at once; nothing is lost, the rest is published at the
-next start. Exit code 2 means that the command line or the configuration is wrong, and
-that another start would change nothing; 4 that the slot is missing, lost or not what it
-was; 5 that another instance took over while this one was cut off.`,
+SIGTERM, SIGINT or SIGHUP stops the relay after it has delivered the events in flight. A
+second signal stops it at once; the rest is published at the next start.`,
 		Example: `  walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   WALPOST_DSN=postgres://walpost@db/shop walpost run --sink stdout
   walpost run --config /etc/walpost.yaml --log-level debug`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
 	}
-	addRelayFlags(cmd)
+	config.AddFlags(cmd.Flags(), config.IsLocal)
 	return cmd
 }
 

@@ -33,7 +33,7 @@ type slotFlags struct {
 func newSlotCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "slot",
-		Short: "Advance or drop the replication slot, and see first what that gives up",
+		Short: "Advance or drop the replication slot",
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
@@ -43,48 +43,31 @@ func newSlotCommand(a *app) *cobra.Command {
 		c.RunE = func(cmd *cobra.Command, _ []string) error { return a.slot(cmd, f, do) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
-			flags.StringVar(&f.to, "to", "", "the new position; default the end of the WAL")
+			flags.StringVar(&f.to, "to", "", "new position, as an `LSN`; the end of the WAL by default")
 		}
-		flags.BoolVar(&f.gap, "leave-gap", false, "also when there are events that are not published; \"walpost recover\" publishes them from the table")
-		flags.BoolVar(&f.skip, "skip-undelivered", false, "also when events are given up; their rows stay in the table as long as published ones")
-		flags.StringVar(&f.reason, "reason", "", "why; it is kept with what is given up")
-		flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
-		flags.DurationVar(&f.wait, "wait", time.Minute, "how long the server may read the WAL to count the events")
+		flags.BoolVar(&f.gap, "leave-gap", false, "record unpublished events as a gap, for \"walpost recover\" to backfill")
+		flags.BoolVar(&f.skip, "skip-undelivered", false, "give up unpublished events; cleanup treats their rows as published")
+		flags.StringVar(&f.reason, "reason", "", "reason, stored in walpost.gap")
+		flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
+		flags.DurationVar(&f.wait, "wait", time.Minute, "time limit for reading the WAL to count the events")
 		cmd.AddCommand(c)
 	}
 	sub(&cobra.Command{
 		Use:   "advance [flags]",
-		Short: "Let PostgreSQL forget WAL that nobody wants any more",
-		Long: `advance moves the slot forward. PostgreSQL may then forget the WAL before it,
-and sends nothing of that any more.
-
-It refuses to pass events that are not published, and tells how many there are.
-"walpost drain" publishes them; --skip-undelivered gives them up, which is kept in
-walpost.gap with the reason. --leave-gap passes over them, too, and shows them as a gap
-until "walpost recover" has published them from the table. Where rows were deleted from
-the table, it says what is lost for good, and wants a --reason.
-
-No relay may run: it moves the slot by itself.`,
+		Short: "Move the slot forward to free WAL",
+		Long: `Move the slot forward so that PostgreSQL can remove the WAL before it. Stop the relay
+first. The command refuses to pass unpublished events: publish them with "walpost
+drain", or choose --leave-gap or --skip-undelivered.`,
 		Example: `  walpost slot advance --plan
   walpost slot advance --skip-undelivered --reason "load test"
   walpost slot advance --to 0/5A3F2B8`,
 	}, (*slotRun).advance)
 	sub(&cobra.Command{
 		Use:   "drop [flags]",
-		Short: "Drop the slot, for good",
-		Long: `drop ends the slot, and PostgreSQL forgets the WAL that only it held. It is for an
-outbox that is published no more, or not by walpost.
-
-It refuses while a relay uses the slot, or there are events that are not published.
-"walpost drain" publishes them; --skip-undelivered gives them up, which is kept in
-walpost.gap with the reason. Events that are written later are in no slot:
-"walpost init" makes a new one, and shows them as a gap. What another slot has
-published since it took the place of this one is not given up. Nor does it drop a slot
-that has events in quarantine. With --leave-gap, events that are not published stay a gap
-until "walpost recover" has made the slot anew and published them from the table.
-
-Run it also for a slot that somebody has dropped in SQL: then "walpost init" gives what
-that one had in quarantine to the slot that has taken its place.`,
+		Short: "Drop the slot permanently",
+		Long: `Drop the slot of an outbox that walpost no longer publishes. The command refuses while a
+relay uses the slot or events are quarantined. It also refuses to lose unpublished
+events: publish them with "walpost drain", or choose --leave-gap or --skip-undelivered.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
 	}, (*slotRun).drop)

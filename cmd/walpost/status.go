@@ -28,35 +28,12 @@ import (
 func newStatusCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [flags]",
-		Short: "Show slot, lag and publication on one screen",
-		Long: `status shows what PostgreSQL says of the slot and the publication, and what the
-running instance says of itself when one answers at admin.listen. What only the
-instance knows is unknown without it, and the output says so.
-
-  relay        what the instance does
-  slot         who streams from it, and how much WAL it holds back
-  standby      whether the servers that the DSN names beside the primary have the slot, too
-  WAL          who else holds much WAL back: another slot, an archiver that fails, wal_keep_size
-  confirmed    everything before it is delivered; lag is what has been written since
-  publication  whether it publishes the outbox tables
-  older rows   rows from before the slot, until you decide whether the relay publishes them
-  topics       whether the relay publishes to other topics than the one before, for a week
-  quarantine   events that Kafka refuses, and those of their aggregates
-  gap          events that may be missing in Kafka, until "walpost recover" has closed it
-  kafka only   events that were published, and that the database has lost since
-
-Where brokers are configured, status asks them which Kafka cluster they are, and tells
-of a relay that has the slot and publishes to another one.
-
-Exit code 3 means that there are problems; each is a line with a hint on stderr.
-While "walpost maintenance" is announced, a delay is none. PostgreSQL keeps the
-announcement, and a running relay knows it: while both are stopped nobody can tell of
-it, and the exit code is 1.
-With -o json names and units stay: bytes, seconds, LSNs as text, UTC; null is
-what is not known.`,
+		Short: "Show the relay, slot, lag and any problems",
+		Long: `Show the slot, lag, publication, quarantine and gaps, and the state of the relay if one
+answers at admin.listen. Each problem is printed to stderr with a hint, and makes the
+exit code 3.`,
 		Example: `  walpost status
-  walpost status --slot orders -o json | jq .slot.retained_bytes
-  walpost status >/dev/null || echo "look at the outbox"`,
+  walpost status --slot orders -o json | jq .slot.retained_bytes`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.status(cmd) },
 	}

@@ -41,42 +41,24 @@ func newTakeoverCommand(a *app) *cobra.Command {
 	f := takeoverFlags{}
 	cmd := &cobra.Command{
 		Use:   "takeover FILE [flags]",
-		Short: "Take a live slot over from Debezium, and relay",
-		Long: `takeover waits until Debezium lets go of the slot that FILE names, and then runs
-as "walpost run --debezium FILE" does: from the slot's own position, where Debezium
-stopped confirming. What Debezium has published behind that position is found at
-the ends of the topics' partitions by what it says, and not sent again.
-
-Rows that were in the table before the slot are Debezium's snapshot. Where it is
-not known to be finished, takeover ends with exit code 4 until you choose:
---snapshot initial publishes first all rows of the table that Kafka lacks,
---snapshot none takes them to be published.
-
-Debezium keeps its slot until the connector is stopped; one that is paused keeps
-it too. --terminate ends the session that has the slot, and again if it comes
-back, which it does until the connector is stopped or paused.
-
---plan prints what there is, what would happen and in which order, and changes
-nothing. Debezium's stored offset is read from where the connector's or the
-worker's file says, or from --offset-file or --offset-topic.
-
-Exit codes of --plan: 0 it can be done, 3 it can be done and there is something
-that you should know, 4 it takes a decision first (slot missing, lost, not fit, or
-Debezium's snapshot not known to be finished), 2 the configuration is refused.`,
-		Example: `  walpost debezium takeover connector.json --worker connect-distributed.properties --plan
-  walpost debezium takeover connector.json --brokers kafka:9092 --offset-topic connect-offsets --plan -o json
-  walpost debezium takeover application.properties --wait 5m
-  walpost debezium takeover connector.json --worker connect.properties --terminate`,
+		Short: "Take over Debezium's slot and start publishing",
+		Long: `Wait until Debezium releases the slot named in FILE, then continue as "walpost run
+--debezium FILE" does. Events that Debezium already published are found in Kafka and not
+sent again. Start with --plan. Debezium releases the slot when the connector is stopped,
+but not when it is paused.`,
+		Example: `  walpost debezium takeover connector.json --worker connect.properties --plan
+  walpost debezium takeover connector.json --worker connect.properties
+  walpost debezium takeover application.properties --wait 5m`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.takeover(cmd, args[0], f) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.plan, "plan", false, "print what would happen, and change nothing")
-	flags.BoolVar(&f.terminate, "terminate", false, "end the session that has the slot, and again if it comes back")
-	flags.DurationVar(&f.wait, "wait", 0, "how long to wait until the slot is let go; 0 is as long as it takes")
-	flags.DurationVar(&f.settle, "settle", 5*time.Second, "how long to wait then, for what Debezium's producer has in hand")
-	flags.StringVar(&f.offsetFile, "offset-file", "", "file of Debezium's stored offsets (offset.storage.file.filename)")
-	flags.StringVar(&f.offsetTopic, "offset-topic", "", "topic of Kafka Connect's stored offsets (offset.storage.topic)")
+	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
+	flags.BoolVar(&f.terminate, "terminate", false, "terminate the session that uses the slot, each time it reconnects")
+	flags.DurationVar(&f.wait, "wait", 0, "how long to wait for the slot; no limit by default")
+	flags.DurationVar(&f.settle, "settle", 5*time.Second, "how long to wait after that for Debezium's in-flight records")
+	flags.StringVar(&f.offsetFile, "offset-file", "", "`file` with Debezium's stored offsets (offset.storage.file.filename)")
+	flags.StringVar(&f.offsetTopic, "offset-topic", "", "`topic` with Kafka Connect's stored offsets (offset.storage.topic)")
 	addRelayFlags(cmd)
 	return cmd
 }

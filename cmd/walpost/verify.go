@@ -44,26 +44,14 @@ func newVerifyCommand(a *app) *cobra.Command {
 	f := &verifyFlags{}
 	cmd := &cobra.Command{
 		Use:   "verify [flags]",
-		Short: "Prove that every committed event is in Kafka, once and in order",
-		Long: `verify reads the outbox tables and their topics, and compares them: every event that was
-committed has to be in its topic exactly once, with its payload, under its key, and behind
-the older events of its aggregate; and nothing else may be there. Headers are not compared.
+		Short: "Check that every event is in Kafka, once and in order",
+		Long: `Compare the outbox tables with their topics. Each committed event must be in its topic
+exactly once, with its key and payload, and in order within its aggregate. Headers are
+not compared. verify changes nothing, and exits with 3 if an event is wrong, is not yet
+published or cannot be checked.
 
-It says what it has found in one sentence, and names what is wrong, with the command that
-mends it. Events in quarantine, and those that somebody has discarded, are named as such.
-So are those that a replay or a recover has published behind newer events of their
-aggregate. Rows that cleanup has deleted are compared by a ledger of their ids. Exit code 3
-means that something is wrong, not published yet, or cannot be proven.
-
-It works for topics that Debezium has written, too: give it the connector's configuration.
-
-Nothing is changed, and the relay may run meanwhile. Memory does not grow with the number
-of events: what is compared is kept in temporary files, some 150 bytes for an event. The
-role needs SELECT on the outbox tables and on all tables of schema walpost, and USAGE on
-that schema; its Kafka principal READ on the topics.
-
-Times are 2026-12-02, 2026-12-02T14:00, with seconds or a zone as well, in UTC where
-they have none; or how long ago: 90m, 36h.`,
+A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or an age
+(90m).`,
 		Example: `  walpost verify --from 2026-12-02 --to 2026-12-03
   walpost verify --daily /var/lib/walpost/proven.jsonl
   walpost verify --from 24h -o json | jq .findings
@@ -73,12 +61,12 @@ they have none; or how long ago: 90m, 36h.`,
 	}
 	flags := cmd.Flags()
 	f.addWindow(flags)
-	flags.StringVar(&f.daily, "daily", "", "compare the whole days that this file does not have as proven, and add their fingerprints to it")
-	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "how long a transaction, the relay, and differences of clocks may take")
-	flags.StringVar(&f.timeColumn, "time-column", "", "column that tells when a row was written; else the one that the server fills with its clock, or the commit")
-	flags.BoolVar(&f.shared, "shared", false, "others write to the topics too: their records are no finding")
-	flags.StringArrayVar(&f.trusted, "trust-replay", nil, "a replay of yours that the database does not know, as after a restore; repeatable")
-	flags.StringVar(&f.tempDir, "temp-dir", "", "folder for temporary files; else the system's")
+	flags.StringVar(&f.daily, "daily", "", "check the whole days that this `file` does not list as verified, and append their fingerprints")
+	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "allowance for long transactions, relay lag and clock skew")
+	flags.StringVar(&f.timeColumn, "time-column", "", "`column` with the time of a row; by default the column that the server fills from its clock, or else the commit time")
+	flags.BoolVar(&f.shared, "shared", false, "ignore records that other producers wrote to the topics")
+	flags.StringArrayVar(&f.trusted, "trust-replay", nil, "accept the replay with this `name` although the database has no record of it, as after a restore; repeatable")
+	flags.StringVar(&f.tempDir, "temp-dir", "", "`directory` for temporary files; the system's by default")
 	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation")
 	addRelayFlags(cmd)
 	cmd.AddCommand(newVerifyConsumerCommand(a))
@@ -87,10 +75,10 @@ they have none; or how long ago: 90m, 36h.`,
 
 // addWindow adds the flags that both forms of verify have.
 func (f *verifyFlags) addWindow(flags *pflag.FlagSet) {
-	flags.StringVar(&f.from, "from", "", "only events from this time on")
-	flags.StringVar(&f.to, "to", "", "only events from before this time; else up to a moment ago")
-	flags.DurationVar(&f.settle, "settle", time.Minute, "how old the newest events are that are compared")
-	flags.IntVar(&f.limit, "limit", 20, "most findings of a kind to name")
+	flags.StringVar(&f.from, "from", "", "check events from this `time` on")
+	flags.StringVar(&f.to, "to", "", "check events before this `time`; by default, up to --settle ago")
+	flags.DurationVar(&f.settle, "settle", time.Minute, "skip events younger than this")
+	flags.IntVar(&f.limit, "limit", 20, "maximum number of findings to list of each kind")
 }
 
 // window gives the times between which events are compared; from may be zero.

@@ -21,26 +21,21 @@ func newVerifyConsumerCommand(a *app) *cobra.Command {
 	f, opt := &verifyFlags{}, verify.ConsumerOptions{}
 	cmd := &cobra.Command{
 		Use:   "consumer --name NAME --in-topic TOPIC [flags]",
-		Short: "Prove that a consumer has processed every event of its topics",
-		Long: `verify consumer reads topics, and looks up each event in processed_events: the table in
-which package outbox and receive_event keep what a consumer has applied. --dsn leads to
-the consumer's database here. Nothing is changed, and the consumer may run meanwhile.
-
-It names the events that had no effect, and says why. Exit code 3 means that there are
-some. Events that an operator has discarded are counted, and are no finding.
-
---from and --to mean the times of the records. After an outage these are later than the commits.`,
+		Short: "Check that a consumer has processed every event",
+		Long: `Read the topics and look up each event in the consumer's processed_events table. For
+this command, --dsn names the consumer's database. It changes nothing, and exits with 3
+if an event was not applied.`,
 		Example: `  walpost verify consumer --name billing --in-topic outbox.event.order --from 24h`,
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.verifyConsumer(cmd, f, opt) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&opt.Name, "name", "", "the consumer's name in its tables; mostly that of its group")
-	flags.StringSliceVar(&opt.Topics, "in-topic", nil, "the topics that it reads")
-	flags.StringVar(&opt.Schema, "schema", "public", "schema of its tables")
-	flags.BoolVar(&opt.ByVersion, "by-version", false, "it keeps no ids, but only the version of each aggregate")
+	flags.StringVar(&opt.Name, "name", "", "the consumer's name in its tables, usually its group id")
+	flags.StringSliceVar(&opt.Topics, "in-topic", nil, "`topics` that the consumer reads")
+	flags.StringVar(&opt.Schema, "schema", "public", "schema of the consumer's tables")
+	flags.BoolVar(&opt.ByVersion, "by-version", false, "the consumer stores a version per aggregate instead of event ids")
 	f.addWindow(flags)
-	addHiddenRelayFlags(cmd)
+	addRelayFlags(cmd)
 	return cmd
 }
 

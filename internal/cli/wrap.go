@@ -10,12 +10,15 @@ const Width = 100
 
 // Wrap breaks text into lines after an indentation, which the first line has as
 // well. What has no blank is not broken.
-func Wrap(indent, text string) string {
+func Wrap(indent, text string) string { return WrapTo(Width, indent, text) }
+
+// WrapTo is Wrap with a given width.
+func WrapTo(width int, indent, text string) string {
 	var b strings.Builder
-	used := Width + 1
+	used := width + 1
 	for word := range strings.FieldsSeq(text) {
 		length := utf8.RuneCountInString(word)
-		if used+1+length > Width {
+		if used+1+length > width {
 			if b.Len() > 0 {
 				b.WriteByte('\n')
 			}

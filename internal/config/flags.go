@@ -42,7 +42,7 @@ func addFlag(fs *pflag.FlagSet, o *Option) {
 	v := &flagValue{kind: string(o.Kind()), repeats: o.repeats()}
 	usage := o.Help
 	if len(o.Enum) > 0 {
-		usage += ": " + strings.Join(o.Enum, ", ")
+		usage += "; one of " + strings.Join(o.Enum, ", ")
 	}
 	fs.Var(v, o.Flag, usage+" ["+o.Env()+"]")
 	flag := fs.Lookup(o.Flag)

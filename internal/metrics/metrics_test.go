@@ -107,7 +107,7 @@ func TestNames(t *testing.T) {
 
 func TestReferencePage(t *testing.T) {
 	t.Parallel()
-	golden(t, "../../docs/metrics.md", metrics.Reference())
+	golden(t, "../../docs/reference/metrics.md", metrics.Reference())
 }
 
 func golden(t *testing.T, file, got string) {
