@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // snapshotOf opens one of the tables.
@@ -66,6 +67,7 @@ func value[T any](t *testing.T, conn *pgx.Conn, sql string) (v T) {
 // TestRowsThatCannotBeRead: one that is too large, or that PostgreSQL cannot print, comes without
 // its long values, and those after it come.
 func TestRowsThatCannotBeRead(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	srv := startServer(t, 0, nil) // each look at the last row but one costs a gigabyte
 	conn := connect(t, srv.DSN("postgres"))
@@ -309,6 +311,7 @@ func TestCopiesOfRows(t *testing.T) {
 // TestWraparound: of rows that are older than 2^31 transactions, and of which the ids look like those of
 // the future, none comes with the new ones.
 func TestWraparound(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	srv := startServer(t, 0, nil)
 	conn := connect(t, srv.DSN("postgres"))

@@ -9,11 +9,13 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // TestPrimariesOfAStandby: a session reads from a standby of an old primary, and another standby was promoted. The
 // session says so. What only a primary can do does not wait for a host that says nothing.
 func TestPrimariesOfAStandby(t *testing.T) {
+	tier.Long(t, tier.Timing)
 	t.Parallel()
 	c := &cluster{t: t}
 	c.old = c.start(pgserver.Options{Major: 18})

@@ -13,12 +13,15 @@ import (
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/slot"
 )
 
 // TestRowsThatPrintLarge: a row that is small in the table, and large as text, comes in pieces. One that the server refuses to print
 // comes without that value. The others come as ever, also to the next session.
 func TestRowsThatPrintLarge(t *testing.T) {
+	tier.Long(t, tier.Limits)
+	t.Parallel()
 	for _, marks := range []string{"", "published_at"} {
 		t.Run("marks="+marks, func(t *testing.T) {
 			dsn := testkit.Postgres(t, 0).NewDB(t)
@@ -89,6 +92,7 @@ func TestRowsThatPrintLarge(t *testing.T) {
 
 // TestRowsThatPrintSlowly: the server takes long to print many rows, one after the other. That is no server that does not answer.
 func TestRowsThatPrintSlowly(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	dsn := database(t, 0)
 	testkit.Exec(t, dsn, `create type amount as (n integer)`,

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -22,6 +23,7 @@ const insertManySQL = `insert into outbox_events (event_id, aggregate_type, aggr
 // TestTableIsWrittenAnew while its rows are read, in a database with another isolation level. With a snapshot from before that,
 // the table would look empty, and the rest of the rows published.
 func TestTableIsWrittenAnew(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, "do $$ begin execute format('alter database %I set default_transaction_isolation = %L', current_database(), 'repeatable read'); end $$")
@@ -57,6 +59,8 @@ func TestTableIsWrittenAnew(t *testing.T) {
 // TestPoolerLeadsElsewhere: after a failover PgBouncer leads the same session to the new primary, which has given out fewer
 // transaction ids. What is written there would look older than the cursor.
 func TestPoolerLeadsElsewhere(t *testing.T) {
+	tier.Long(t, tier.Failover)
+	t.Parallel()
 	primary := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	initialise(t, primary.DSN("postgres"), setup.Options{CreateTables: true})
 	standby, err := primary.Standby(t.Context(), pgserver.StandbyOptions{})
@@ -99,6 +103,7 @@ func TestPoolerLeadsElsewhere(t *testing.T) {
 // TestClockWasAhead: the lease of an instance that was killed ends in an hour, by a clock that was set back since. The next one
 // does not wait for that.
 func TestClockWasAhead(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	open(t, options(t, dsn, "one")).Abort()
 	testkit.Exec(t, dsn, "update walpost.poll_cursor set lease_until = now() + interval '1 hour'")
@@ -112,6 +117,7 @@ func TestClockWasAhead(t *testing.T) {
 // TestSnapshotIsRenewed where no events come for long: one that is two billion transactions old looks like that of another
 // server. What was being written meanwhile is not passed over.
 func TestSnapshotIsRenewed(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	var before string
@@ -137,6 +143,7 @@ func TestSnapshotIsRenewed(t *testing.T) {
 // TestFewMarksAtOnce: where a mark is slow, all of a backlog in one statement would take longer than the lease, again and again. And a
 // look that makes the lease longer would wait for the cursor.
 func TestFewMarksAtOnce(t *testing.T) {
+	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 		payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz)`,
@@ -168,6 +175,7 @@ func TestFewMarksAtOnce(t *testing.T) {
 
 // TestMarksKeepUp: published rows get their marks as fast as rows are handed over, so that a backlog does not wait for them.
 func TestMarksKeepUp(t *testing.T) {
+	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, `create table outbox_events (id bigserial primary key, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
 		payload jsonb, occurred_at timestamptz, created_at timestamptz default now(), published_at timestamptz)`)
@@ -191,6 +199,7 @@ func TestMarksKeepUp(t *testing.T) {
 // TestWaitingSince: where no column tells when a row was written, the cursor tells since when the relay has had it. The relay
 // counts from then, too, and says that the row may wait for longer.
 func TestWaitingSince(t *testing.T) {
+	t.Parallel()
 	for _, marks := range []string{"", "published_at"} {
 		t.Run("marks="+marks, func(t *testing.T) {
 			dsn := testkit.Postgres(t, 0).NewDB(t)
@@ -285,6 +294,7 @@ func TestBacklogWithoutTimes(t *testing.T) {
 // TestPublishedExactly: what is published counts as published also where an older transaction ran meanwhile. What that one wrote
 // does not.
 func TestPublishedExactly(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	long, err := testkit.Connect(t, dsn).Begin(t.Context())

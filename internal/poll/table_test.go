@@ -23,6 +23,7 @@ import (
 // TestAnotherTable: when another table takes the name, the session ends, and the next one finds another table than
 // the checkpoint knows.
 func TestAnotherTable(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	s := open(t, options(t, dsn, "one"))
@@ -43,6 +44,7 @@ func TestAnotherTable(t *testing.T) {
 // TestReplayOfTheOldTable: rows wait when another table takes the name of theirs, and nothing is written to the new one yet.
 // "walpost replay" finds them, because they are not among those that the relay is to publish.
 func TestReplayOfTheOldTable(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
@@ -70,6 +72,7 @@ func TestReplayOfTheOldTable(t *testing.T) {
 
 // TestIdle: a session with nothing to do makes less than one transaction a second, and keeps its lease.
 func TestIdle(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	opt := options(t, dsn, "one")
 	opt.Lease = 4 * time.Second
@@ -95,6 +98,7 @@ func TestIdle(t *testing.T) {
 // TestOlderRows: a table that has rows gets its column, and they come only where they are asked for. A cursor that was
 // deleted leaves its positions to what is in quarantine.
 func TestOlderRows(t *testing.T) {
+	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, `create table outbox_events (id serial, event_id uuid primary key, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text, payload jsonb, occurred_at timestamptz)`)
@@ -129,6 +133,7 @@ func TestOlderRows(t *testing.T) {
 // TestDurableBeforeItIsHandedOver: the writers do not wait for the disk. What the relay sees of them is there before it
 // gets it: no crash can take back what was published.
 func TestDurableBeforeItIsHandedOver(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	r := read(open(t, options(t, dsn, "one")))
@@ -150,6 +155,7 @@ func TestDurableBeforeItIsHandedOver(t *testing.T) {
 // TestI9CursorMadeAnew: what waited for a cursor that was deleted does not come from the next one. Making that one notes the gap, once,
 // also with what "init --print" shows. The relay finds the checkpoint where the new cursor begins, and so has nothing to guess.
 func TestI9CursorMadeAnew(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	printed, err := setup.PollSQL(setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}})
@@ -190,6 +196,7 @@ func initAgain(t *testing.T, dsn string) error {
 // Its snapshots would hide what is written there. That is found also when the copy has made as many. The statements of
 // docs/polling.md publish everything.
 func TestCursorOfAnotherServer(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
@@ -247,6 +254,7 @@ func TestCursorOfAnotherServer(t *testing.T) {
 // TestRowsOfADump have ids that this server will reach one day. They are not sent again and again; who knows whether they are
 // published says so, with the statements of the hint.
 func TestRowsOfADump(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	load := func() {
@@ -298,6 +306,7 @@ func TestRowsOfADump(t *testing.T) {
 // TestChosenNumber: a row whose number no sequence has given stops the relay, which names it. The positions of later rows would
 // overflow, and these would count as published. Nothing is missing once the row has a number of the sequence.
 func TestChosenNumber(t *testing.T) {
+	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, insertSQL, "a", 1) // positions are not the numbers
@@ -348,6 +357,7 @@ func TestChosenNumber(t *testing.T) {
 // TestWritersChooseNoOrder: with the grant that "init --print" shows, who writes events chooses neither their numbers nor the
 // transaction that they count to.
 func TestWritersChooseNoOrder(t *testing.T) {
+	t.Parallel()
 	db := testkit.Connect(t, database(t, 0))
 	opt := setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}}
 	own, err := setup.PollSQL(opt)

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -322,6 +323,7 @@ func (p *place) oldest() (xid string) {
 // TestWraparound: published rows may go also when so many transactions have passed that their ids
 // look like those of the future, and the others stay.
 func TestWraparound(t *testing.T) {
+	tier.Long(t, tier.Limits)
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	p := placeIn(t, srv.DSN("postgres"))
@@ -369,6 +371,7 @@ func TestInfiniteTimes(t *testing.T) {
 // TestO9: where the table is polled, its cursor says what is published, and not the age of the rows. A cursor of another
 // relay counts, too. One that no relay has used, and one that came from a dump, say nothing.
 func TestO9(t *testing.T) {
+	t.Parallel()
 	p := newPlace(t, 0)
 	cfg, err := pg.ParseDSN(p.dsn)
 	must.OK(t, err)

@@ -56,7 +56,9 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 			t.Errorf("%+v: order %t, older %t, other %t", test, is("order"), is("older"), is("other"))
 		}
 	}
-	cfg.Postgres.Publication = "gone"
+	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+name+"_physical')") // it cannot be decoded
+	defer testkit.ExecOn(t, conn, "select pg_drop_replication_slot('"+name+"_physical')")
+	cfg.Postgres.Slot = name + "_physical"
 	if !w.narrow(t.Context(), &sink.Since{Topics: any}).Topics("other") {
 		t.Error("a topic is left out, and it is not known which events come")
 	}
