@@ -26,8 +26,8 @@ func keyIn(partition int32, of int) string {
 
 // TestPartitionThatIsNoMore: events were set aside for a partition, and the topic is made anew without it. Their keys
 // belong to other partitions now, so all of them can be tried.
-func TestPartitionThatIsNoMore(t *testing.T) {
-	t.Parallel()
+func TestPartitionThatIsNoMore(t *testing.T) { virtual(t, testPartitionThatIsNoMore) }
+func testPartitionThatIsNoMore(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
@@ -51,8 +51,8 @@ func TestPartitionThatIsNoMore(t *testing.T) {
 
 // TestFewerPartitionsSetNothingAside: the only topic was missing for long, and comes back with fewer partitions. While the
 // sink doubts that number, the others have no leader. That is no fault of theirs.
-func TestFewerPartitionsSetNothingAside(t *testing.T) {
-	t.Parallel()
+func TestFewerPartitionsSetNothingAside(t *testing.T) { virtual(t, testFewerPartitionsSetNothingAside) }
+func testFewerPartitionsSetNothingAside(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
@@ -75,8 +75,8 @@ func TestFewerPartitionsSetNothingAside(t *testing.T) {
 
 // TestOldLoginIsNoOutage: a broker closes each connection whose login is old (connections.max.reauth.ms). The next one
 // works, so the time of a missing topic goes on. After an outage it begins again.
-func TestOldLoginIsNoOutage(t *testing.T) {
-	t.Parallel()
+func TestOldLoginIsNoOutage(t *testing.T) { virtual(t, testOldLoginIsNoOutage) }
+func testOldLoginIsNoOutage(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var toClose atomic.Int32
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -113,8 +113,8 @@ func TestOldLoginIsNoOutage(t *testing.T) {
 // TestTopicThatAPredecessorWaitedFor: a relay that is killed cannot set a refused topic aside, as a stop does. Its
 // successor does not wait the whole time again: with a kill each minute, the slot would never move. A topic that
 // is new gets its time.
-func TestTopicThatAPredecessorWaitedFor(t *testing.T) {
-	t.Parallel()
+func TestTopicThatAPredecessorWaitedFor(t *testing.T) { virtual(t, testTopicThatAPredecessorWaitedFor) }
+func testTopicThatAPredecessorWaitedFor(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "closed"))
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "closed", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	stream := func(r *rig) {
@@ -141,8 +141,8 @@ func TestTopicThatAPredecessorWaitedFor(t *testing.T) {
 
 // TestTopicThatManyEventsHavePassed: a few events of a refused topic hold the slot. They go before their time when
 // a start would have to read much again.
-func TestTopicThatManyEventsHavePassed(t *testing.T) {
-	t.Parallel()
+func TestTopicThatManyEventsHavePassed(t *testing.T) { virtual(t, testTopicThatManyEventsHavePassed) }
+func testTopicThatManyEventsHavePassed(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "closed"))
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "closed", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	var q kept

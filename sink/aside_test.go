@@ -95,8 +95,7 @@ func TestMissingTopicOnAQuietOutbox(t *testing.T) {
 		"predecessors have, and a stop":      {written: []Partition{before}, stopped: true},
 		"what was delivered to is gone, too": {delivered: true, deleted: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			cluster := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var q kept
 			after := aMoment
@@ -139,7 +138,9 @@ func TestMissingTopicOnAQuietOutbox(t *testing.T) {
 // TestPartitionWithoutLeaderIsSetAside: everything else flows, also in its topic, and what
 // waited for it comes back in order when it has a leader.
 func TestPartitionWithoutLeaderIsSetAside(t *testing.T) {
-	t.Parallel()
+	virtual(t, testPartitionWithoutLeaderIsSetAside)
+}
+func testPartitionWithoutLeaderIsSetAside(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	var mended atomic.Bool
 	withoutLeader(c, &mended)
@@ -197,8 +198,8 @@ func TestPartitionWithoutLeaderIsSetAside(t *testing.T) {
 }
 
 // TestOnlyAnAckIsLoggedAsFlow: a partition whose records were set aside still takes nothing.
-func TestOnlyAnAckIsLoggedAsFlow(t *testing.T) {
-	t.Parallel()
+func TestOnlyAnAckIsLoggedAsFlow(t *testing.T) { virtual(t, testOnlyAnAckIsLoggedAsFlow) }
+func testOnlyAnAckIsLoggedAsFlow(t *testing.T) {
 	for after, want := range map[time.Duration]int{aMoment: 0, time.Hour: 1} {
 		c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 		var mended atomic.Bool
@@ -224,8 +225,7 @@ func TestOnlyAnAckIsLoggedAsFlow(t *testing.T) {
 func TestNewPartitionIsSetAside(t *testing.T) {
 	t.Parallel()
 	for name, reason := range map[string]string{"no leader": NoLeader, "no end": "OFFSET_NOT_AVAILABLE"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 			var mended atomic.Bool
 			if reason == NoLeader {
@@ -285,8 +285,7 @@ func TestNewPartitionIsSetAside(t *testing.T) {
 func TestWhatFillsTheMemoryGoesAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, election := range map[string]bool{"no leader": false, "too few replicas": false, "an election": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 			var mended atomic.Bool
 			if name == "too few replicas" {
@@ -327,8 +326,8 @@ func TestWhatFillsTheMemoryGoesAtOnce(t *testing.T) {
 
 // TestStoredWithoutAnswer: a broker stored a batch, and the partition lost its leader before the
 // answer came. The sink finds the batch before it would send it once more.
-func TestStoredWithoutAnswer(t *testing.T) {
-	t.Parallel()
+func TestStoredWithoutAnswer(t *testing.T) { virtual(t, testStoredWithoutAnswer) }
+func testStoredWithoutAnswer(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	var mended, lost atomic.Bool
 	mended.Store(true)
@@ -382,8 +381,7 @@ func TestStoredWithoutAnswer(t *testing.T) {
 func TestI2StoredInPart(t *testing.T) {
 	t.Parallel()
 	for _, together := range []bool{true, false} {
-		t.Run(fmt.Sprintf("together=%t", together), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("together=%t", together), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "other"))
 			var q kept
 			r := withQuarantine(t, c, &q, aMoment)
@@ -440,8 +438,8 @@ func TestI2StoredInPart(t *testing.T) {
 
 // TestStoredAtARelease: a record comes out of quarantine, and Kafka stores it without an answer once more. Then it is
 // found, and not sent again and again, though another one is still in doubt.
-func TestStoredAtARelease(t *testing.T) {
-	t.Parallel()
+func TestStoredAtARelease(t *testing.T) { virtual(t, testStoredAtARelease) }
+func testStoredAtARelease(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "other"))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
@@ -510,8 +508,7 @@ func storedWithoutAnswer(t *testing.T) *rig {
 func TestSequenceOfAForgottenPartition(t *testing.T) {
 	t.Parallel()
 	for _, refused := range []bool{true, false} {
-		t.Run(fmt.Sprintf("refused=%t", refused), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("refused=%t", refused), func(t *testing.T) {
 			r := storedWithoutAnswer(t)
 			if refused {
 				fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
@@ -549,8 +546,8 @@ func TestSequenceOfAForgottenPartition(t *testing.T) {
 
 // TestStoredWithTooFewReplicas: a partition has stored a batch, and lacks replicas since. Kafka shows it to no reader
 // before they are back. Until then the sink cannot tell whether it is there, and it must not be sent again.
-func TestStoredWithTooFewReplicas(t *testing.T) {
-	t.Parallel()
+func TestStoredWithTooFewReplicas(t *testing.T) { virtual(t, testStoredWithTooFewReplicas) }
+func testStoredWithTooFewReplicas(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var few atomic.Bool
 	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -609,8 +606,7 @@ func TestStoredBeforePartitionsWereAdded(t *testing.T) {
 		}
 	}
 	for _, discarded := range []bool{false, true} {
-		t.Run(fmt.Sprintf("discarded=%t", discarded), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("discarded=%t", discarded), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(before, "t"))
 			var mended, lost atomic.Bool
 			mended.Store(true)
@@ -660,8 +656,8 @@ func TestStoredBeforePartitionsWereAdded(t *testing.T) {
 
 // TestStopBehindAnOutage: Kafka has just come back when the relay stops, and a partition has no
 // leader yet. What waited for it is delivered, and does not go to quarantine.
-func TestStopBehindAnOutage(t *testing.T) {
-	t.Parallel()
+func TestStopBehindAnOutage(t *testing.T) { virtual(t, testStopBehindAnOutage) }
+func testStopBehindAnOutage(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var q kept
 	r := withQuarantine(t, c, &q, time.Hour)

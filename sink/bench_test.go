@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ func benchRecord() Record {
 func BenchmarkSubmit(b *testing.B) {
 	for _, partitions := range []int32{1, 12, 48} {
 		b.Run(fmt.Sprint(partitions), func(b *testing.B) {
-			c := newCluster(b, kfake.NumBrokers(1), kfake.SeedTopics(partitions, "t"))
+			c := newCluster(b, kfake.NumBrokers(1), kfake.SeedTopics(partitions, "t"), kfake.ListenFn(net.Listen))
 			c.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				c.KeepControl()
 				resp := req.ResponseKind().(*kmsg.ProduceResponse)
@@ -54,6 +55,7 @@ func BenchmarkSubmit(b *testing.B) {
 					acked <- n
 				}
 			})
+			r.network.connect = new(net.Dialer).DialContext
 			r.timing = usualTiming()
 			r.start(b)
 			keys := make([][]byte, 10_000)

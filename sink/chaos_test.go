@@ -22,8 +22,7 @@ import (
 func TestI2RandomFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint(seed), func(t *testing.T) {
 			const partitions = 8
 			c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(partitions, "a", "b"))
 			var calm atomic.Bool
@@ -85,8 +84,7 @@ func TestI2RandomFaults(t *testing.T) {
 func TestI2RandomRefusals(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint(seed), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			broker := rand.New(rand.NewPCG(seed, 1))
 			var calm atomic.Bool

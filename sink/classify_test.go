@@ -147,8 +147,8 @@ func TestHintsNameTheSetting(t *testing.T) {
 }
 
 // TestClusterIDIsText: PostgreSQL keeps the id, and takes no other bytes.
-func TestClusterIDIsText(t *testing.T) {
-	t.Parallel()
+func TestClusterIDIsText(t *testing.T) { virtual(t, testClusterIDIsText) }
+func testClusterIDIsText(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.NumBrokers(1), kfake.ClusterID("a\x00b\xffc")), nil).start(t)
 	if id, err := r.ClusterID(r.ctx); err != nil || id != "a\uFFFDb\uFFFDc" {
 		t.Errorf("ClusterID() = %q, %v", id, err)
@@ -159,8 +159,8 @@ func TestClusterIDIsText(t *testing.T) {
 }
 
 // TestNoClusterIDYet: a Redpanda that starts for the first time has no id yet, and is no other cluster once it has one.
-func TestNoClusterIDYet(t *testing.T) {
-	t.Parallel()
+func TestNoClusterIDYet(t *testing.T) { virtual(t, testNoClusterIDYet) }
+func testNoClusterIDYet(t *testing.T) {
 	young, later := newCluster(t, kfake.NumBrokers(1), kfake.ClusterID("redpanda.initializing")), newCluster(t, kfake.NumBrokers(1), kfake.ClusterID("redpanda.1"))
 	r := newRig(t, young, func(o *Options) { o.Brokers = append(o.Brokers, later.ListenAddrs()...) })
 	if err := r.checkSameCluster(r.ctx); err != nil {

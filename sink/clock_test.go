@@ -52,8 +52,7 @@ func TestClockAhead(t *testing.T) {
 		"both are":                  {0, -2 * time.Hour},
 		"the wrong one is far away": {200 * 365 * 24 * time.Hour, 0},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var mu sync.Mutex
 			var seen []sentBatch
@@ -111,8 +110,8 @@ func TestClockAhead(t *testing.T) {
 }
 
 // TestClockIsReadAgain: a broker's clock that was behind, and was set right since, gives no event a time of before.
-func TestClockIsReadAgain(t *testing.T) {
-	t.Parallel()
+func TestClockIsReadAgain(t *testing.T) { virtual(t, testClockIsReadAgain) }
+func testClockIsReadAgain(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", 0, "")
@@ -148,8 +147,8 @@ func TestClockIsReadAgain(t *testing.T) {
 }
 
 // TestChosenTimeStays: a time from the application's own column is its data.
-func TestChosenTimeStays(t *testing.T) {
-	t.Parallel()
+func TestChosenTimeStays(t *testing.T) { virtual(t, testChosenTimeStays) }
+func testChosenTimeStays(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	refuseFuture(c, 0, func(sentBatch) {})
 	r := newRig(t, c, nil).start(t)

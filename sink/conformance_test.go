@@ -93,7 +93,7 @@ func TestKafkaConformance(t *testing.T) {
 // fetchAll reads the suite's topic.
 func fetchAll(t *testing.T, brokers []string, partitions int) []sink.Record {
 	t.Helper()
-	transport := &kafka.Transport{}
+	transport := &kafka.Transport{DialTimeout: time.Minute, MetadataTTL: time.Minute}
 	defer transport.CloseIdleConnections()
 	client := &kafka.Client{Addr: kafka.TCP(brokers...), Transport: transport, Timeout: time.Minute}
 	var out []sink.Record

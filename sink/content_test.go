@@ -62,8 +62,8 @@ func want(t *testing.T, got []string, want ...string) {
 
 // TestI11OnlyOurOwnRecordsCount: another database publishes to the same topic, and
 // counts its events from 1 too.
-func TestI11OnlyOurOwnRecordsCount(t *testing.T) {
-	t.Parallel()
+func TestI11OnlyOurOwnRecordsCount(t *testing.T) { virtual(t, testI11OnlyOurOwnRecordsCount) }
+func testI11OnlyOurOwnRecordsCount(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	ours := ran(t, c, event("1", "a", "ours", 1))
 	stranger := ran(t, c, event("2", "a", "the same", 1), event("3", "a", "theirs", 1))
@@ -82,7 +82,7 @@ func TestI11ContentDecidesWhereTheWriterIsNotKnown(t *testing.T) {
 		"older checkpoint": {},
 		"another tool":     {Producers: []Producer{{ID: 12345}}, Inherited: map[Partition]bool{{Topic: "t"}: true}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			there := event("1", "a", "v", 1)
 			ran(t, c, there, event("2", "b", "v", 1), event("3", "c", "v", 1), event("4", "d", "v", 1), event("5", "e", "v", 1))
@@ -97,8 +97,8 @@ func TestI11ContentDecidesWhereTheWriterIsNotKnown(t *testing.T) {
 }
 
 // TestI11EveryCopyStandsForOneRecord: of three equal records one is there.
-func TestI11EveryCopyStandsForOneRecord(t *testing.T) {
-	t.Parallel()
+func TestI11EveryCopyStandsForOneRecord(t *testing.T) { virtual(t, testI11EveryCopyStandsForOneRecord) }
+func testI11EveryCopyStandsForOneRecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	one, two := event("1", "a", "v", 1), event("2", "b", "v", 1)
 	ours := ran(t, c, one, two, two)
@@ -106,8 +106,8 @@ func TestI11EveryCopyStandsForOneRecord(t *testing.T) {
 }
 
 // TestRunHeadersAreNoContent: in Debezium's form each run writes headers of its own.
-func TestRunHeadersAreNoContent(t *testing.T) {
-	t.Parallel()
+func TestRunHeadersAreNoContent(t *testing.T) { virtual(t, testRunHeadersAreNoContent) }
+func testRunHeadersAreNoContent(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	of := func(run string) *Record {
 		r := event("1", "a", "v", 1)
@@ -120,8 +120,8 @@ func TestRunHeadersAreNoContent(t *testing.T) {
 
 // TestNewestValueStaysLast: of a key's records some are not there any more, as after
 // compaction. When these are sent again, all later ones are.
-func TestNewestValueStaysLast(t *testing.T) {
-	t.Parallel()
+func TestNewestValueStaysLast(t *testing.T) { virtual(t, testNewestValueStaysLast) }
+func testNewestValueStaysLast(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	ours := ran(t, c, event("1", "a", "v1", 1), event("3", "a", "v3", 1), event("4", "b", "v4", 1))
 	records := []*Record{
@@ -131,8 +131,8 @@ func TestNewestValueStaysLast(t *testing.T) {
 }
 
 // TestManyKeysSentAgain: when the keys are too many to remember, everything is sent.
-func TestManyKeysSentAgain(t *testing.T) {
-	t.Parallel()
+func TestManyKeysSentAgain(t *testing.T) { virtual(t, testManyKeysSentAgain) }
+func testManyKeysSentAgain(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	last := event("last", "k0", "v", 9)
 	ours := ran(t, c, last)
@@ -150,8 +150,8 @@ func TestManyKeysSentAgain(t *testing.T) {
 
 // TestQuarantinedRowComesAgain: an event was published from quarantine, and the database, which
 // was restored, does not know it. When the tables are read, its row is found in Kafka, too.
-func TestQuarantinedRowComesAgain(t *testing.T) {
-	t.Parallel()
+func TestQuarantinedRowComesAgain(t *testing.T) { virtual(t, testQuarantinedRowComesAgain) }
+func testQuarantinedRowComesAgain(t *testing.T) {
 	for _, rows := range []bool{true, false} {
 		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 		e := event("1", "a", "x", 1)
@@ -185,8 +185,7 @@ func TestOlderCopyIsAnotherRows(t *testing.T) {
 		"not known, as for a row of the table": {},
 	} {
 		for _, known := range []bool{true, false} { // whether the topic's partitions are, when it is submitted
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
+			runVirtual(t, name, func(t *testing.T) {
 				c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 				there := event("1", "a", "v", 1)
 				there.Time = built

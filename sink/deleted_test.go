@@ -14,8 +14,8 @@ import (
 
 // TestDeletedTopicIsDoubtedOnce: the first start tells the next one of a deleted topic, which leaves it out of its fence. What
 // comes back is compared with its offsets, and is waited for again.
-func TestDeletedTopicIsDoubtedOnce(t *testing.T) {
-	t.Parallel()
+func TestDeletedTopicIsDoubtedOnce(t *testing.T) { virtual(t, testDeletedTopicIsDoubtedOnce) }
+func testDeletedTopicIsDoubtedOnce(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var fenced atomic.Bool
 	c.ControlKey(int16(kmsg.AddPartitionsToTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -62,7 +62,9 @@ func TestDeletedTopicIsDoubtedOnce(t *testing.T) {
 
 // TestDeletedTopicIsMadeOnlyForARecord: an operator can retire a topic under a relay that makes missing ones.
 func TestDeletedTopicIsMadeOnlyForARecord(t *testing.T) {
-	t.Parallel()
+	virtual(t, testDeletedTopicIsMadeOnlyForARecord)
+}
+func testDeletedTopicIsMadeOnlyForARecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.Topics = TopicPolicy{Create: true, Partitions: 1} }).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -80,8 +82,8 @@ func TestDeletedTopicIsMadeOnlyForARecord(t *testing.T) {
 }
 
 // TestI9HiddenTopicCountsAsDeleted: Kafka gives the same answer for both.
-func TestI9HiddenTopicCountsAsDeleted(t *testing.T) {
-	t.Parallel()
+func TestI9HiddenTopicCountsAsDeleted(t *testing.T) { virtual(t, testI9HiddenTopicCountsAsDeleted) }
+func testI9HiddenTopicCountsAsDeleted(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)

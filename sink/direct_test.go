@@ -92,8 +92,8 @@ func TestLeaderRequestsAreTheLibrarys(t *testing.T) {
 
 // TestForeignTopicsAreNotAskedFor: a cluster may have a hundred thousand partitions
 // that are none of ours.
-func TestForeignTopicsAreNotAskedFor(t *testing.T) {
-	t.Parallel()
+func TestForeignTopicsAreNotAskedFor(t *testing.T) { virtual(t, testForeignTopicsAreNotAskedFor) }
+func testForeignTopicsAreNotAskedFor(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(3, "a", "b", "foreign"))
 	var asked atomic.Int32
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -130,8 +130,8 @@ func ledByNewBroker(t *testing.T, c *kfake.Cluster) {
 }
 
 // TestNewBrokerIsMetAtOnce: the library does not look by itself for an hour here.
-func TestNewBrokerIsMetAtOnce(t *testing.T) {
-	t.Parallel()
+func TestNewBrokerIsMetAtOnce(t *testing.T) { virtual(t, testNewBrokerIsMetAtOnce) }
+func testNewBrokerIsMetAtOnce(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	r.transport.now.Load().MetadataTTL = time.Hour
@@ -146,8 +146,8 @@ func TestNewBrokerIsMetAtOnce(t *testing.T) {
 }
 
 // TestFetchFollowsTheLeader: a broker that is not the leader any more is not asked again.
-func TestFetchFollowsTheLeader(t *testing.T) {
-	t.Parallel()
+func TestFetchFollowsTheLeader(t *testing.T) { virtual(t, testFetchFollowsTheLeader) }
+func testFetchFollowsTheLeader(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", 0, "")
@@ -168,8 +168,8 @@ func TestFetchFollowsTheLeader(t *testing.T) {
 
 // TestFirstLookInVain: no broker was there when the library looked, and it does not
 // look by itself for an hour here.
-func TestFirstLookInVain(t *testing.T) {
-	t.Parallel()
+func TestFirstLookInVain(t *testing.T) { virtual(t, testFirstLookInVain) }
+func testFirstLookInVain(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	r.transport.now.Load().MetadataTTL = time.Hour
@@ -183,8 +183,8 @@ func TestFirstLookInVain(t *testing.T) {
 
 // TestControllerGone: the controller that the library knows is dead, and a broker
 // that it does not know leads.
-func TestControllerGone(t *testing.T) {
-	t.Parallel()
+func TestControllerGone(t *testing.T) { virtual(t, testControllerGone) }
+func testControllerGone(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	r.transport.now.Load().MetadataTTL = time.Hour
@@ -200,8 +200,8 @@ func TestControllerGone(t *testing.T) {
 }
 
 // TestTopicThatIsLeftOut: a broker that does not mention a topic does not have it.
-func TestTopicThatIsLeftOut(t *testing.T) {
-	t.Parallel()
+func TestTopicThatIsLeftOut(t *testing.T) { virtual(t, testTopicThatIsLeftOut) }
+func testTopicThatIsLeftOut(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -217,8 +217,8 @@ func TestTopicThatIsLeftOut(t *testing.T) {
 
 // TestManyTopics: what is asked in several requests is all taken over, and what one
 // of them could not tell comes with the next round.
-func TestManyTopics(t *testing.T) {
-	t.Parallel()
+func TestManyTopics(t *testing.T) { virtual(t, testManyTopics) }
+func testManyTopics(t *testing.T) {
 	var names []string
 	for i := range 3*describeAtOnce + 1 {
 		names = append(names, fmt.Sprint("t", i))

@@ -21,8 +21,7 @@ func TestAnswersWithoutRecords(t *testing.T) {
 		"slow at the end":       {2, 4, 2 * (emptyAnswers - 1), []int64{0, 1, 2, 3, 4}},
 		"none at the end":       {2, 4, 1 << 30, []int64{0, 1}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c, r := withHours(t)
 			var mu sync.Mutex
 			left := test.times

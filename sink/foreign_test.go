@@ -49,8 +49,7 @@ func elsewhere(t *testing.T) (r *rig, away func(bool)) {
 func TestNameLeadsElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, idle := range []bool{false, true} {
-		t.Run(fmt.Sprintf("idle=%t", idle), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("idle=%t", idle), func(t *testing.T) {
 			r, away := elsewhere(t)
 			r.timing.foreign = time.Hour
 			r.start(t)
@@ -78,8 +77,7 @@ func TestNameLeadsElsewhere(t *testing.T) {
 func TestAddressLeadsElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, told := range []bool{true, false} {
-		t.Run(fmt.Sprintf("told=%t", told), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("told=%t", told), func(t *testing.T) {
 			id := "ours"
 			if told {
 				id = "theirs"
@@ -127,8 +125,8 @@ func TestAddressLeadsElsewhere(t *testing.T) {
 
 // TestOneOfOursIsLeft: the only configured name leads to another cluster, and our broker that it led to is away.
 // Another one of ours still answers. So the events go there, and the other cluster gets none, however long that lasts.
-func TestOneOfOursIsLeft(t *testing.T) {
-	t.Parallel()
+func TestOneOfOursIsLeft(t *testing.T) { virtual(t, testOneOfOursIsLeft) }
+func testOneOfOursIsLeft(t *testing.T) {
 	ours, theirs := newCluster(t, kfake.ClusterID("ours"), kfake.NumBrokers(2), kfake.SeedTopics(1, "t")), newCluster(t, kfake.ClusterID("theirs"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	observe(theirs, func(sentBatch) { t.Error("a batch for another cluster") })
 	must.OK(t, ours.MoveTopicPartition("t", 0, 1))
@@ -163,8 +161,8 @@ func TestOneOfOursIsLeft(t *testing.T) {
 
 // TestI9MovedWhileOursRuns: the configured name leads to another cluster, and ours goes on. The sink stays there, and
 // says so, also while it keeps its connections.
-func TestI9MovedWhileOursRuns(t *testing.T) {
-	t.Parallel()
+func TestI9MovedWhileOursRuns(t *testing.T) { virtual(t, testI9MovedWhileOursRuns) }
+func testI9MovedWhileOursRuns(t *testing.T) {
 	ours, theirs := newCluster(t, kfake.ClusterID("ours"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), newCluster(t, kfake.ClusterID("theirs"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	observe(theirs, func(sentBatch) { t.Error("a batch for another cluster") })
 	const name = "kafka.test:9092"
@@ -206,8 +204,8 @@ func TestI9MovedWhileOursRuns(t *testing.T) {
 
 // TestNoTimeToFindOurs: another cluster answers, and the time of the call ends before our brokers can. That does not
 // show that ours is away.
-func TestNoTimeToFindOurs(t *testing.T) {
-	t.Parallel()
+func TestNoTimeToFindOurs(t *testing.T) { virtual(t, testNoTimeToFindOurs) }
+func testNoTimeToFindOurs(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.ClusterID("ours"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), nil)
 	r.timing.foreign = 0
 	must.OK(t, r.identify(t.Context(), "ours"))
@@ -221,8 +219,8 @@ func TestNoTimeToFindOurs(t *testing.T) {
 }
 
 // TestMovedForGood: another cluster takes the place of ours. Its partitions are shorter, and have lost nothing.
-func TestMovedForGood(t *testing.T) {
-	t.Parallel()
+func TestMovedForGood(t *testing.T) { virtual(t, testMovedForGood) }
+func testMovedForGood(t *testing.T) {
 	ours, theirs := newCluster(t, kfake.ClusterID("ours"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), newCluster(t, kfake.ClusterID("theirs"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var moved atomic.Bool
 	var r *rig
@@ -254,8 +252,8 @@ func TestMovedForGood(t *testing.T) {
 }
 
 // TestTwoClusters: kafka.brokers names brokers of two clusters.
-func TestTwoClusters(t *testing.T) {
-	t.Parallel()
+func TestTwoClusters(t *testing.T) { virtual(t, testTwoClusters) }
+func testTwoClusters(t *testing.T) {
 	one, other := newCluster(t, kfake.ClusterID("one"), kfake.NumBrokers(1)), newCluster(t, kfake.ClusterID("other"), kfake.NumBrokers(1))
 	r := newRig(t, one, func(o *Options) { o.Brokers = append(one.ListenAddrs(), other.ListenAddrs()...) }).start(t)
 	<-r.ended

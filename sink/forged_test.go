@@ -15,8 +15,8 @@ import (
 // TestForgedEpoch: another client that may write to the topic has used our producer id with a high epoch.
 // So the partition takes nothing more from this id. No other relay has taken over, so the sink goes on with
 // another producer id.
-func TestForgedEpoch(t *testing.T) {
-	t.Parallel()
+func TestForgedEpoch(t *testing.T) { virtual(t, testForgedEpoch) }
+func testForgedEpoch(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))

@@ -46,8 +46,8 @@ func initProducer(t *testing.T, c *kfake.Cluster, own producer) {
 
 // TestAsksAfterFreeze: a relay that was frozen sends nothing before it knows that it has no
 // successor: the broker may have forgotten that one's epoch.
-func TestAsksAfterFreeze(t *testing.T) {
-	t.Parallel()
+func TestAsksAfterFreeze(t *testing.T) { virtual(t, testAsksAfterFreeze) }
+func testAsksAfterFreeze(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	r.sleep()
@@ -68,8 +68,8 @@ func TestAsksAfterFreeze(t *testing.T) {
 }
 
 // TestSuccessorSeenByRenewal: what the cluster said to a renewal counts, too.
-func TestSuccessorSeenByRenewal(t *testing.T) {
-	t.Parallel()
+func TestSuccessorSeenByRenewal(t *testing.T) { virtual(t, testSuccessorSeenByRenewal) }
+func testSuccessorSeenByRenewal(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	initProducer(t, c, producer{id: -1, epoch: -1})
@@ -86,8 +86,8 @@ func TestSuccessorSeenByRenewal(t *testing.T) {
 
 // TestRenewalWithoutAnswer: the cluster has raised the epoch, and its answer was lost. That
 // is no other relay.
-func TestRenewalWithoutAnswer(t *testing.T) {
-	t.Parallel()
+func TestRenewalWithoutAnswer(t *testing.T) { virtual(t, testRenewalWithoutAnswer) }
+func testRenewalWithoutAnswer(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	r.Kafka.mu.Lock()
@@ -113,8 +113,7 @@ func TestRenewalWithoutAnswer(t *testing.T) {
 func TestNewCoordinatorForgetsTheRequest(t *testing.T) {
 	t.Parallel()
 	for _, ours := range []bool{true, false} {
-		t.Run(fmt.Sprintf("ours=%t", ours), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("ours=%t", ours), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			var taken atomic.Bool // by another relay

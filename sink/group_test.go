@@ -14,7 +14,9 @@ import (
 
 // TestRefusalOutlastsAnIdleConnection: the group refuses us, and the broker closes the connection in each pause. The reason stays the refusal.
 func TestRefusalOutlastsAnIdleConnection(t *testing.T) {
-	t.Parallel()
+	virtual(t, testRefusalOutlastsAnIdleConnection)
+}
+func testRefusalOutlastsAnIdleConnection(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var asked atomic.Int32
 	c.ControlKey(int16(kmsg.JoinGroup), func(request kmsg.Request) (kmsg.Response, error, bool) {

@@ -72,8 +72,8 @@ func TestWayOut(t *testing.T) {
 }
 
 // TestRefusedTopicName: an operator cannot create that topic either.
-func TestRefusedTopicName(t *testing.T) {
-	t.Parallel()
+func TestRefusedTopicName(t *testing.T) { virtual(t, testRefusedTopicName) }
+func testRefusedTopicName(t *testing.T) {
 	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
 	k.holdTopic(tp, kafka.InvalidTopic)
 	if hint := hintOf(*tp.hold); hint != verdictOf(kafka.InvalidTopic).hint {
@@ -83,8 +83,8 @@ func TestRefusedTopicName(t *testing.T) {
 
 // TestClosedConnectionHidesNoReason: no new connection can be made, and the broker closes an old one. Only when
 // that comes again is it the reason.
-func TestClosedConnectionHidesNoReason(t *testing.T) {
-	t.Parallel()
+func TestClosedConnectionHidesNoReason(t *testing.T) { virtual(t, testClosedConnectionHidesNoReason) }
+func testClosedConnectionHidesNoReason(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.brokerAddrs = []string{"kafka:9092"}
 	for i, step := range []struct {
@@ -104,8 +104,8 @@ func TestClosedConnectionHidesNoReason(t *testing.T) {
 
 // TestExpiredLogin: a broker closes the connection while a start waits for something else. That stays the reason, and no
 // broker is said to be away.
-func TestExpiredLogin(t *testing.T) {
-	t.Parallel()
+func TestExpiredLogin(t *testing.T) { virtual(t, testExpiredLogin) }
+func testExpiredLogin(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.brokerAddrs = []string{"kafka:9092"}
 	for _, err := range []error{kafka.UnknownTopicOrPartition, io.ErrUnexpectedEOF} {
@@ -120,8 +120,8 @@ func TestExpiredLogin(t *testing.T) {
 }
 
 // TestSilentBroker: the cluster answers, and one broker takes connections and says nothing. It need not be away.
-func TestSilentBroker(t *testing.T) {
-	t.Parallel()
+func TestSilentBroker(t *testing.T) { virtual(t, testSilentBroker) }
+func testSilentBroker(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.brokerAddrs = []string{"kafka:9092"}
 	if hint := k.withAddresses(classify(os.ErrDeadlineExceeded)).hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {

@@ -31,8 +31,7 @@ func TestPassingAnswers(t *testing.T) {
 		kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition, kerr.KafkaStorageError, kerr.NetworkException,
 		kerr.ThrottlingQuotaExceeded, kerr.UnknownServerError, kerr.TopicAuthorizationFailed, kerr.CorruptMessage,
 	} {
-		t.Run(e.Message, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, e.Message, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 			c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Partitions: []int32{0}, Err: e, Count: 4})
 			r := newRig(t, c, nil).start(t)
@@ -59,8 +58,7 @@ func TestPassingAnswers(t *testing.T) {
 func TestI8SameBytesAfterUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, e := range []*kerr.Error{kerr.NotEnoughReplicasAfterAppend, kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.KafkaStorageError} {
-		t.Run(e.Message, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, e.Message, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var r *rig
 			var seen []sentBatch
@@ -94,8 +92,7 @@ func TestI8SameBytesAfterUnknownOutcome(t *testing.T) {
 func TestI2CutConnections(t *testing.T) {
 	t.Parallel()
 	for name, how := range map[string]cut{"before": cutBefore, "half": cutHalf, "answer": cutAnswer} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"))
 			r := newRig(t, c, nil)
 			n := 0
@@ -124,7 +121,9 @@ func TestI2CutConnections(t *testing.T) {
 // TestI2OneUnsettledBatchPerPartition watches the broker's side: sequences go
 // up without a gap, and only the newest batch is ever repeated.
 func TestI2OneUnsettledBatchPerPartition(t *testing.T) {
-	t.Parallel()
+	virtual(t, testI2OneUnsettledBatchPerPartition)
+}
+func testI2OneUnsettledBatchPerPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(4, "t"))
 	var mu sync.Mutex
 	type state struct {
@@ -167,8 +166,8 @@ func TestI2OneUnsettledBatchPerPartition(t *testing.T) {
 	}
 }
 
-func TestLeaderMoves(t *testing.T) {
-	t.Parallel()
+func TestLeaderMoves(t *testing.T) { virtual(t, testLeaderMoves) }
+func testLeaderMoves(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(6, "t"))
 	r := newRig(t, c, nil).start(t)
 	for i := range 3000 {
@@ -183,8 +182,8 @@ func TestLeaderMoves(t *testing.T) {
 	r.check(t, "t")
 }
 
-func TestBrokerDownAtStart(t *testing.T) {
-	t.Parallel()
+func TestBrokerDownAtStart(t *testing.T) { virtual(t, testBrokerDownAtStart) }
+func testBrokerDownAtStart(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	r.network.setDown(true)
@@ -204,8 +203,8 @@ func TestBrokerDownAtStart(t *testing.T) {
 }
 
 // TestLastContact: metadata from the library's memory is not a sign of life.
-func TestLastContact(t *testing.T) {
-	t.Parallel()
+func TestLastContact(t *testing.T) { virtual(t, testLastContact) }
+func testLastContact(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.RequestTimeout = 100_000_000 }).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -221,8 +220,8 @@ func TestLastContact(t *testing.T) {
 }
 
 // TestReach: a command does not wait for ever for a cluster that does not answer.
-func TestReach(t *testing.T) {
-	t.Parallel()
+func TestReach(t *testing.T) { virtual(t, testReach) }
+func testReach(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	r := newRig(t, c, nil)
 	defer r.CloseIdle()
@@ -237,8 +236,8 @@ func TestReach(t *testing.T) {
 	}
 }
 
-func TestProducerIDComesLate(t *testing.T) {
-	t.Parallel()
+func TestProducerIDComesLate(t *testing.T) { virtual(t, testProducerIDComesLate) }
+func testProducerIDComesLate(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	fault := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.CoordinatorLoadInProgress, Count: 3})
 	observe(c, func(b sentBatch) {
@@ -253,8 +252,8 @@ func TestProducerIDComesLate(t *testing.T) {
 }
 
 // TestProducerIDRefused: the hold stays visible although metadata is fine.
-func TestProducerIDRefused(t *testing.T) {
-	t.Parallel()
+func TestProducerIDRefused(t *testing.T) { virtual(t, testProducerIDRefused) }
+func testProducerIDRefused(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	fault := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, Count: -1})
 	r := newRig(t, c, nil).start(t)
@@ -276,8 +275,7 @@ func TestProducerIDRefused(t *testing.T) {
 func TestNoProducerIDs(t *testing.T) {
 	t.Parallel()
 	for _, answers := range []bool{false, true} {
-		t.Run(fmt.Sprintf("answers=%t", answers), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("answers=%t", answers), func(t *testing.T) {
 			versions := kversion.V4_2_0()
 			versions.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.MaxVersions(versions))
@@ -292,8 +290,8 @@ func TestNoProducerIDs(t *testing.T) {
 	}
 }
 
-func TestSequenceLost(t *testing.T) {
-	t.Parallel()
+func TestSequenceLost(t *testing.T) { virtual(t, testSequenceLost) }
+func testSequenceLost(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -324,8 +322,8 @@ func TestSequenceLost(t *testing.T) {
 }
 
 // TestForgottenProducerID: the cluster does not know our producer id any more, in whatever epoch. The sink takes another.
-func TestForgottenProducerID(t *testing.T) {
-	t.Parallel()
+func TestForgottenProducerID(t *testing.T) { virtual(t, testForgottenProducerID) }
+func testForgottenProducerID(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.sendAll(t, 10)
@@ -341,8 +339,8 @@ func TestForgottenProducerID(t *testing.T) {
 	r.check(t, "t")
 }
 
-func TestFenced(t *testing.T) {
-	t.Parallel()
+func TestFenced(t *testing.T) { virtual(t, testFenced) }
+func testFenced(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(4, "t"))
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Partitions: []int32{2}, Err: kerr.InvalidProducerEpoch, Count: -1})
 	r := newRig(t, c, nil)
@@ -356,8 +354,8 @@ func TestFenced(t *testing.T) {
 	}
 }
 
-func TestRunStopsWhileBrokerIsStuck(t *testing.T) {
-	t.Parallel()
+func TestRunStopsWhileBrokerIsStuck(t *testing.T) { virtual(t, testRunStopsWhileBrokerIsStuck) }
+func testRunStopsWhileBrokerIsStuck(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	arrived := neverAnswered(c)
 	r := newRig(t, c, nil).start(t)
@@ -423,8 +421,7 @@ func raise(t *testing.T, c *kfake.Cluster, topic, value string) {
 func TestLateRepeat(t *testing.T) {
 	t.Parallel()
 	for name, first := range map[string]cut{"stored": cutAnswer, "not stored": cutHalf} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			const late = 100 * time.Millisecond
 			c := newCluster(t, kfake.SeedTopics(1, "t"))
 			r := newRig(t, c, func(o *Options) { o.LateAfter = late }).start(t)
@@ -469,8 +466,8 @@ func TestLateRepeat(t *testing.T) {
 
 // TestLateRecords: Kafka removes records by their time, so one that is late gets the time of
 // sending, unless the application has chosen its time. A batch that goes again soon has the bytes that it had.
-func TestLateRecords(t *testing.T) {
-	t.Parallel()
+func TestLateRecords(t *testing.T) { virtual(t, testLateRecords) }
+func testLateRecords(t *testing.T) {
 	c := newCluster(t, kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.LateAfter = time.Hour }).start(t)
 	began := time.Now().Truncate(time.Millisecond)

@@ -10,8 +10,8 @@ import (
 )
 
 // TestLacks: a command learns of a partition that has lost records, and of one that does not tell.
-func TestLacks(t *testing.T) {
-	t.Parallel()
+func TestLacks(t *testing.T) { virtual(t, testLacks) }
+func testLacks(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	var mended atomic.Bool
 	withoutLeader(c, &mended)

@@ -21,8 +21,7 @@ func TestI7LimitBytes(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10
 	for _, known := range []bool{false, true} {
-		t.Run(fmt.Sprint("topic known ", known), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint("topic known ", known), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(8, "t"))
 			r := newRig(t, c, func(o *Options) { o.LimitBytes = limit; o.RequestTimeout = 300_000_000 })
 			r.network.setDown(!known)
@@ -81,8 +80,8 @@ func TestI7LimitBytes(t *testing.T) {
 	}
 }
 
-func TestManyPartitions(t *testing.T) {
-	t.Parallel()
+func TestManyPartitions(t *testing.T) { virtual(t, testManyPartitions) }
+func testManyPartitions(t *testing.T) {
 	const lanes = 5000
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(lanes, "t"))
 	r := newRig(t, c, nil).start(t)
@@ -99,8 +98,8 @@ func TestManyPartitions(t *testing.T) {
 	}
 }
 
-func TestLargeRecord(t *testing.T) {
-	t.Parallel()
+func TestLargeRecord(t *testing.T) { virtual(t, testLargeRecord) }
+func testLargeRecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	limit := "20000000"
 	must.OK(t, c.CreateTopic("t", 2, map[string]string{"max.message.bytes": limit}))
@@ -126,8 +125,7 @@ func TestNarrowBroker(t *testing.T) {
 		count int
 	}{{200_000, true, 3000}, {200_000, false, 3000}, {20_000, true, 150}, {20_000, false, 150}} {
 		limit, told := broker.limit, broker.told
-		t.Run(fmt.Sprint("it tells its limit of ", limit, " ", told), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint("it tells its limit of ", limit, " ", told), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"))
 			c.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				c.KeepControl()
@@ -169,8 +167,8 @@ func TestNarrowBroker(t *testing.T) {
 
 // TestClosedForAnotherReason: a broker refuses a topic, and closes every second connection because its login
 // has expired. It reads the same request on the next connection, so the size is not at fault.
-func TestClosedForAnotherReason(t *testing.T) {
-	t.Parallel()
+func TestClosedForAnotherReason(t *testing.T) { virtual(t, testClosedForAnotherReason) }
+func testClosedForAnotherReason(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r := newRig(t, c, nil)

@@ -16,8 +16,8 @@ import (
 
 // TestListOffsetsAsksEachLeaderOnce: thousands of partitions are no reason for
 // thousands of requests.
-func TestListOffsetsAsksEachLeaderOnce(t *testing.T) {
-	t.Parallel()
+func TestListOffsetsAsksEachLeaderOnce(t *testing.T) { virtual(t, testListOffsetsAsksEachLeaderOnce) }
+func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 	const topics, each = 20, 50
 	var names []string
 	for i := range topics {
@@ -55,8 +55,8 @@ func TestListOffsetsAsksEachLeaderOnce(t *testing.T) {
 
 // TestListOffsetsAnswers: each partition has its own answer, whatever becomes of
 // the others.
-func TestListOffsetsAnswers(t *testing.T) {
-	t.Parallel()
+func TestListOffsetsAnswers(t *testing.T) { virtual(t, testListOffsetsAnswers) }
+func testListOffsetsAnswers(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(4, "t"))
 	for p := range int32(4) {
 		must.OK(t, c.MoveTopicPartition("t", p, p%2))

@@ -23,8 +23,8 @@ func (r *rig) knows(topic string) (lanes int, held bool) {
 
 // TestLookAhead: the sink knows a topic before there is a record for it. It neither creates nor
 // reports a topic that does not exist, until there is a record.
-func TestLookAhead(t *testing.T) {
-	t.Parallel()
+func TestLookAhead(t *testing.T) { virtual(t, testLookAhead) }
+func testLookAhead(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "there"))
 	r := newRig(t, c, func(o *Options) { o.Topics.Create = true })
 	r.LookAhead([]string{"there", "missing"})
@@ -47,8 +47,8 @@ func TestLookAhead(t *testing.T) {
 
 // TestRegisterWhileFencing: a partition that is new to us is registered while
 // predecessors are fenced off, and nothing is sent before that is done.
-func TestRegisterWhileFencing(t *testing.T) {
-	t.Parallel()
+func TestRegisterWhileFencing(t *testing.T) { virtual(t, testRegisterWhileFencing) }
+func testRegisterWhileFencing(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var registered, early atomic.Int32
 	var fenced atomic.Bool

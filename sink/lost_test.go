@@ -23,8 +23,7 @@ func TestLostUnderTheSink(t *testing.T) {
 	t.Parallel()
 	for _, partitions := range []int32{1, 2, 3} {
 		for _, quiet := range []bool{false, true} {
-			t.Run(fmt.Sprintf("partitions=%d,quiet=%t", partitions, quiet), func(t *testing.T) {
-				t.Parallel()
+			runVirtual(t, fmt.Sprintf("partitions=%d,quiet=%t", partitions, quiet), func(t *testing.T) {
 				c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 				predecessor(t, c, 8)
 				r := recovered(t, c, 4)
@@ -60,8 +59,8 @@ func TestLostUnderTheSink(t *testing.T) {
 
 // TestLossIsKept: a loss that the relay has not asked for outlives the next Recover, for which the partition is
 // long enough. Until it is told, no progress hides it.
-func TestLossIsKept(t *testing.T) {
-	t.Parallel()
+func TestLossIsKept(t *testing.T) { virtual(t, testLossIsKept) }
+func testLossIsKept(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	recover := func(offsets map[Partition]int64) {
@@ -93,8 +92,8 @@ func TestLossIsKept(t *testing.T) {
 }
 
 // TestLostWithoutNewRecords: a topic that gets no record is deleted and made again under the sink.
-func TestLostWithoutNewRecords(t *testing.T) {
-	t.Parallel()
+func TestLostWithoutNewRecords(t *testing.T) { virtual(t, testLostWithoutNewRecords) }
+func testLostWithoutNewRecords(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
@@ -118,8 +117,7 @@ func TestLostWithoutNewRecords(t *testing.T) {
 func TestLostAndFilledByOthers(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ quiet, restarted bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
-		t.Run(fmt.Sprintf("quiet=%t,restarted=%t", c.quiet, c.restarted), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("quiet=%t,restarted=%t", c.quiet, c.restarted), func(t *testing.T) {
 			quiet, restarted := c.quiet, c.restarted
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			begin := func(offsets map[Partition]int64) *rig {
@@ -166,8 +164,8 @@ func TestLostAndFilledByOthers(t *testing.T) {
 
 // TestLeaderLags: a leader that was just elected may say for a moment that a partition ends before
 // what it has acknowledged. That is no loss.
-func TestLeaderLags(t *testing.T) {
-	t.Parallel()
+func TestLeaderLags(t *testing.T) { virtual(t, testLeaderLags) }
+func testLeaderLags(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	var behind atomic.Int32
@@ -200,8 +198,8 @@ func TestLeaderLags(t *testing.T) {
 }
 
 // TestRetentionLosesNothing: records that went by retention leave the end where it was.
-func TestRetentionLosesNothing(t *testing.T) {
-	t.Parallel()
+func TestRetentionLosesNothing(t *testing.T) { virtual(t, testRetentionLosesNothing) }
+func testRetentionLosesNothing(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	deleteRecords(t, c, 2)
@@ -216,7 +214,7 @@ func TestRetentionLosesNothing(t *testing.T) {
 // deleteRecords removes the first four records of each partition of topic t, as retention does.
 func deleteRecords(t *testing.T, c *kfake.Cluster, partitions int32) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.Dialer(dialVirtual))
 	must.OK(t, err)
 	defer client.Close()
 	topic := kmsg.NewDeleteRecordsRequestTopic()
@@ -235,8 +233,8 @@ func deleteRecords(t *testing.T, c *kfake.Cluster, partitions int32) {
 
 // TestLookGoesOnAfterRetention: others write to the topic, too, and retention has removed the batch of ours that was
 // looked for. The next one is looked for.
-func TestLookGoesOnAfterRetention(t *testing.T) {
-	t.Parallel()
+func TestLookGoesOnAfterRetention(t *testing.T) { virtual(t, testLookGoesOnAfterRetention) }
+func testLookGoesOnAfterRetention(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	r.timing.ends = 10 * time.Millisecond
@@ -260,8 +258,8 @@ func TestLookGoesOnAfterRetention(t *testing.T) {
 }
 
 // TestLostBesideALeaderlessPartition: what one partition has lost is found while another one has no leader.
-func TestLostBesideALeaderlessPartition(t *testing.T) {
-	t.Parallel()
+func TestLostBesideALeaderlessPartition(t *testing.T) { virtual(t, testLostBesideALeaderlessPartition) }
+func testLostBesideALeaderlessPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
@@ -281,8 +279,8 @@ func TestLostBesideALeaderlessPartition(t *testing.T) {
 
 // TestNotShownIsNotLost: a partition has a new leader and too few replicas. Kafka does not show our last batch until
 // they are back, and has it.
-func TestNotShownIsNotLost(t *testing.T) {
-	t.Parallel()
+func TestNotShownIsNotLost(t *testing.T) { virtual(t, testNotShownIsNotLost) }
+func testNotShownIsNotLost(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", 0, "")
@@ -299,8 +297,8 @@ func TestNotShownIsNotLost(t *testing.T) {
 
 // TestMadeAnewWithFewerPartitions: the partition that had the records is not there any more. That is
 // a loss once, and no later start waits for it. When it is there again, it is like any other.
-func TestMadeAnewWithFewerPartitions(t *testing.T) {
-	t.Parallel()
+func TestMadeAnewWithFewerPartitions(t *testing.T) { virtual(t, testMadeAnewWithFewerPartitions) }
+func testMadeAnewWithFewerPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	away := Partition{"t", 1}
@@ -341,8 +339,8 @@ func TestMadeAnewWithFewerPartitions(t *testing.T) {
 }
 
 // TestLostWithItsPartition: a quiet topic is made anew under the sink, without the only partition that had records.
-func TestLostWithItsPartition(t *testing.T) {
-	t.Parallel()
+func TestLostWithItsPartition(t *testing.T) { virtual(t, testLostWithItsPartition) }
+func testLostWithItsPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
@@ -363,8 +361,8 @@ func TestLostWithItsPartition(t *testing.T) {
 }
 
 // TestBrokerThatKnowsNothing: a broker that its controller cannot reach names no broker, and no topic. That does not say that they are deleted.
-func TestBrokerThatKnowsNothing(t *testing.T) {
-	t.Parallel()
+func TestBrokerThatKnowsNothing(t *testing.T) { virtual(t, testBrokerThatKnowsNothing) }
+func testBrokerThatKnowsNothing(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", ByKey, "a")

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
-	"os"
 	"sync"
 	"syscall"
 
@@ -14,6 +13,8 @@ import (
 
 // network is the way to the brokers, with faults.
 type network struct {
+	connect dial
+
 	mu     sync.Mutex
 	down   bool
 	decide func(request []byte) cut // asked for every produce request
@@ -47,10 +48,9 @@ func (n *network) dial(ctx context.Context, network, addr string) (net.Conn, err
 	down := n.down
 	n.mu.Unlock()
 	if down {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+		return nil, connectionRefused(network)
 	}
-	var d net.Dialer
-	c, err := d.DialContext(ctx, network, addr)
+	c, err := n.connect(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

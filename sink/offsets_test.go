@@ -23,7 +23,7 @@ func withHours(t *testing.T) (*kfake.Cluster, *rig) {
 	t.Helper()
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "a"), kfake.SeedTopics(1, "b"))
 	r := newRig(t, c, nil).start(t)
-	transport := &kafka.Transport{}
+	transport := &kafka.Transport{Dial: dialVirtual}
 	defer transport.CloseIdleConnections()
 	client := &kafka.Client{Addr: kafka.TCP(c.ListenAddrs()...), Transport: transport}
 	for partition, hours := range []int{5, 1} {
@@ -47,7 +47,6 @@ func onlyA(name string) bool { return name == "a" }
 // or so many from the end.
 func TestOffsetsSince(t *testing.T) {
 	t.Parallel()
-	_, r := withHours(t)
 	for name, test := range map[string]struct {
 		since Since
 		want  map[Partition]int64
@@ -62,7 +61,8 @@ func TestOffsetsSince(t *testing.T) {
 		"another topic": {Since{Topics: func(name string) bool { return name == "b" }, Time: noon}, map[Partition]int64{{"b", 0}: 0}},
 		"no topic":      {Since{Topics: func(string) bool { return false }, Time: noon}, nil},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
+			_, r := withHours(t)
 			got, err := r.OffsetsSince(r.ctx, test.since)
 			must.OK(t, err)
 			if diff := cmp.Diff(test.want, got); diff != "" {
@@ -74,8 +74,8 @@ func TestOffsetsSince(t *testing.T) {
 
 // TestOffsetsSinceTheFuture: the application dates records, and an old one is newer than all others. No more records are looked at than are
 // remembered, and these are the newest.
-func TestOffsetsSinceTheFuture(t *testing.T) {
-	t.Parallel()
+func TestOffsetsSinceTheFuture(t *testing.T) { virtual(t, testOffsetsSinceTheFuture) }
+func testOffsetsSinceTheFuture(t *testing.T) {
 	_, r := withHours(t)
 	tail := newTail(r.Kafka, &Recovery{MaxIDs: 3})
 	tail.patience = r.patience()
@@ -118,8 +118,7 @@ func TestNewest(t *testing.T) {
 func TestOffsetsSinceWaits(t *testing.T) {
 	t.Parallel()
 	for _, key := range []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets} {
-		t.Run(strings.ToLower(key.Name()), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, strings.ToLower(key.Name()), func(t *testing.T) {
 			c, _ := withHours(t)
 			r := newRig(t, c, nil).start(t) // one that knows nothing yet
 			var faults atomic.Int32
@@ -158,8 +157,7 @@ func TestOffsetsSinceWaits(t *testing.T) {
 func TestOffsetsSinceWithoutLeader(t *testing.T) {
 	t.Parallel()
 	for name, since := range map[string]Since{"time": {Time: noon}, "all": {All: true}, "records": {Records: 5}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 			var never atomic.Bool
 			withoutLeader(c, &never)

@@ -19,8 +19,8 @@ import (
 
 // TestFenceComesBack: without a transaction coordinator records flow, and Status says
 // what is missing. When there is one, the sink takes its transactional id while it runs.
-func TestFenceComesBack(t *testing.T) {
-	t.Parallel()
+func TestFenceComesBack(t *testing.T) { virtual(t, testFenceComesBack) }
+func testFenceComesBack(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var mended, holds atomic.Bool
 	var asked atomic.Int32
@@ -54,8 +54,8 @@ func TestFenceComesBack(t *testing.T) {
 
 // TestFenceLostWhileRunning: a lane needs a new epoch when the coordinator is gone. The
 // sink goes on with a producer of another id, and comes back to its own.
-func TestFenceLostWhileRunning(t *testing.T) {
-	t.Parallel()
+func TestFenceLostWhileRunning(t *testing.T) { virtual(t, testFenceLostWhileRunning) }
+func testFenceLostWhileRunning(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var gone atomic.Bool
 	c.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -91,8 +91,7 @@ func TestCutOffInTheFence(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ ours, rows bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
 		ours := test.ours
-		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprintf("%+v", test), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 			c.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) { // once
 				resp := req.ResponseKind().(*kmsg.EndTxnResponse)
@@ -132,7 +131,9 @@ func refuseIDs(c *kfake.Cluster, why kafka.Error) {
 
 // TestI10UnknownAnswerOfTheCoordinator: the long pause after an unknown error ends when the time for the fence does.
 func TestI10UnknownAnswerOfTheCoordinator(t *testing.T) {
-	t.Parallel()
+	virtual(t, testI10UnknownAnswerOfTheCoordinator)
+}
+func testI10UnknownAnswerOfTheCoordinator(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	refuseIDs(c, kafka.Unknown)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
@@ -145,8 +146,8 @@ func TestI10UnknownAnswerOfTheCoordinator(t *testing.T) {
 }
 
 // TestWaitForTheFenceIsSaid: while the coordinator refuses, the status says that the wait has an end.
-func TestWaitForTheFenceIsSaid(t *testing.T) {
-	t.Parallel()
+func TestWaitForTheFenceIsSaid(t *testing.T) { virtual(t, testWaitForTheFenceIsSaid) }
+func testWaitForTheFenceIsSaid(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	refuseIDs(c, kafka.Unknown)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
@@ -163,8 +164,8 @@ func TestWaitForTheFenceIsSaid(t *testing.T) {
 }
 
 // TestShortTransactions: the brokers allow less time for a transaction than is asked for first.
-func TestShortTransactions(t *testing.T) {
-	t.Parallel()
+func TestShortTransactions(t *testing.T) { virtual(t, testShortTransactions) }
+func testShortTransactions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "5000"}))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.protect = time.Hour // longer than the test
@@ -177,8 +178,8 @@ func TestShortTransactions(t *testing.T) {
 
 // TestWaitedInVain: what the last start has waited for in vain is asked for, and not waited
 // for as long.
-func TestWaitedInVain(t *testing.T) {
-	t.Parallel()
+func TestWaitedInVain(t *testing.T) { virtual(t, testWaitedInVain) }
+func testWaitedInVain(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	refuseIDs(c, kafka.GroupCoordinatorNotAvailable)
 	var never atomic.Bool
@@ -196,8 +197,8 @@ func TestWaitedInVain(t *testing.T) {
 
 // TestSharedPatience: a start that has waited for one kind of coordinator waits less for the
 // other.
-func TestSharedPatience(t *testing.T) {
-	t.Parallel()
+func TestSharedPatience(t *testing.T) { virtual(t, testSharedPatience) }
+func testSharedPatience(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.ControlKey(int16(kmsg.DescribeGroups), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -222,8 +223,8 @@ func TestSharedPatience(t *testing.T) {
 
 // TestOneLimitForAll: a partition has no leader, the last transaction does not end, and the end
 // of another partition is not known. A start waits for all of them together as long as for one.
-func TestOneLimitForAll(t *testing.T) {
-	t.Parallel()
+func TestOneLimitForAll(t *testing.T) { virtual(t, testOneLimitForAll) }
+func testOneLimitForAll(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	refuseIDs(c, kafka.ConcurrentTransactions)
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "t", Err: kerr.OffsetNotAvailable, Count: -1})
@@ -259,8 +260,7 @@ func TestToCoordinator(t *testing.T) {
 		"lost":            {0, []partition{{-1, []int32{4}, []int32{4}}, {0, []int32{0}, []int32{0}}}, "have no leader: start broker 4"},
 		"lacks replicas":  {0, []partition{{0, []int32{0, 5, 4}, []int32{0}}}, "start brokers 4, 5, or lower min.insync.replicas"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1))
 			r := newRig(t, c, nil).start(t)
 			r.until(t, "the cluster", func() bool { return !r.Status().LastContact.IsZero() })
@@ -291,8 +291,8 @@ func TestToCoordinator(t *testing.T) {
 
 // TestRenewedEpoch: keeping the transactional id alive raises the epoch. A broker that takes
 // only the newest one gets it, and the relay is not told that another has taken over.
-func TestRenewedEpoch(t *testing.T) {
-	t.Parallel()
+func TestRenewedEpoch(t *testing.T) { virtual(t, testRenewedEpoch) }
+func testRenewedEpoch(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.timing.renewFirst, r.timing.renewMost = 20*time.Millisecond, 20*time.Millisecond
@@ -315,8 +315,8 @@ func TestRenewedEpoch(t *testing.T) {
 
 // TestNoRenewalDuringTheFence: a relay takes its id again, as before it fills a gap. A renewal with its older epoch would break
 // that fence off, and the relay would end as if it had a successor.
-func TestNoRenewalDuringTheFence(t *testing.T) {
-	t.Parallel()
+func TestNoRenewalDuringTheFence(t *testing.T) { virtual(t, testNoRenewalDuringTheFence) }
+func testNoRenewalDuringTheFence(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	var asked atomic.Int32

@@ -11,8 +11,8 @@ import (
 
 // TestOutlived: records that are older than their topic keeps them are not to be published, unless they
 // get the time of sending.
-func TestOutlived(t *testing.T) {
-	t.Parallel()
+func TestOutlived(t *testing.T) { virtual(t, testOutlived) }
+func testOutlived(t *testing.T) {
 	c := newCluster(t)
 	admin(t, c, func(ctx context.Context, client *kafka.Client) error {
 		resp, err := client.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{

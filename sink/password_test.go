@@ -87,8 +87,8 @@ func TestRotatedAuthority(t *testing.T) {
 }
 
 // TestReplacedClientCertificate: the broker sees a new certificate, though the old connections still work.
-func TestReplacedClientCertificate(t *testing.T) {
-	t.Parallel()
+func TestReplacedClientCertificate(t *testing.T) { virtual(t, testReplacedClientCertificate) }
+func testReplacedClientCertificate(t *testing.T) {
 	var pairs [2]tls.Certificate
 	for i, name := range []string{"wrong", "right"} {
 		files, err := certs.Write(t.TempDir(), name)

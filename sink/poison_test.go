@@ -16,8 +16,8 @@ import (
 )
 
 // TestTooLargeBatchIsCut: a topic with a small limit, and far more queued.
-func TestTooLargeBatchIsCut(t *testing.T) {
-	t.Parallel()
+func TestTooLargeBatchIsCut(t *testing.T) { virtual(t, testTooLargeBatchIsCut) }
+func testTooLargeBatchIsCut(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", 2, map[string]string{"max.message.bytes": "10000"}))
 	r := newRig(t, c, nil)
@@ -60,8 +60,8 @@ func poisoned(t *testing.T, r *rig, bad, reason string) {
 	r.until(t, "the other partition flows on", func() bool { return r.ackedTotal() == 16 })
 }
 
-func TestTooLargeRecordHolds(t *testing.T) {
-	t.Parallel()
+func TestTooLargeRecordHolds(t *testing.T) { virtual(t, testTooLargeRecordHolds) }
+func testTooLargeRecordHolds(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", 2, map[string]string{"max.message.bytes": "10000"}))
 	r := newRig(t, c, nil)
@@ -91,8 +91,7 @@ func TestTooLargeRecordHolds(t *testing.T) {
 func TestRefusedRecordIsFound(t *testing.T) {
 	t.Parallel()
 	for _, e := range []*kerr.Error{kerr.InvalidRecord, kerr.InvalidTimestamp} {
-		t.Run(e.Message, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, e.Message, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 			fault := c.Fault(kfake.Fault{
 				Keys: produceKey, Topic: "t", Partitions: []int32{0}, Err: e, Count: -1,
@@ -108,8 +107,8 @@ func TestRefusedRecordIsFound(t *testing.T) {
 }
 
 // A broker that names the record (KIP-467).
-func TestNamedRecordIsHeld(t *testing.T) {
-	t.Parallel()
+func TestNamedRecordIsHeld(t *testing.T) { virtual(t, testNamedRecordIsHeld) }
+func testNamedRecordIsHeld(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var refuse atomic.Bool
 	refuse.Store(true)
@@ -177,8 +176,8 @@ func badIndex(req kmsg.Request, partition int32) int {
 
 // TestI2RefusedAfterUnknownOutcome: an earlier attempt may be stored, so the
 // batch may be cut only under a new epoch.
-func TestI2RefusedAfterUnknownOutcome(t *testing.T) {
-	t.Parallel()
+func TestI2RefusedAfterUnknownOutcome(t *testing.T) { virtual(t, testI2RefusedAfterUnknownOutcome) }
+func testI2RefusedAfterUnknownOutcome(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil)
 	for range 10 {
@@ -226,8 +225,8 @@ func parseProduce(t *testing.T, request []byte) sentBatch {
 	return batches(req)[0]
 }
 
-func TestPartitionThatDoesNotExist(t *testing.T) {
-	t.Parallel()
+func TestPartitionThatDoesNotExist(t *testing.T) { virtual(t, testPartitionThatDoesNotExist) }
+func testPartitionThatDoesNotExist(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, nil)
 	r.send(t, "t", 7, "early") // before the topic is known

@@ -22,7 +22,9 @@ import (
 // together in one when there are more, and not in the order of commits. The offsets
 // for a successor must not pass a record that may come again.
 func TestProgressAfterPartitionsWereAdded(t *testing.T) {
-	t.Parallel()
+	virtual(t, testProgressAfterPartitionsWereAdded)
+}
+func testProgressAfterPartitionsWereAdded(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var open atomic.Bool
 	c.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -120,7 +122,7 @@ func (r *registry) has(p Producer) bool {
 func TestI11ProducerIsDurableBeforeItWrites(t *testing.T) {
 	t.Parallel()
 	for _, id := range []string{"walpost-test", ""} {
-		t.Run("id "+id, func(t *testing.T) {
+		runVirtual(t, "id "+id, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			known := &registry{}
 			var early, batchesSeen atomic.Int32
@@ -153,7 +155,9 @@ func TestI11ProducerIsDurableBeforeItWrites(t *testing.T) {
 
 // TestI11NothingIsSentByAnUnknownProducer: the checkpoint is another relay's.
 func TestI11NothingIsSentByAnUnknownProducer(t *testing.T) {
-	t.Parallel()
+	virtual(t, testI11NothingIsSentByAnUnknownProducer)
+}
+func testI11NothingIsSentByAnUnknownProducer(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	sent := neverAnswered(c)
 	known := &registry{fail: true}
@@ -176,8 +180,8 @@ func TestI11NothingIsSentByAnUnknownProducer(t *testing.T) {
 
 // TestProducersOfPredecessors: they stay known, because missing events may be looked for at any age. Where
 // they are not known, the list says so for ever.
-func TestProducersOfPredecessors(t *testing.T) {
-	t.Parallel()
+func TestProducersOfPredecessors(t *testing.T) { virtual(t, testProducersOfPredecessors) }
+func testProducersOfPredecessors(t *testing.T) {
 	for _, unknown := range []bool{false, true} {
 		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 		old := ran(t, c, event("1", "a", "v", 1))
@@ -206,8 +210,8 @@ func TestProducersOfPredecessors(t *testing.T) {
 
 // TestForeignPartitions: another tool may have left events in them, and none has come of their topic. Without an
 // event they are not ours, and the first one registers its partition like a new one.
-func TestForeignPartitions(t *testing.T) {
-	t.Parallel()
+func TestForeignPartitions(t *testing.T) { virtual(t, testForeignPartitions) }
+func testForeignPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "theirs"))
 	old := ran(t, c, event("0", "a", "v", 0))
 	for _, taken := range []bool{true, false} {
@@ -250,8 +254,8 @@ func TestForeignPartitions(t *testing.T) {
 }
 
 // TestProtectionSaysWhatCannotBeRead: there is nothing to read at the first start.
-func TestProtectionSaysWhatCannotBeRead(t *testing.T) {
-	t.Parallel()
+func TestProtectionSaysWhatCannotBeRead(t *testing.T) { virtual(t, testProtectionSaysWhatCannotBeRead) }
+func testProtectionSaysWhatCannotBeRead(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "t", Partitions: []int32{0}, Err: kerr.TopicAuthorizationFailed, Count: 1000})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)

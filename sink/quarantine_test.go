@@ -26,8 +26,8 @@ func behindKey(t *testing.T, c *kfake.Cluster, q *kept) *rig {
 
 // TestI2HeldByTheHashOfAKey: a relay that starts is told of long keys only by their hashes. Records of such a key are
 // held behind those in quarantine all the same.
-func TestI2HeldByTheHashOfAKey(t *testing.T) {
-	t.Parallel()
+func TestI2HeldByTheHashOfAKey(t *testing.T) { virtual(t, testI2HeldByTheHashOfAKey) }
+func testI2HeldByTheHashOfAKey(t *testing.T) {
 	long := strings.Repeat("x", 1024)
 	sum := sha256.Sum256([]byte(long))
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
@@ -54,8 +54,8 @@ func TestI2HeldByTheHashOfAKey(t *testing.T) {
 // TestI2DeliveredBehindAMissingEvent: Kafka has the events of a key but for an older one, which is in quarantine, as when
 // the database was restored and compaction has removed that one. What is newer goes behind it once more, and the rest
 // is not sent again.
-func TestI2DeliveredBehindAMissingEvent(t *testing.T) {
-	t.Parallel()
+func TestI2DeliveredBehindAMissingEvent(t *testing.T) { virtual(t, testI2DeliveredBehindAMissingEvent) }
+func testI2DeliveredBehindAMissingEvent(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	before := newRig(t, c, nil).start(t)
 	for range 4 {
@@ -85,7 +85,9 @@ func TestI2DeliveredBehindAMissingEvent(t *testing.T) {
 // TestI2PartitionsAddedWhileAReleaseEnds: what waits for the end of a release is older than what came
 // while the topic got partitions.
 func TestI2PartitionsAddedWhileAReleaseEnds(t *testing.T) {
-	t.Parallel()
+	virtual(t, testI2PartitionsAddedWhileAReleaseEnds)
+}
+func testI2PartitionsAddedWhileAReleaseEnds(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var q kept
 	r := behindKey(t, c, &q)
@@ -118,8 +120,8 @@ func TestI2PartitionsAddedWhileAReleaseEnds(t *testing.T) {
 }
 
 // TestI2RefusedWhileAReleaseEnds: a row that makes no event comes after events that wait for the end of a release.
-func TestI2RefusedWhileAReleaseEnds(t *testing.T) {
-	t.Parallel()
+func TestI2RefusedWhileAReleaseEnds(t *testing.T) { virtual(t, testI2RefusedWhileAReleaseEnds) }
+func testI2RefusedWhileAReleaseEnds(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var q kept
 	r := behindKey(t, c, &q)
@@ -135,8 +137,8 @@ func TestI2RefusedWhileAReleaseEnds(t *testing.T) {
 
 // TestI2TopicMissingBehindAKey: the topic is not known when the first record of a held key comes, and known to
 // be missing when the next one does. They are kept in their order.
-func TestI2TopicMissingBehindAKey(t *testing.T) {
-	t.Parallel()
+func TestI2TopicMissingBehindAKey(t *testing.T) { virtual(t, testI2TopicMissingBehindAKey) }
+func testI2TopicMissingBehindAKey(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := behindKey(t, c, &q)
@@ -153,8 +155,8 @@ func TestI2TopicMissingBehindAKey(t *testing.T) {
 
 // TestI2ForgottenTopicStaysHeld: a missing topic takes no memory when the relay does not ask for it any more. One for which
 // records wait is not forgotten, and nothing passes what is held.
-func TestI2ForgottenTopicStaysHeld(t *testing.T) {
-	t.Parallel()
+func TestI2ForgottenTopicStaysHeld(t *testing.T) { virtual(t, testI2ForgottenTopicStaysHeld) }
+func testI2ForgottenTopicStaysHeld(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
@@ -179,8 +181,8 @@ func TestI2ForgottenTopicStaysHeld(t *testing.T) {
 }
 
 // TestHoldOfATopicInQuarantine: its hold says that it is only another attempt, and hides no hold for which events wait.
-func TestHoldOfATopicInQuarantine(t *testing.T) {
-	t.Parallel()
+func TestHoldOfATopicInQuarantine(t *testing.T) { virtual(t, testHoldOfATopicInQuarantine) }
+func testHoldOfATopicInQuarantine(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil)
 	r.quarantine.begin(Quarantine{Keep: new(kept).keep, Groups: []Group{{Topic: "aside", All: true}}})
 	r.held[&lane{hold: &Hold{Topic: "aside", Class: Permanent}}] = struct{}{}
@@ -192,8 +194,8 @@ func TestHoldOfATopicInQuarantine(t *testing.T) {
 
 // TestI2KeyHeldInATopicThatGoesOn: a topic was missing, and an operator has replaced an event that waited for it. So what waits for
 // the end of the release, and what comes later, is held behind that event. Other keys go on.
-func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) {
-	t.Parallel()
+func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) { virtual(t, testI2KeyHeldInATopicThatGoesOn) }
+func testI2KeyHeldInATopicThatGoesOn(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var q kept
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
@@ -214,8 +216,8 @@ func TestI2KeyHeldInATopicThatGoesOn(t *testing.T) {
 
 // TestTopicBackWithoutAPartition: a whole topic was set aside, and is back but for a partition that has no
 // leader. The others flow, and the records of that one are set aside for it alone.
-func TestTopicBackWithoutAPartition(t *testing.T) {
-	t.Parallel()
+func TestTopicBackWithoutAPartition(t *testing.T) { virtual(t, testTopicBackWithoutAPartition) }
+func testTopicBackWithoutAPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	var mended atomic.Bool
 	withoutLeader(c, &mended)
@@ -251,8 +253,8 @@ func TestTopicBackWithoutAPartition(t *testing.T) {
 
 // TestI2RefusedBehindWhatWaits: a row that makes no event is set aside after the older events of its key that
 // wait for the end of a release.
-func TestI2RefusedBehindWhatWaits(t *testing.T) {
-	t.Parallel()
+func TestI2RefusedBehindWhatWaits(t *testing.T) { virtual(t, testI2RefusedBehindWhatWaits) }
+func testI2RefusedBehindWhatWaits(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var q kept
 	r := behindKey(t, c, &q)
@@ -272,8 +274,7 @@ func TestI2RefusedBehindWhatWaits(t *testing.T) {
 func TestI2BehindAMissingPartition(t *testing.T) {
 	t.Parallel()
 	for _, where := range []string{"memory", "quarantine"} {
-		t.Run(where, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, where, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1))
 			var q kept
 			with := Quarantine{Keep: q.keep, TopicAfter: time.Hour}
@@ -317,8 +318,7 @@ func TestI2BehindAMissingPartition(t *testing.T) {
 func TestReleaseEnds(t *testing.T) {
 	t.Parallel()
 	for _, refusal := range []*kerr.Error{kerr.NotEnoughReplicas, kerr.MessageTooLarge} {
-		t.Run(refusal.Message, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, refusal.Message, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: refusal, Count: -1})
 			var q kept
@@ -334,8 +334,8 @@ func TestReleaseEnds(t *testing.T) {
 
 // TestReleaseThatIsNotNoted: an event is in Kafka, and the database does not know that. It is found by the next Recover, or by
 // a successor.
-func TestReleaseThatIsNotNoted(t *testing.T) {
-	t.Parallel()
+func TestReleaseThatIsNotNoted(t *testing.T) { virtual(t, testReleaseThatIsNotNoted) }
+func testReleaseThatIsNotNoted(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 	recover := func() {
@@ -362,8 +362,8 @@ func TestReleaseThatIsNotNoted(t *testing.T) {
 }
 
 // TestGather: records that come one by one go into quarantine together. They do not wait where a release waits for them, or memory gets short.
-func TestGather(t *testing.T) {
-	t.Parallel()
+func TestGather(t *testing.T) { virtual(t, testGather) }
+func testGather(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var calls atomic.Int32
 	keep := func(context.Context, []Quarantined) error { calls.Add(1); return nil }
@@ -393,8 +393,8 @@ func TestGather(t *testing.T) {
 }
 
 // TestOthersPassAHugeRecord: a record of twice the limit waits to be kept, and small ones flow meanwhile.
-func TestOthersPassAHugeRecord(t *testing.T) {
-	t.Parallel()
+func TestOthersPassAHugeRecord(t *testing.T) { virtual(t, testOthersPassAHugeRecord) }
+func testOthersPassAHugeRecord(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	never := func(ctx context.Context, _ []Quarantined) error { <-ctx.Done(); return ctx.Err() }
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.LimitBytes = true, 1<<20 }).start(t)
@@ -410,8 +410,8 @@ func TestOthersPassAHugeRecord(t *testing.T) {
 }
 
 // TestHugeRecordForNoTopic: it is set aside without the time that a missing topic has.
-func TestHugeRecordForNoTopic(t *testing.T) {
-	t.Parallel()
+func TestHugeRecordForNoTopic(t *testing.T) { virtual(t, testHugeRecordForNoTopic) }
+func testHugeRecordForNoTopic(t *testing.T) {
 	var q kept
 	r := behindKey(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), &q)
 	r.send(t, "t", 0, "b")

@@ -19,7 +19,7 @@ import (
 // write puts key=value records into a partition; "-" stands for null.
 func write(t *testing.T, c *kfake.Cluster, partition int, records ...string) {
 	t.Helper()
-	client := &kafka.Client{Addr: kafka.TCP(c.ListenAddrs()...), Transport: &kafka.Transport{}}
+	client := &kafka.Client{Addr: kafka.TCP(c.ListenAddrs()...), Transport: &kafka.Transport{Dial: dialVirtual}}
 	t.Cleanup(client.Transport.(*kafka.Transport).CloseIdleConnections)
 	for _, r := range records {
 		key, value, _ := strings.Cut(r, "=")
@@ -37,8 +37,8 @@ func write(t *testing.T, c *kfake.Cluster, partition int, records ...string) {
 	}
 }
 
-func TestLastValues(t *testing.T) {
-	t.Parallel()
+func TestLastValues(t *testing.T) { virtual(t, testLastValues) }
+func testLastValues(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "offsets"))
 	write(t, c, 0, "a=1", "b=1", "a=2", "other=9")
 	write(t, c, 2, "c=1", "d=1", "c=-", "d=", "e=-", "e=2")
@@ -55,7 +55,7 @@ func TestLastValues(t *testing.T) {
 		response.ErrorCode = 6 // NOT_LEADER_OR_FOLLOWER
 		return response, nil, true
 	})
-	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second}
+	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second, Dial: dialVirtual}
 	got, err := LastValues(t.Context(), opt, "offsets", func(key []byte) bool { return string(key) != "other" })
 	must.OK(t, err)
 	want := map[string][]byte{"a": []byte("2"), "b": []byte("1"), "c": nil, "d": {}, "e": []byte("2")}
@@ -64,10 +64,10 @@ func TestLastValues(t *testing.T) {
 	}
 }
 
-func TestLastValuesOfNoTopic(t *testing.T) {
-	t.Parallel()
+func TestLastValuesOfNoTopic(t *testing.T) { virtual(t, testLastValuesOfNoTopic) }
+func testLastValuesOfNoTopic(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
-	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second}
+	opt := Options{Brokers: c.ListenAddrs(), RequestTimeout: 5 * time.Second, Dial: dialVirtual}
 	if _, err := LastValues(t.Context(), opt, "offsets", func([]byte) bool { return true }); !errors.Is(err, ErrNoTopic) {
 		t.Errorf("got %v", err)
 	}
@@ -76,19 +76,19 @@ func TestLastValuesOfNoTopic(t *testing.T) {
 	}
 }
 
-func TestLastValuesWithoutABroker(t *testing.T) {
-	t.Parallel()
+func TestLastValuesWithoutABroker(t *testing.T) { virtual(t, testLastValuesWithoutABroker) }
+func testLastValuesWithoutABroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	_, err := LastValues(ctx, Options{Brokers: []string{"127.0.0.1:1"}}, "offsets", func([]byte) bool { return true })
+	_, err := LastValues(ctx, Options{Brokers: []string{"127.0.0.1:1"}, Dial: dialVirtual}, "offsets", func([]byte) bool { return true })
 	if err == nil || !strings.Contains(err.Error(), `read topic "offsets"`) {
 		t.Errorf("got %v", err)
 	}
 }
 
 // TestScanWithoutALeader: the user of a command waits. So the reading ends, and names the partition.
-func TestScanWithoutALeader(t *testing.T) {
-	t.Parallel()
+func TestScanWithoutALeader(t *testing.T) { virtual(t, testScanWithoutALeader) }
+func testScanWithoutALeader(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	withoutLeader(c, new(atomic.Bool))
 	r := newRig(t, c, nil)

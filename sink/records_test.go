@@ -242,8 +242,8 @@ func TestUnwantedProducers(t *testing.T) {
 }
 
 // TestWrongFetches: a wrong answer is an error that names the broker and the request.
-func TestWrongFetches(t *testing.T) {
-	t.Parallel()
+func TestWrongFetches(t *testing.T) { virtual(t, testWrongFetches) }
+func testWrongFetches(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	damaged := recordSet(t, 2, 0, someRecords()...)

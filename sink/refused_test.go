@@ -15,8 +15,8 @@ import (
 
 // Many records are refused in one answer. That looks like a fault of the configuration until
 // something is delivered, and not until the next try of a poison record.
-func TestManyRefusedAtOnce(t *testing.T) {
-	t.Parallel()
+func TestManyRefusedAtOnce(t *testing.T) { virtual(t, testManyRefusedAtOnce) }
+func testManyRefusedAtOnce(t *testing.T) {
 	const refused, inARow = 12, 10
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", refused+1, map[string]string{"max.message.bytes": "10000"}))
@@ -39,8 +39,8 @@ func TestManyRefusedAtOnce(t *testing.T) {
 
 // TestUnaskedRefused: records that the configuration does not ask for are refused, from many transactions. That holds neither
 // their partitions nor later records of their keys.
-func TestUnaskedRefused(t *testing.T) {
-	t.Parallel()
+func TestUnaskedRefused(t *testing.T) { virtual(t, testUnaskedRefused) }
+func testUnaskedRefused(t *testing.T) {
 	const refused, inARow = 12, 3
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", 1, map[string]string{"max.message.bytes": "10000"}))

@@ -15,8 +15,8 @@ import (
 )
 
 // TestSlowAnswers: a broker that always needs longer than it is given gets more time.
-func TestSlowAnswers(t *testing.T) {
-	t.Parallel()
+func TestSlowAnswers(t *testing.T) { virtual(t, testSlowAnswers) }
+func testSlowAnswers(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.SleepOutOfOrder())
 	c.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -31,8 +31,8 @@ func TestSlowAnswers(t *testing.T) {
 
 // TestTailOfASlowBroker: each response comes within the most that a broker is given, and those of one step together do not.
 // The tries that the limit needs to grow take longer than a protection may fail.
-func TestTailOfASlowBroker(t *testing.T) {
-	t.Parallel()
+func TestTailOfASlowBroker(t *testing.T) { virtual(t, testTailOfASlowBroker) }
+func testTailOfASlowBroker(t *testing.T) {
 	const configured = 100 * time.Millisecond
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.SleepOutOfOrder())
 	predecessor(t, c, 4)

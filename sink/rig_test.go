@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -55,7 +54,7 @@ func fastTiming() timing {
 
 func newCluster(t testing.TB, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
-	c, err := kfake.NewCluster(opts...)
+	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.ListenFn(listenVirtual)}, opts...)...)
 	must.OK(t, err)
 	t.Cleanup(c.Close)
 	return c
@@ -77,7 +76,7 @@ func newRig(t testing.TB, c *kfake.Cluster, change func(*Options)) *rig {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
-	r := &rig{cluster: c, ctx: ctx, network: &network{}, counts: newCounts(), acked: make(map[uint64]int), ended: make(chan struct{})}
+	r := &rig{cluster: c, ctx: ctx, network: &network{connect: dialVirtual}, counts: newCounts(), acked: make(map[uint64]int), ended: make(chan struct{})}
 	opt := Options{
 		Brokers: c.ListenAddrs(), ClientID: "test", RequestTimeout: 5 * time.Second,
 		Observer: r.counts, Dial: r.network.dial,
@@ -218,13 +217,10 @@ func readTopic(t testing.TB, c *kfake.Cluster, topic string) [][]Record {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	transport := &kafka.Transport{}
+	transport := &kafka.Transport{Dial: dialVirtual}
 	defer transport.CloseIdleConnections()
 	client := &kafka.Client{Addr: kafka.TCP(c.ListenAddrs()...), Transport: transport}
 	meta, err := client.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{topic}})
-	for err != nil && retry.Wait(ctx, 10*time.Millisecond) == nil { // a starved machine accepts connections late
-		meta, err = client.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{topic}})
-	}
 	if err != nil {
 		t.Fatalf("metadata of %q: %v", topic, err)
 	}
@@ -284,7 +280,7 @@ func admin(t testing.TB, c *kfake.Cluster, call func(context.Context, *kafka.Cli
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	transport := &kafka.Transport{}
+	transport := &kafka.Transport{Dial: dialVirtual}
 	defer transport.CloseIdleConnections()
 	must.OK(t, call(ctx, &kafka.Client{Addr: kafka.TCP(c.ListenAddrs()...), Transport: transport}))
 }

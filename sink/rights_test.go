@@ -16,8 +16,8 @@ import (
 
 // TestRightsTakenAway: the rights that the next start needs are taken away while the sink runs.
 // Status says so, and everything flows.
-func TestRightsTakenAway(t *testing.T) {
-	t.Parallel()
+func TestRightsTakenAway(t *testing.T) { virtual(t, testRightsTakenAway) }
+func testRightsTakenAway(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	var taken atomic.Bool
 	c.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -53,8 +53,8 @@ func TestRightsTakenAway(t *testing.T) {
 }
 
 // TestGrantReachesAllPartitions: when one partition takes records again, the topic's others do not wait until their pauses end.
-func TestGrantReachesAllPartitions(t *testing.T) {
-	t.Parallel()
+func TestGrantReachesAllPartitions(t *testing.T) { virtual(t, testGrantReachesAllPartitions) }
+func testGrantReachesAllPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, nil)
 	r.timing.permanentMin, r.timing.permanentMax = time.Hour, time.Hour // longer than the test

@@ -39,8 +39,8 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 }
 
 // TestHeadersThatBecomeLarge: an empty header has two bytes, and takes forty. A scan skips such a batch, and counts it.
-func TestHeadersThatBecomeLarge(t *testing.T) {
-	t.Parallel()
+func TestHeadersThatBecomeLarge(t *testing.T) { virtual(t, testHeadersThatBecomeLarge) }
+func testHeadersThatBecomeLarge(t *testing.T) {
 	with := func(codec protocol.Attributes, headers int) []byte {
 		return recordSet(t, 2, codec, protocol.Record{Headers: make([]protocol.Header, headers)})
 	}
@@ -53,8 +53,8 @@ func TestHeadersThatBecomeLarge(t *testing.T) {
 }
 
 // TestLargeTransactions: a scan does not keep them. It gives each committed record once, and counts the others.
-func TestLargeTransactions(t *testing.T) {
-	t.Parallel()
+func TestLargeTransactions(t *testing.T) { virtual(t, testLargeTransactions) }
+func testLargeTransactions(t *testing.T) {
 	of := func(producer uint64, b []byte) []byte {
 		binary.BigEndian.PutUint64(b[batchProducer:], producer)
 		return signed(b)

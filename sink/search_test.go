@@ -21,8 +21,8 @@ func replayed(r *Record) *Record {
 
 // TestReplayedIsNotDelivered: what was published again on purpose is not a relay's
 // delivery, and takes no room among those that are remembered.
-func TestReplayedIsNotDelivered(t *testing.T) {
-	t.Parallel()
+func TestReplayedIsNotDelivered(t *testing.T) { virtual(t, testReplayedIsNotDelivered) }
+func testReplayedIsNotDelivered(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	first, second := event("1", "a", "x", 1), event("2", "b", "x", 2)
 	ran(t, c, replayed(first), replayed(second), replayed(second), first)
@@ -30,8 +30,8 @@ func TestReplayedIsNotDelivered(t *testing.T) {
 }
 
 // TestFind counts what relays have written, each copy once.
-func TestFind(t *testing.T) {
-	t.Parallel()
+func TestFind(t *testing.T) { virtual(t, testFind) }
+func testFind(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, nil).start(t)
 	first, second, third := event("1", "a", "x", 1), event("2", "b", "x", 2), event("3", "c", "x", 3)
@@ -68,8 +68,8 @@ func TestFind(t *testing.T) {
 }
 
 // TestLook tells which topics keep only the last value of a key, and how long they keep records.
-func TestLook(t *testing.T) {
-	t.Parallel()
+func TestLook(t *testing.T) { virtual(t, testLook) }
+func testLook(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "plain", "empty"))
 	admin(t, c, func(ctx context.Context, client *kafka.Client) error {
 		_, err := client.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{

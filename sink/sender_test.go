@@ -15,10 +15,10 @@ import (
 // connection of the library may still be reading the request.
 func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	arrived := neverAnswered(c)
 	for _, stopping := range []bool{true, false} {
-		t.Run(fmt.Sprintf("stopping=%t", stopping), func(t *testing.T) {
+		runVirtual(t, fmt.Sprintf("stopping=%t", stopping), func(t *testing.T) {
+			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+			arrived := neverAnswered(c)
 			r := newRig(t, c, nil)
 			t.Cleanup(r.transport.CloseIdleConnections)
 			enc, err := newEncoder("none")

@@ -14,8 +14,8 @@ import (
 
 // TestSettleTopic: nothing else is submitted that could show anew that others take theirs. So it is enough that one has before:
 // a topic that is not there, and a partition that lacks replicas, are set aside.
-func TestSettleTopic(t *testing.T) {
-	t.Parallel()
+func TestSettleTopic(t *testing.T) { virtual(t, testSettleTopic) }
+func testSettleTopic(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "few"))
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "few", Partitions: []int32{1}, Err: kerr.NotEnoughReplicas, Count: -1})
 	for _, topic := range []string{"few", "missing"} {
@@ -30,8 +30,8 @@ func TestSettleTopic(t *testing.T) {
 }
 
 // TestSettleTopicWithoutProof: nothing was ever delivered, so the names of the topics may be wrong. Then nothing is set aside.
-func TestSettleTopicWithoutProof(t *testing.T) {
-	t.Parallel()
+func TestSettleTopicWithoutProof(t *testing.T) { virtual(t, testSettleTopicWithoutProof) }
+func testSettleTopicWithoutProof(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
@@ -49,8 +49,8 @@ func TestSettleTopicWithoutProof(t *testing.T) {
 }
 
 // TestSettleTopicBesideAnother: what waits for another topic does not matter.
-func TestSettleTopicBesideAnother(t *testing.T) {
-	t.Parallel()
+func TestSettleTopicBesideAnother(t *testing.T) { virtual(t, testSettleTopicBesideAnother) }
+func testSettleTopicBesideAnother(t *testing.T) {
 	var q kept
 	r := withQuarantine(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), &q, time.Hour)
 	r.send(t, "missing", ByKey, "a")
@@ -63,8 +63,8 @@ func TestSettleTopicBesideAnother(t *testing.T) {
 
 // TestPartitionThatBlocksEverything: a gap is filled, or the next session waits for what is in flight, and the last events belong to a
 // partition that lacks replicas. The others have taken theirs before.
-func TestPartitionThatBlocksEverything(t *testing.T) {
-	t.Parallel()
+func TestPartitionThatBlocksEverything(t *testing.T) { virtual(t, testPartitionThatBlocksEverything) }
+func testPartitionThatBlocksEverything(t *testing.T) {
 	for _, waits := range []func(*Kafka, bool){(*Kafka).Blocking, (*Kafka).Settling} {
 		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 		var q kept
@@ -79,8 +79,8 @@ func TestPartitionThatBlocksEverything(t *testing.T) {
 }
 
 // TestSettlingWithoutProof: everything waits for a topic that is missing. Nothing was ever delivered, so its name may be wrong.
-func TestSettlingWithoutProof(t *testing.T) {
-	t.Parallel()
+func TestSettlingWithoutProof(t *testing.T) { virtual(t, testSettlingWithoutProof) }
+func testSettlingWithoutProof(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
@@ -110,8 +110,7 @@ func TestRefusedAtAMissingTopic(t *testing.T) {
 		"predecessors have delivered": {written: []Partition{{Topic: "t"}}, aside: true},
 		"nothing was ever delivered":  {},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			cluster := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var q kept
 			after := aMoment
@@ -151,8 +150,8 @@ func TestRefusedAtAMissingTopic(t *testing.T) {
 }
 
 // TestBehindARowAtAMissingTopic: later events of the row's key wait for their topic, too, where its name may be wrong.
-func TestBehindARowAtAMissingTopic(t *testing.T) {
-	t.Parallel()
+func TestBehindARowAtAMissingTopic(t *testing.T) { virtual(t, testBehindARowAtAMissingTopic) }
+func testBehindARowAtAMissingTopic(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)

@@ -16,8 +16,8 @@ import (
 // TestTailWaitsForEveryLeader: a leader that does not answer, while the others do,
 // has not refused. To go on without it would send again what lies in its
 // partitions.
-func TestTailWaitsForEveryLeader(t *testing.T) {
-	t.Parallel()
+func TestTailWaitsForEveryLeader(t *testing.T) { virtual(t, testTailWaitsForEveryLeader) }
+func testTailWaitsForEveryLeader(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	for p := range int32(2) {
 		must.OK(t, c.MoveTopicPartition("t", p, p))
@@ -84,8 +84,8 @@ func (r *rig) nothingSent(t *testing.T) {
 // TestTailOfNewLeader: a leader that was just elected may not know yet how far its
 // followers are, and gives less than there is. To take that for a hole would send
 // again what lies there.
-func TestTailOfNewLeader(t *testing.T) {
-	t.Parallel()
+func TestTailOfNewLeader(t *testing.T) { virtual(t, testTailOfNewLeader) }
+func testTailOfNewLeader(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	behind := showNothing(c, 6)
@@ -120,8 +120,8 @@ func showNothing(c *kfake.Cluster, times int32) (said *atomic.Int32) {
 
 // TestTailOfTopicMadeAnew: the checkpoint's offsets are beyond the end of a topic
 // that was created again since. What is there is read all the same.
-func TestTailOfTopicMadeAnew(t *testing.T) {
-	t.Parallel()
+func TestTailOfTopicMadeAnew(t *testing.T) { virtual(t, testTailOfTopicMadeAnew) }
+func testTailOfTopicMadeAnew(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	after := recovered(t, c, 1_000_000)
@@ -134,8 +134,8 @@ func TestTailOfTopicMadeAnew(t *testing.T) {
 
 // TestTailKnowsRecordOfNoPartition: a record that is in Kafka already comes again
 // for a partition that does not exist.
-func TestTailKnowsRecordOfNoPartition(t *testing.T) {
-	t.Parallel()
+func TestTailKnowsRecordOfNoPartition(t *testing.T) { virtual(t, testTailKnowsRecordOfNoPartition) }
+func testTailKnowsRecordOfNoPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 2)
 	after := recovered(t, c, 0)
@@ -152,8 +152,8 @@ func TestTailKnowsRecordOfNoPartition(t *testing.T) {
 
 // TestTailUnderQuota: a quota leaves answers empty, and nothing more is read on that
 // connection for a while. That is no fault: what is there is found all the same.
-func TestTailUnderQuota(t *testing.T) {
-	t.Parallel()
+func TestTailUnderQuota(t *testing.T) { virtual(t, testTailUnderQuota) }
+func testTailUnderQuota(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	left := throttle(c, 10, 5*time.Millisecond)
@@ -167,8 +167,8 @@ func TestTailUnderQuota(t *testing.T) {
 
 // TestTailGivenUpUnderQuota: delivery does not wait for ever, and Status tells, also later:
 // the next start will be the same.
-func TestTailGivenUpUnderQuota(t *testing.T) {
-	t.Parallel()
+func TestTailGivenUpUnderQuota(t *testing.T) { virtual(t, testTailGivenUpUnderQuota) }
+func testTailGivenUpUnderQuota(t *testing.T) {
 	for _, rest := range []time.Duration{5 * time.Millisecond, time.Hour} {
 		c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 		predecessor(t, c, 8)

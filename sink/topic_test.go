@@ -64,8 +64,8 @@ func perKey(t *testing.T, c *kfake.Cluster, topic string) map[string][][]int {
 
 // TestI2PartitionsAdded: keys move, and still no record of a key is in its old
 // partition after one in its new partition.
-func TestI2PartitionsAdded(t *testing.T) {
-	t.Parallel()
+func TestI2PartitionsAdded(t *testing.T) { virtual(t, testI2PartitionsAdded) }
+func testI2PartitionsAdded(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(3, "t"))
 	// Some batches are unsettled when the topic grows.
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.NotEnoughReplicasAfterAppend, Count: 40})
@@ -120,8 +120,8 @@ func TestI2PartitionsAdded(t *testing.T) {
 // TestRefusedWhilePartitionsAreAdded: a topic cannot be given its new partitions, because one of the old ones takes
 // nothing. A row that makes no event is set aside all the same: its caller has to go on with other topics. The older
 // events of its key do not wait for it, and the newer ones do.
-func TestRefusedWhilePartitionsAreAdded(t *testing.T) {
-	t.Parallel()
+func TestRefusedWhilePartitionsAreAdded(t *testing.T) { virtual(t, testRefusedWhilePartitionsAreAdded) }
+func testRefusedWhilePartitionsAreAdded(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t", "other"))
 	var q kept
 	r := withQuarantine(t, c, &q, time.Hour)
@@ -155,8 +155,8 @@ func TestRefusedWhilePartitionsAreAdded(t *testing.T) {
 	}
 }
 
-func TestMissingTopicHolds(t *testing.T) {
-	t.Parallel()
+func TestMissingTopicHolds(t *testing.T) { virtual(t, testMissingTopicHolds) }
+func testMissingTopicHolds(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "other"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -172,8 +172,8 @@ func TestMissingTopicHolds(t *testing.T) {
 	r.check(t, "t", "other")
 }
 
-func TestTopicIsCreated(t *testing.T) {
-	t.Parallel()
+func TestTopicIsCreated(t *testing.T) { virtual(t, testTopicIsCreated) }
+func testTopicIsCreated(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Topic: "t", Err: kerr.PolicyViolation, Count: 2})
 	r := newRig(t, c, func(o *Options) {
@@ -199,8 +199,8 @@ func TestTopicIsCreated(t *testing.T) {
 }
 
 // TestTopicsAreCreatedUpToALimit: events decide about their names.
-func TestTopicsAreCreatedUpToALimit(t *testing.T) {
-	t.Parallel()
+func TestTopicsAreCreatedUpToALimit(t *testing.T) { virtual(t, testTopicsAreCreatedUpToALimit) }
+func testTopicsAreCreatedUpToALimit(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	r := newRig(t, c, func(o *Options) { o.Topics = TopicPolicy{Create: true, Most: 2} }).start(t)
 	for _, name := range []string{"a", "b"} {
@@ -213,8 +213,8 @@ func TestTopicsAreCreatedUpToALimit(t *testing.T) {
 	}
 }
 
-func TestTopicIsNotCreatedUnasked(t *testing.T) {
-	t.Parallel()
+func TestTopicIsNotCreatedUnasked(t *testing.T) { virtual(t, testTopicIsNotCreatedUnasked) }
+func testTopicIsNotCreatedUnasked(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.AllowAutoTopicCreation())
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -232,8 +232,7 @@ func TestTopicIsNotCreatedUnasked(t *testing.T) {
 func TestTopicMadeAnew(t *testing.T) {
 	t.Parallel()
 	for _, partitions := range []int32{2, 4, 9} {
-		t.Run(strconv.Itoa(int(partitions)), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, strconv.Itoa(int(partitions)), func(t *testing.T) {
 			// From Kafka 4.5 on an empty log takes only sequence 0 (KAFKA-15591), see
 			// TestTopicMadeAnewSequence. The fake then fences the producer's other
 			// partitions, which Kafka does not: its epochs are per partition.
@@ -286,8 +285,8 @@ func TestTopicMadeAnew(t *testing.T) {
 
 // TestTopicMadeAnewSequence: the new log refuses the old sequence, and a new
 // epoch is the way out.
-func TestTopicMadeAnewSequence(t *testing.T) {
-	t.Parallel()
+func TestTopicMadeAnewSequence(t *testing.T) { virtual(t, testTopicMadeAnewSequence) }
+func testTopicMadeAnewSequence(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", ByKey, "k")
@@ -311,8 +310,8 @@ func TestTopicMadeAnewSequence(t *testing.T) {
 
 // TestI2MadeAnewWithFewerPartitions: while the sink doubts the lower number, it sends no record by the old one.
 // The key of such a record would be in two partitions.
-func TestI2MadeAnewWithFewerPartitions(t *testing.T) {
-	t.Parallel()
+func TestI2MadeAnewWithFewerPartitions(t *testing.T) { virtual(t, testI2MadeAnewWithFewerPartitions) }
+func testI2MadeAnewWithFewerPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.MaxVersions(kversion.V4_2_0()))
 	r := newRig(t, c, nil).start(t)
 	r.send(t, "t", 0, "k")
@@ -345,8 +344,8 @@ func TestI2MadeAnewWithFewerPartitions(t *testing.T) {
 
 // TestLaggingMetadata: a broker that knows fewer partitions than we do is not
 // believed at once.
-func TestLaggingMetadata(t *testing.T) {
-	t.Parallel()
+func TestLaggingMetadata(t *testing.T) { virtual(t, testLaggingMetadata) }
+func testLaggingMetadata(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil)
 	k := r.Kafka
 	k.timing = usualTiming()
@@ -379,8 +378,8 @@ func TestLaggingMetadata(t *testing.T) {
 
 // TestOlderLeaders: a broker that is cut off from the others names leaders of before. It
 // is believed only when no other answer comes, as for a topic that was created again.
-func TestOlderLeaders(t *testing.T) {
-	t.Parallel()
+func TestOlderLeaders(t *testing.T) { virtual(t, testOlderLeaders) }
+func testOlderLeaders(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil)
 	k := r.Kafka
 	k.timing = usualTiming()
@@ -403,8 +402,8 @@ func TestOlderLeaders(t *testing.T) {
 
 // TestLeaderThatIsGone: a leader that the cluster does not name among its brokers
 // is none, as a partition's error is, except where only a replica is missing.
-func TestLeaderThatIsGone(t *testing.T) {
-	t.Parallel()
+func TestLeaderThatIsGone(t *testing.T) { virtual(t, testLeaderThatIsGone) }
+func testLeaderThatIsGone(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -462,8 +461,8 @@ func withoutLeader(c *kfake.Cluster, mended *atomic.Bool) {
 
 // TestCutOffBroker: the only configured broker is cut off from the others. It names itself as the leader of a partition
 // that another one leads by now, and does not know a new topic. So another broker is asked.
-func TestCutOffBroker(t *testing.T) {
-	t.Parallel()
+func TestCutOffBroker(t *testing.T) { virtual(t, testCutOffBroker) }
+func testCutOffBroker(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "t", "new"))
 	for _, topic := range []string{"t", "new"} {
 		must.OK(t, c.MoveTopicPartition(topic, 0, 1))
@@ -489,8 +488,8 @@ func TestCutOffBroker(t *testing.T) {
 	r.check(t, "t", "new")
 }
 
-func TestLeaderlessPartitionHolds(t *testing.T) {
-	t.Parallel()
+func TestLeaderlessPartitionHolds(t *testing.T) { virtual(t, testLeaderlessPartitionHolds) }
+func testLeaderlessPartitionHolds(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"))
 	var mended atomic.Bool
 	withoutLeader(c, &mended)
@@ -529,8 +528,8 @@ func hintOf(h Hold) string {
 }
 
 // TestTopicThatCannotBeMade: it is missing all the same, and the hint is about the right.
-func TestTopicThatCannotBeMade(t *testing.T) {
-	t.Parallel()
+func TestTopicThatCannotBeMade(t *testing.T) { virtual(t, testTopicThatCannotBeMade) }
+func testTopicThatCannotBeMade(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Topic: "t", Err: kerr.TopicAuthorizationFailed, Count: 1000})
 	r := newRig(t, c, func(o *Options) { o.Topics.Create = true }).start(t)
@@ -544,8 +543,8 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 }
 
 // TestLaterRecordsKeepTheRefusal: also a record that comes after its topic was set aside says why that cannot be made.
-func TestLaterRecordsKeepTheRefusal(t *testing.T) {
-	t.Parallel()
+func TestLaterRecordsKeepTheRefusal(t *testing.T) { virtual(t, testLaterRecordsKeepTheRefusal) }
+func testLaterRecordsKeepTheRefusal(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "other"))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Topic: "t", Err: kerr.InvalidTopicException, Count: -1})
 	var q kept
@@ -565,8 +564,8 @@ func TestLaterRecordsKeepTheRefusal(t *testing.T) {
 // TestTopicBeingDeleted: while a broker is away, a cluster with ZooKeeper does not end the deletion of a topic. It
 // says that the topic does not exist, and that it cannot be made because it does. Its events are set aside like
 // those of any missing topic, and it is made when the cluster has done with the old one.
-func TestTopicBeingDeleted(t *testing.T) {
-	t.Parallel()
+func TestTopicBeingDeleted(t *testing.T) { virtual(t, testTopicBeingDeleted) }
+func testTopicBeingDeleted(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "other"))
 	deleting := c.Fault(
 		kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.UnknownTopicOrPartition, Count: -1},
@@ -588,8 +587,8 @@ func TestTopicBeingDeleted(t *testing.T) {
 
 // TestNewTopicIsNotKnownYet: a broker that has just started says more than once that a new topic does not exist. That is
 // no hold, and no reason to look for brokers that are away.
-func TestNewTopicIsNotKnownYet(t *testing.T) {
-	t.Parallel()
+func TestNewTopicIsNotKnownYet(t *testing.T) { virtual(t, testNewTopicIsNotKnownYet) }
+func testNewTopicIsNotKnownYet(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "t", Err: kerr.UnknownTopicOrPartition, Count: -1})
 	r := newRig(t, c, func(o *Options) { o.Topics.Create = true })
@@ -606,8 +605,8 @@ func TestNewTopicIsNotKnownYet(t *testing.T) {
 }
 
 // TestBrokersElsewhere: the cluster answers, and names an address at which no broker listens.
-func TestBrokersElsewhere(t *testing.T) {
-	t.Parallel()
+func TestBrokersElsewhere(t *testing.T) { virtual(t, testBrokersElsewhere) }
+func testBrokersElsewhere(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()

@@ -16,7 +16,7 @@ import (
 func TestUnmatched(t *testing.T) {
 	t.Parallel()
 	for name, limit := range map[string]int{"remembered": 0, "too many keys": 4} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			there := []*Record{
 				event("1", "a", "v", 1), event("2", "b", "v", 1), event("2", "b", "v", 1), event("3", "c", "v", 1),

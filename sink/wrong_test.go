@@ -19,7 +19,7 @@ func (hugeAnswer) AppendTo(b []byte) []byte { return append(b, bytes.Repeat([]by
 // answers, and all is published when the answers are right again.
 func TestWrongAnswers(t *testing.T) {
 	for _, key := range []kmsg.Key{kmsg.ApiVersions, kmsg.Metadata, kmsg.InitProducerID, kmsg.Produce} {
-		t.Run(key.Name(), func(t *testing.T) {
+		runVirtual(t, key.Name(), func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var right atomic.Bool
 			c.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -52,7 +52,8 @@ func TestWrongAnswers(t *testing.T) {
 }
 
 // TestManySmallBatches: an answer has hundreds of them, and none is skipped.
-func TestManySmallBatches(t *testing.T) {
+func TestManySmallBatches(t *testing.T) { virtual(t, testManySmallBatches) }
+func testManySmallBatches(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	r := newRig(t, c, nil).start(t)
 	const n = 600
