@@ -1,5 +1,8 @@
 // Package checkpoint knows up to which WAL position everything is delivered.
 //
+// This package is a part of the relay. Applications that write or consume events need
+// [github.com/walpost/walpost/outbox] instead.
+//
 // A Tracker keeps the transactions that still have undelivered events, in
 // commit order, and derives the low-water mark: the highest position with
 // nothing pending at or below it. A relay confirms no position beyond the mark to

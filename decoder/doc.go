@@ -1,6 +1,9 @@
 // Package decoder turns the bytes of pgoutput, protocol version 1, into the
 // changes of committed transactions.
 //
+// This package is a part of the relay. Applications that write or consume events need
+// [github.com/walpost/walpost/outbox] instead.
+//
 // With version 1 the server sends a transaction only once it has committed, and
 // Begin already holds its commit LSN and commit time. So every change leaves
 // with its transaction's header as soon as its bytes are there, and a

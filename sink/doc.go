@@ -1,6 +1,9 @@
 // Package sink delivers records: to Kafka, or to a stream of JSON lines for
 // trying things out.
 //
+// This package is a part of the relay. Applications that write or consume events need
+// [github.com/walpost/walpost/outbox] instead.
+//
 // Its promise is the Sink interface's: per partition, records arrive in the
 // order of Submit; a record is acked once it is on all in-sync replicas, or durable in
 // quarantine; a record that cannot be delivered otherwise holds its partition. Nothing

@@ -3,6 +3,9 @@
 // replication protocol. It passes messages and rows on, and does not know what they
 // mean.
 //
+// This package is a part of the relay. Applications that write or consume events need
+// [github.com/walpost/walpost/outbox] instead.
+//
 // Inspect, CheckSlot and CheckPublication say whether slot and publication are
 // what the relay needs, and Monitor goes on asking. Only Create and
 // Snapshot.MakeSlot make a permanent slot: a missing, invalidated or foreign slot is an error that
