@@ -193,7 +193,7 @@ type Consumer struct {
 // NewConsumer checks the options. It connects to nothing.
 func NewConsumer(db Beginner, o ConsumerOptions) (*Consumer, error) {
 	wrong := func(text, hint string) (*Consumer, error) {
-		return nil, &Error{Text: fmt.Sprintf("consumer %q: %s", o.Name, text), HintText: hint}
+		return nil, withWay(&Error{Text: fmt.Sprintf("consumer %q: %s", o.Name, text), HintText: hint})
 	}
 	if db == nil {
 		return wrong("there is no database", "pass a *pgxpool.Pool, or another Beginner")

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -44,6 +45,11 @@ type Error struct {
 	HintText string // may be empty
 	Kind     error  // one of the Err values, or nil
 	Err      error  // the cause, or nil
+
+	// Way is a copy of HintText.
+	//
+	// Deprecated: Use HintText or Hint.
+	Way string
 }
 
 // Error implements error.
@@ -55,7 +61,7 @@ func (e *Error) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *Error) Hint() string { return e.HintText }
+func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way) }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -77,6 +83,11 @@ type EventError struct {
 	Text     string
 	HintText string
 	Kind     error
+
+	// Way is a copy of HintText.
+	//
+	// Deprecated: Use HintText or Hint.
+	Way string
 }
 
 // Error implements error.
@@ -85,7 +96,7 @@ func (e *EventError) Error() string {
 }
 
 // Hint says what to do, in one line.
-func (e *EventError) Hint() string { return e.HintText }
+func (e *EventError) Hint() string { return cmp.Or(e.HintText, e.Way) }
 
 // Unwrap gives ErrInvalid or ErrTooLarge.
 func (e *EventError) Unwrap() error { return e.Kind }
@@ -127,13 +138,13 @@ func missing(text string, err error) *Error {
 	e := &Error{Text: text, Err: err}
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703", "42883": // undefined_table, invalid_schema_name, undefined_column, undefined_function
-		e.HintText = "make the tables with outbox.Migrate, or run what outbox.SQL gives"
+		e.setHint("make the tables with outbox.Migrate, or run what outbox.SQL gives")
 	case "42501":
-		e.HintText = "let the tables' owner grant what this role needs; see Grants in the package documentation"
+		e.setHint("let the tables' owner grant what this role needs; see Grants in the package documentation")
 	case "25P02":
-		e.HintText = "an earlier statement of this transaction failed: roll it back and begin again"
+		e.setHint("an earlier statement of this transaction failed: roll it back and begin again")
 	case "26000", "42P05": // a prepared statement that is not there, or there already
-		e.HintText = "behind a pooler in transaction mode set default_query_exec_mode=exec in the connection string"
+		e.setHint("behind a pooler in transaction mode set default_query_exec_mode=exec in the connection string")
 	}
 	return e
 }

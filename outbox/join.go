@@ -26,7 +26,7 @@ const (
 // by itself.
 func (c *Consumer) Join(ctx context.Context, group string) error {
 	if why := unfit(group, maxName); why != "" || group == "" {
-		return &Error{Text: fmt.Sprintf("consumer %q: the group's name does not fit: %s", c.opt.Name, orEmpty(why)), HintText: "give the name that Kafka knows"}
+		return withWay(&Error{Text: fmt.Sprintf("consumer %q: the group's name does not fit: %s", c.opt.Name, orEmpty(why)), HintText: "give the name that Kafka knows"})
 	}
 	first, err := c.takeName(ctx, group)
 	if lacks(err) {
@@ -44,12 +44,12 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 	if err != nil || first == group || c.opt.SharedName {
 		return err
 	}
-	return &Error{
+	return withWay(&Error{
 		Text: fmt.Sprintf("the name %q belongs to the consumer group %q, and this is %q: each would take the other's events for duplicates", c.opt.Name, first, group),
 		HintText: fmt.Sprintf("give each group a consumer with a name of its own; if the group was renamed: delete from %s where consumer = '%s'",
 			c.sql.fill("{schema}consumer_groups"), c.opt.Name),
 		Kind: ErrNameTaken,
-	}
+	})
 }
 
 // Since is when the consumer's name was taken for the first time, by the database's clock.

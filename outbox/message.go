@@ -90,11 +90,11 @@ func Parse(rec Record, headers iter.Seq2[string, []byte]) (Message, error) {
 	where := fmt.Sprintf("record at %s/%d offset %d", rec.Topic, rec.Partition, rec.Offset)
 	id, err := uuid.Parse(get("id"))
 	if err != nil {
-		return m, &Error{
+		return m, withWay(&Error{
 			Text:     fmt.Sprintf("%s: the header id is %.60q", where, get("id")),
 			HintText: "consume topics that walpost or Debezium's event router writes, with event ids that are UUIDs; others' records are for the caller to skip: with package outboxkafka, set Options.NotAnEvent",
 			Kind:     ErrNotAnEvent,
-		}
+		})
 	}
 	if id == uuid.Nil {
 		id = uuid.Max // in a Message, Nil is none
@@ -189,7 +189,7 @@ func (m *Message) known() *time.Time {
 
 func (m *Message) check() error {
 	fault := func(text string) error {
-		return &Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), HintText: "make messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent}
+		return withWay(&Error{Text: fmt.Sprintf("message at %s/%d offset %d: %s", m.Topic, m.Partition, m.Offset, text), HintText: "make messages with Parse, or set ID, AggregateType and AggregateID", Kind: ErrNotAnEvent})
 	}
 	switch {
 	case m.ID == uuid.Nil:

@@ -39,7 +39,7 @@ func (c *Consumer) Process(ctx context.Context, m Message, h Handler) (Result, e
 
 func (c *Consumer) checkCall(h Handler, ms ...Message) error {
 	if h == nil {
-		return &Error{Text: "consumer " + c.opt.Name + ": there is no handler", HintText: "pass the function that applies an event"}
+		return withWay(&Error{Text: "consumer " + c.opt.Name + ": there is no handler", HintText: "pass the function that applies an event"})
 	}
 	for i := range ms {
 		if err := ms[i].check(); err != nil {
@@ -128,18 +128,18 @@ func (c *Consumer) settle(ctx context.Context, m Message, h Handler, ended int) 
 				}
 				continue
 			case comeBack:
-				return r, &Error{
+				return r, withWay(&Error{
 					Text: fmt.Sprintf("%s: its handler failed", &m), Err: handlerErr,
 					HintText: "it is tried again; if it is the event's fault, let the handler return outbox.Permanent(err), and other aggregates go on",
-				}
+				})
 			}
 			r.Outcome, reason = Parked, Failed
 		case err != nil:
 		case f.verdict == isGap && c.opt.Versions == RejectGaps:
-			return r, &Error{
+			return r, withWay(&Error{
 				Text:     fmt.Sprintf("%s: the aggregate is at version %d", &m, max(f.position, 0)),
 				HintText: "find the missing events and send them again, or change the consumer's version policy", Kind: ErrGap,
-			}
+			})
 		case f.verdict == isGap && c.opt.Versions == DeferGaps && (gapSince.IsZero() || c.now().Sub(gapSince) < c.opt.GapWait):
 			if gapSince.IsZero() {
 				gapSince = c.now()
@@ -357,7 +357,7 @@ func (c *Consumer) processIn(ctx context.Context, tx pgx.Tx, m Message, h Handle
 		return r, err
 	}
 	if f.verdict == isGap && c.opt.Versions == RejectGaps {
-		return r, &Error{Text: fmt.Sprintf("%s: the aggregate is at version %d", &m, r.Position), HintText: "find the missing events and send them again", Kind: ErrGap}
+		return r, withWay(&Error{Text: fmt.Sprintf("%s: the aggregate is at version %d", &m, r.Position), HintText: "find the missing events and send them again", Kind: ErrGap})
 	}
 	if f.verdict == isReused {
 		r.Err = errReused

@@ -303,7 +303,7 @@ func (c *Consumer) Discard(ctx context.Context, id uuid.UUID, why string) error 
 	return c.inTx(ctx, "discard event "+id.String(), func(tx pgx.Tx) error {
 		p, err := c.one(ctx, tx, lockParked, c.opt.Name, id.String())
 		if errors.Is(err, pgx.ErrNoRows) {
-			return &Error{Text: "there is no such event of consumer " + c.opt.Name, HintText: "see what Parked lists", Kind: ErrNotParked}
+			return withWay(&Error{Text: "there is no such event of consumer " + c.opt.Name, HintText: "see what Parked lists", Kind: ErrNotParked})
 		}
 		if err != nil {
 			return err
@@ -321,10 +321,10 @@ func (c *Consumer) Discard(ctx context.Context, id uuid.UUID, why string) error 
 				return err
 			}
 			if first.Message.ID != id || found[0].verdict == isGap {
-				return &Error{
+				return withWay(&Error{
 					Text:     fmt.Sprintf("%s: the aggregate is at version %d, and its first parked event is %s", &p.Message, max(found[0].position, 0), first.Message.ID),
 					HintText: "resume or discard those before it; if what is missing is lost for good, ContinueAt goes on without it", Kind: ErrNotHead,
-				}
+				})
 			}
 		}
 		_, err = tx.Exec(ctx, c.sql.resolve, c.opt.Name, id.String(), "discarded: "+storable(why))
@@ -339,7 +339,7 @@ func (c *Consumer) ContinueAt(ctx context.Context, id uuid.UUID) error {
 	return c.inTx(ctx, "continue at event "+id.String(), func(tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, c.sql.fill(`select {schema}continue_at($1, $2::uuid)`), c.opt.Name, id.String())
 		if sqlState(err) == "P0002" {
-			return &Error{Text: "there is no such event of consumer " + c.opt.Name + " with a version", HintText: "see what Parked lists", Kind: ErrNotParked, Err: err}
+			return withWay(&Error{Text: "there is no such event of consumer " + c.opt.Name + " with a version", HintText: "see what Parked lists", Kind: ErrNotParked, Err: err})
 		}
 		return err
 	})

@@ -46,6 +46,11 @@ type SchemaOptions struct {
 	Payload string
 	// Schema of the consumer's tables; the first one of the search path if empty.
 	Schema string
+
+	// UniqueVersions asks for the index that makes Write return ErrVersionTaken.
+	//
+	// Deprecated: Every new outbox table has that index.
+	UniqueVersions bool
 }
 
 // payloads are the types that the payload column can have.
@@ -83,7 +88,7 @@ func (o SchemaOptions) objects() ([]object, error) {
 		o.Payload = payloads[0]
 	}
 	if !slices.Contains(payloads, o.Payload) {
-		return nil, &Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")}
+		return nil, withWay(&Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")})
 	}
 	table, err := parseTable(o.Table)
 	if err != nil {

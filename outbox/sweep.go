@@ -116,7 +116,7 @@ func floorAge(kept time.Duration) *float64 {
 
 func (c *Consumer) checkSweep(p SweepPolicy) error {
 	wrong := func(text, hint string) error {
-		return &Error{Text: "sweep consumer " + c.opt.Name + ": " + text, HintText: hint}
+		return withWay(&Error{Text: "sweep consumer " + c.opt.Name + ": " + text, HintText: hint})
 	}
 	if p.Processed < 0 || p.Positions < 0 || p.Resolved < 0 || p.Batch < 0 {
 		return wrong("a number is negative", "leave it 0 to keep the rows for ever")

@@ -11,7 +11,7 @@ import (
 // Parts are taken as they are written: nothing is folded to lower case.
 func parseTable(text string) (pgx.Identifier, error) {
 	wrong := func(why string) error {
-		return &Error{Text: fmt.Sprintf("table %q: %s", text, why), HintText: `name it as table, as schema.table, or as "schema"."table"`}
+		return withWay(&Error{Text: fmt.Sprintf("table %q: %s", text, why), HintText: `name it as table, as schema.table, or as "schema"."table"`})
 	}
 	var parts pgx.Identifier
 	for rest := text; ; {
@@ -61,7 +61,7 @@ func prefix(schema string) (string, error) {
 		return "", nil
 	}
 	if len(schema) > 63 || strings.ContainsRune(schema, 0) {
-		return "", &Error{Text: fmt.Sprintf("schema %q: a name has 1 to 63 bytes", schema), HintText: "name a schema that exists"}
+		return "", withWay(&Error{Text: fmt.Sprintf("schema %q: a name has 1 to 63 bytes", schema), HintText: "name a schema that exists"})
 	}
 	return pgx.Identifier{schema}.Sanitize() + ".", nil
 }

@@ -77,10 +77,10 @@ const (
 // NewWriter checks the options.
 func NewWriter(o WriterOptions) (*Writer, error) {
 	if o.Messages && o.Table != "" {
-		return nil, &Error{Text: fmt.Sprintf("table %q: a writer of messages has none", o.Table), HintText: "leave out one of Table and Messages"}
+		return nil, withWay(&Error{Text: fmt.Sprintf("table %q: a writer of messages has none", o.Table), HintText: "leave out one of Table and Messages"})
 	}
 	if o.Binary && !o.Messages {
-		return nil, &Error{Text: "only messages have a binary form", HintText: `set Messages, too; for bytes in a table, set Payload to "bytea"`}
+		return nil, withWay(&Error{Text: "only messages have a binary form", HintText: `set Messages, too; for bytes in a table, set Payload to "bytea"`})
 	}
 	if o.Table == "" {
 		o.Table = "outbox_events"
@@ -89,10 +89,10 @@ func NewWriter(o WriterOptions) (*Writer, error) {
 		o.Payload = payloads[0]
 	}
 	if !slices.Contains(payloads, o.Payload) {
-		return nil, &Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")}
+		return nil, withWay(&Error{Text: fmt.Sprintf("%q cannot be the type of the payload", o.Payload), HintText: "choose one of " + strings.Join(payloads, ", ")})
 	}
 	if o.MaxBytes < 0 {
-		return nil, &Error{Text: fmt.Sprintf("a payload of %d bytes cannot be the largest", o.MaxBytes), HintText: "set MaxBytes above 0, or leave it 0 for 900 KiB"}
+		return nil, withWay(&Error{Text: fmt.Sprintf("a payload of %d bytes cannot be the largest", o.MaxBytes), HintText: "set MaxBytes above 0, or leave it 0 for 900 KiB"})
 	}
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 900 << 10
@@ -328,10 +328,10 @@ func (w *Writer) payload(e *Event, fault func(field, text, hint string) error) (
 }
 
 func noTransaction(what string) error {
-	return &Error{
+	return withWay(&Error{
 		Text:     "write events: " + what + " is no transaction: an event that commits by itself can be there without its change",
 		HintText: "begin a transaction, make the change and write the event in it", Kind: ErrNoTransaction,
-	}
+	})
 }
 
 // failed says which constraint it was. The server tells a role that may not
@@ -350,13 +350,15 @@ func (w *Writer) failed(rows []row, err error) error {
 	}
 	e := missing(fmt.Sprintf("write %s to %s", what, where), err)
 	if w.opt.Messages && sqlState(err) == "42501" {
-		e.HintText = "grant execute on function pg_logical_emit_message(boolean, text, bytea) to this role"
+		e.setHint("grant execute on function pg_logical_emit_message(boolean, text, bytea) to this role")
 	}
 	if sqlState(err) == "23505" {
 		if strings.HasSuffix(strings.TrimRight(constraint(err), "0123456789"), "_pkey") { // of a table's successor it is _pkey1
-			e.Kind, e.HintText = ErrIDTaken, "the event was written before: roll back, and see whether its command was carried out"
+			e.Kind = ErrIDTaken
+			e.setHint("the event was written before: roll back, and see whether its command was carried out")
 		} else {
-			e.Kind, e.HintText = ErrVersionTaken, "each event of an aggregate has a version of its own: roll back, and take the version from the update that changes the aggregate (returning version), or from NextVersions"
+			e.Kind = ErrVersionTaken
+			e.setHint("each event of an aggregate has a version of its own: roll back, and take the version from the update that changes the aggregate (returning version), or from NextVersions")
 		}
 	}
 	return e

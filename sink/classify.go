@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -246,6 +247,11 @@ type DeliveryError struct {
 	Reason    string
 	Detail    string // the broker's or the library's words
 	HintText  string
+
+	// Way is a copy of HintText.
+	//
+	// Deprecated: Use HintText or Hint.
+	Way string
 }
 
 func (e *DeliveryError) Error() string {
@@ -263,8 +269,8 @@ func (e *DeliveryError) Error() string {
 }
 
 // Hint is what to do about it; it may be empty.
-func (e *DeliveryError) Hint() string { return e.HintText }
+func (e *DeliveryError) Hint() string { return cmp.Or(e.HintText, e.Way) }
 
 func failure(topic string, partition int32, v verdict, detail string) *DeliveryError {
-	return &DeliveryError{Topic: topic, Partition: partition, Class: v.class, Reason: v.reason, Detail: detail, HintText: v.hint}
+	return &DeliveryError{Topic: topic, Partition: partition, Class: v.class, Reason: v.reason, Detail: detail, HintText: v.hint, Way: v.hint}
 }

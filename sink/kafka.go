@@ -314,7 +314,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			if l != nil && k.isDelivered(r) {
 				k.mu.Unlock()
 				k.observer.AlreadyThere(1)
-				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true}})
+				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true}})
 				return nil
 			}
 			k.roomNeeded = 0

@@ -56,6 +56,11 @@ type Ack struct {
 	AlreadyInKafka bool
 	// Quarantined says that they are not in Kafka, but kept.
 	Quarantined bool
+
+	// Replay is a copy of AlreadyInKafka.
+	//
+	// Deprecated: Use AlreadyInKafka.
+	Replay bool
 }
 
 // Sink delivers records and keeps the order of Submit per partition.

@@ -534,7 +534,7 @@ func (k *Kafka) repartition(t *topic) bool {
 func (k *Kafka) needsNoPlace(r *Record) bool {
 	if k.isDelivered(r) {
 		k.records--
-		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true})
+		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true})
 		return true
 	}
 	return k.divert(r)

@@ -60,7 +60,7 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 // difference is the first one that Changed tells of.
 func (p *Published) difference(now *Published) *Error {
 	changed := func(kind error, format string, args ...any) *Error {
-		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), HintText: changedHint}
+		return withWay(&Error{Kind: kind, Text: fmt.Sprintf(format, args...), HintText: changedHint})
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:

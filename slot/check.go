@@ -14,11 +14,11 @@ func CheckName(name string) error {
 	if slotName.MatchString(name) {
 		return nil
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrUnfit,
 		Text:     quote(name) + " cannot be the name of a slot",
 		HintText: "use lower case letters, digits and underscores, at most 63 of them",
-	}
+	})
 }
 
 // CheckSlot says why the relay cannot stream from the slot in this database,
@@ -28,7 +28,7 @@ func CheckSlot(info *Info, database string) error {
 		return notFound(info.Name, nil)
 	}
 	unfit := func(text, hint string) error {
-		return &Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, HintText: hint}
+		return withWay(&Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, HintText: hint})
 	}
 	another := `choose another name with --slot, or drop it if nobody needs it: select pg_drop_replication_slot(` +
 		pg.QuoteLiteral(info.Name) + `)`
@@ -52,12 +52,12 @@ func CheckSlot(info *Info, database string) error {
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
 	case info.BeyondWAL:
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrLost,
 			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
 				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
 			HintText: recoverHint,
-		}
+		})
 	}
 	return nil
 }
@@ -81,12 +81,12 @@ func lostSlot(info *Info) *Error {
 	if info.ConfirmedFlushLSN != nil {
 		from = info.ConfirmedFlushLSN.String()
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),
 		HintText: first + recoverHint,
-	}
+	})
 }
 
 const recoverHint = `"walpost recover" makes the slot anew and publishes those events from the table; --plan shows it first`

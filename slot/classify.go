@@ -30,11 +30,11 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return notFound(slot, pe)
 	case pe.Code == pgerrcode.UndefinedFile:
 		// The slot came from a copy of the data directory that is older than the WAL.
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
 			Text:     fmt.Sprintf("slot %s needs WAL that is gone: %s", quote(slot), pe.Message),
 			HintText: `"walpost recover" makes the slot anew and publishes what is missing from the table; --plan shows it first`,
-		}
+		})
 	case pe.Code == pgerrcode.UndefinedObject:
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
@@ -42,7 +42,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": as text it has more than 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
-				e.Text, e.HintText = info.runsOutText(), info.runsOutHint()
+				e.Text = info.runsOutText()
+				e.setHint(info.runsOutHint())
 			}
 		}
 		return e
@@ -52,13 +53,13 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	case unreadable(pe):
 		e := pg.Describe(err)
 		const anew = `stop walpost, "walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
-		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: ` + anew
+		e.setHint(`the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: ` + anew)
 		if pe.Code == "XX000" && s.history.Timeline > 1 { // before 16, PostgreSQL does not invalidate such a slot
-			e.HintText = `if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
-				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`
+			e.setHint(`if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
+				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`)
 		}
 		if pe.Code == "XX000" {
-			e.HintText += `. These steps also help after a restore that has left a slot which is newer than the data`
+			e.setHint(e.HintText + `. These steps also help after a restore that has left a slot which is newer than the data`)
 		}
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == pgerrcode.ObjectNotInPrerequisiteState:
@@ -118,7 +119,7 @@ func (s *Stream) inUse(ctx context.Context, pe *pgconn.PgError) error {
 	if info, err := s.look(ctx); err == nil && info.Active {
 		return heldBy(info)
 	}
-	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
+	return withWay(&Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe})
 }
 
 const inUseHint = "another instance is relaying; this one takes over when it stops"
@@ -136,11 +137,11 @@ func OnlyPrinted(info *Info) *Error {
 	if at == "" {
 		at = "PostgreSQL's own machine"
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
 		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout has slot %q and only prints the events. It is on %s, PID %d in PostgreSQL", info.Name, at, *info.ActivePID),
 		HintText: "stop that relay. The one that publishes takes the slot then, and gets all events: what is printed is not confirmed",
-	}
+	})
 }
 
 // Stranger says that a program has the slot that is no walpost; nil: none has, or it gives no name.
@@ -148,11 +149,11 @@ func Stranger(info *Info) *Error {
 	if !info.Active || info.HolderApplication == "" || strings.HasPrefix(info.HolderApplication, "walpost/") {
 		return nil
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
 		Text:     "walpost publishes nothing: another program has slot " + quote(info.Name) + ". It is active" + holder(info),
 		HintText: "stop that program: walpost never gets the events that it confirms. If it is the Debezium connector that walpost replaces, this is in order until you stop it",
-	}
+	})
 }
 
 // heldBy is the refusal of a slot that is active.
@@ -164,16 +165,16 @@ func heldBy(info *Info) *Error {
 		return e
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
-		e := &Error{
+		e := withWay(&Error{
 			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + quote(info.Name) + " is being made" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it makes a slot; the relay goes on when they have ended",
-		}
+		})
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
-			e.HintText += ". The oldest is " + p.name() + "; to end it: " + p.End()
+			e.setHint(e.HintText + ". The oldest is " + p.name() + "; to end it: " + p.End())
 		}
 		return e
 	}
-	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
+	return withWay(&Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint})
 }
 
 // holder names the session that has the slot.
@@ -202,11 +203,11 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 }
 
 func notFound(slot string, cause error) *Error {
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
 		Text:     fmt.Sprintf("slot %q does not exist", slot),
 		HintText: `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew and publishes what is missing from the table`,
-	}
+	})
 }
 
 // WithoutTable gives an error the way out that there is where events are logical messages: nothing
@@ -217,13 +218,13 @@ func WithoutTable(err error) error {
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
-		e.HintText = `"walpost recover" makes the slot anew; ` + lost
+		e.setHint(`"walpost recover" makes the slot anew; ` + lost)
 	case e.Kind == ErrNotFound:
-		e.HintText = `if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew; ` + lost
+		e.setHint(`if it never did, run "walpost init"; if it was dropped, or is not on this server, "walpost recover" makes it anew; ` + lost)
 	case isSkipping(err):
-		e.HintText = `run "walpost init", which makes it if it does not exist; if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, ` +
+		e.setHint(`run "walpost init", which makes it if it does not exist; if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, ` +
 			`"walpost slot advance --leave-gap --to LSN" with the LSN that init has printed, and start it again; the services have to write again what was committed up to there. ` +
-			`Without --to, the events since then are passed over, too`
+			`Without --to, the events since then are passed over, too`)
 	}
 	return err
 }
@@ -249,11 +250,11 @@ func publicationGoneAt(publication, code string, cause error, where string) *Err
 }
 
 func publicationGone(publication, code string, cause error) *Error {
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrPublication, SQLState: code, Err: cause,
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
 		HintText: `run "walpost init", which makes it if it does not exist: the relay gets past that part, and what is missing comes from the table; ` +
 			`if this stays, PostgreSQL cannot read what was committed meanwhile: stop walpost, "walpost slot advance --leave-gap", start it again, ` +
 			`and "walpost recover" publishes that from the table`,
-	}
+	})
 }

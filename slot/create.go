@@ -33,23 +33,23 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	}
 	switch {
 	case version < oldestVersion:
-		return 0, &Error{
+		return 0, withWay(&Error{
 			Kind:     ErrServer,
 			Text:     "PostgreSQL " + name + " is too old",
 			HintText: "upgrade to 14 or later",
-		}
+		})
 	case standby && version < 160000:
-		return 0, &Error{
+		return 0, withWay(&Error{
 			Kind:     ErrServer,
 			Text:     "the server is a standby, and PostgreSQL " + name + " does not decode there",
 			HintText: "take target_session_attrs out of --dsn, and name the primary there; a standby decodes from 16 on",
-		}
+		})
 	case level != "logical":
-		return 0, &Error{
+		return 0, withWay(&Error{
 			Kind:     ErrServer,
 			Text:     "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
 			HintText: "alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it",
-		}
+		})
 	}
 	return version, nil
 }
@@ -74,13 +74,13 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 }
 
 func noFreeSlot(used, limit int, cause error) *Error {
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrServer,
 		Text: fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
 		HintText: "drop one that nobody needs (select slot_name, active from pg_replication_slots), " +
 			"or raise max_replication_slots and restart the server",
 		Err: cause,
-	}
+	})
 }
 
 // DefaultWait is how long open transactions are waited for, unless the caller says it.
@@ -209,11 +209,11 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = ErrDenied
-		e.HintText = "alter role " + pg.QuoteIdent(conn.Config().User) + " replication (on a managed service grant its replication role), " +
-			`or let an administrator run what "walpost init --print" shows`
+		e.setHint("alter role " + pg.QuoteIdent(conn.Config().User) + " replication (on a managed service grant its replication role), " +
+			`or let an administrator run what "walpost init --print" shows`)
 	case pgerrcode.DuplicateObject:
 		e.Kind = ErrInUse
-		e.HintText = "somebody else made it at this moment; run it again"
+		e.setHint("somebody else made it at this moment; run it again")
 	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
@@ -226,26 +226,27 @@ func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err er
 		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
 			e.Err = nil
 			e.Text = doing + `: a standby decodes only if wal_level is "logical" on its primary, too`
-			e.HintText = "on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up"
+			e.setHint("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up")
 		}
 	case pgerrcode.LockNotAvailable, pgerrcode.QueryCanceled:
 		e.Err = nil
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
-		e.HintText = "end them, or let them end, and run it again"
+		e.setHint("end them, or let them end, and run it again")
 		if opt.Standby {
-			e.HintText = "on the primary, end the oldest transaction in pg_stat_activity, if one is open that long, and select pg_log_standby_snapshot(); then run it again. " +
-				"With the primary among the hosts of --dsn, walpost names the transaction, and calls the function"
+			e.setHint("on the primary, end the oldest transaction in pg_stat_activity, if one is open that long, and select pg_log_standby_snapshot(); then run it again. " +
+				"With the primary among the hosts of --dsn, walpost names the transaction, and calls the function")
 		}
 		if oldest := waitedFor(ctx, conn); oldest != nil {
 			e.Text += "; the oldest is " + oldest.describe()
-			e.HintText = oldest.hint()
+			e.setHint(oldest.hint())
 		}
 		if opt.WaitFlag != "" {
-			e.HintText += "; " + opt.WaitFlag + " gives them more time"
+			e.setHint(e.HintText + "; " + opt.WaitFlag + " gives them more time")
 		}
 		if opt.Standby && paused(ctx, conn) {
 			lags := Lagging(ctx, conn)
-			e.Text, e.HintText = doing+": "+lags.Text, lags.HintText+"; and run it again"
+			e.Text = doing + ": " + lags.Text
+			e.setHint(lags.HintText + "; and run it again")
 		}
 	}
 	return e

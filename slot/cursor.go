@@ -196,14 +196,14 @@ func (c *Cursor) refused(sel *Selection, err error) error {
 	state := pg.SQLState(err)
 	switch {
 	case state == pgerrcode.InsufficientPrivilege:
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
 			HintText: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
-		}
+		})
 	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
-		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer of them at once, or raise temp_file_limit"}
+		return withWay(&Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer of them at once, or raise temp_file_limit"})
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table has " + c.def.names()}
+		return withWay(&Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table has " + c.def.names()})
 	}
 	return describe(doing, err)
 }

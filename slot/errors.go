@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -42,6 +43,11 @@ type Error struct {
 	MessageEnd pglogrepl.LSN
 	// Unpublished is the outbox table that the publication lacks; nil: the error is another one.
 	Unpublished *Unpublished
+
+	// Way is a copy of HintText.
+	//
+	// Deprecated: Use HintText or Hint.
+	Way string
 }
 
 func (e *Error) Error() string {
@@ -56,7 +62,7 @@ func (e *Error) Error() string {
 }
 
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.HintText }
+func (e *Error) Hint() string { return cmp.Or(e.HintText, e.Way) }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -69,8 +75,8 @@ func (e *Error) Unwrap() []error {
 // describeOnSlot is describe for a statement that needs the slot for itself.
 func describeOnSlot(name, doing string, err error) error {
 	if pg.SQLState(err) == pgerrcode.ObjectInUse {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
-			HintText: "stop the program that streams from it"}
+		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
+			HintText: "stop the program that streams from it"})
 	}
 	return describe(doing, err)
 }

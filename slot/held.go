@@ -61,12 +61,12 @@ func (s *Stream) HeldBack() error {
 }
 
 func heldError(text string) *Error {
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
 		Text: "the server sends nothing that a standby of synchronized_standby_slots lacks: " + text,
 		HintText: "start that standby; or, unless it is a newer primary than this server, take its slot out of synchronized_standby_slots, and reload the server. " +
 			"A promoted server may still name its own old slot there: take that out",
-	}
+	})
 }
 
 // lagsAfter is how long a standby of synchronized_standby_slots may lack WAL before it is named.
@@ -92,7 +92,7 @@ func (m *Monitor) findLaggingStandby(ctx context.Context, conn *pgx.Conn, info *
 		return describe("look at the standbys", err)
 	case m.now().Sub(m.awaited.since) > lagsAfter:
 		info.HeldBack = heldError(fmt.Sprintf("the standby of slot %q lacks WAL that was written before %s", name, m.awaited.since.UTC().Format(time.RFC3339)))
-		info.HeldBack.HintText = "if it runs, look at its disk, its network and its log; else " + info.HeldBack.HintText
+		info.HeldBack.setHint("if it runs, look at its disk, its network and its log; else " + info.HeldBack.HintText)
 	}
 	return nil
 }

@@ -80,11 +80,11 @@ func (i *Info) IdleRisk() *Error {
 	if i == nil || i.IdleTimeout == "" {
 		return nil
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrServer,
 		Text:     "PostgreSQL gives the slot up when no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
 		HintText: "set it to 0, or to more than a relay may ever be stopped or hold, and reload the server; max_slot_wal_keep_size protects the disk",
-	}
+	})
 }
 
 // Pinner is the session or prepared transaction that keeps restart_lsn back.

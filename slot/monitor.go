@@ -340,15 +340,15 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, publi
 		// renamed since, so the relay cannot find them.
 		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) {
 			replaced = append(replaced, was.Table)
-			changed = &Error{
+			changed = withWay(&Error{
 				Kind: ErrTable, Text: fmt.Sprintf("table %s was taken out of publication %q, and then dropped or renamed", was.Table, published.Name),
 				HintText: changedHint, Err: &ReplacedError{replaced},
-			}
+			})
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = &Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", HintText: changedHint}
+		changed = withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", HintText: changedHint})
 	}
 	if changed == nil {
 		m.mu.Lock()

@@ -27,11 +27,11 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil
 	}
 	if len(before.Tables) == 0 && len(tables) > 0 {
-		return &Error{
+		return withWay(&Error{
 			Kind:     ErrUnfit,
 			Text:     fmt.Sprintf("slot %q is for logical messages, and not for %s: those events would be lost", name, tables[0]),
 			HintText: `if you mean the messages: --source message; if not, the table needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
-		}
+		})
 	}
 	if before.Name == publication {
 		return nil // tables of one publication are missed where their rows come
@@ -58,10 +58,10 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 	for i, t := range others {
 		list[i] = t.String()
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: those events would be lost", name, strings.Join(list, ", "), before.Name),
 		HintText: fmt.Sprintf(`if you mean that outbox: --publication %s %s; if not, this one needs a slot of its own: choose a name, and run "walpost init --slot NAME"`,
 			shell.Quote(before.Name), shell.Flags("--table", list)),
-	}
+	})
 }

@@ -74,7 +74,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	if who == "" {
 		return nil
 	}
-	return &Error{Kind: ErrInUse, Text: "no relay can publish rows of the table for slot " + quote(name) + ", and new events wait behind these: " + who, HintText: hint}
+	return withWay(&Error{Kind: ErrInUse, Text: "no relay can publish rows of the table for slot " + quote(name) + ", and new events wait behind these: " + who, HintText: hint})
 }
 
 // checkSnapshot refuses the slot while another instance publishes rows of the tables, which come before the
@@ -89,9 +89,9 @@ func checkSnapshot(ctx context.Context, conn *pgx.Conn, opt StreamOptions) error
 	case err != nil:
 		return describe("look who reads the tables", err)
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which publishes rows of the table first", quote(opt.Slot), pid, application), HintText: inUseHint,
-	}
+	})
 }
 
 // connect opens the replication connection, and looks at publication and tables

@@ -149,10 +149,10 @@ func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Messag
 func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
 	case pgerrcode.ObjectInUse:
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + quote(opt.Slot) + " is in use, and no other is free to look at a copy of it",
 			HintText: "drop a slot that nobody needs, or raise max_replication_slots and restart the server",
-		}
+		})
 	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)
 	}

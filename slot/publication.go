@@ -215,14 +215,14 @@ func (p *Publication) check(ctx context.Context, conn *pgx.Conn, name string, ta
 		if len(tables) > 0 {
 			hint += "; rows written meanwhile come from the table, so grant the relay SELECT on it first"
 		}
-		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", HintText: hint}
+		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", HintText: hint})
 	}
 	if !p.Insert {
-		return nil, &Error{
+		return nil, withWay(&Error{
 			Kind:     ErrPublication,
 			Text:     "publication " + quote(name) + " does not publish inserts",
 			HintText: "alter publication " + pg.QuoteIdent(name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
-		}
+		})
 	}
 	var version int
 	if err := conn.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
@@ -276,11 +276,11 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 	if err != nil || len(others) == 0 {
 		return err
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrPublication,
 		Text:     fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
 		HintText: "if that is the outbox, omit --source message; if not, choose other names with --slot and --publication",
-	}
+	})
 }
 
 // checkColumns refuses a column list that leaves columns out. The stream looks then as if the
@@ -302,11 +302,11 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if len(hidden) == 0 {
 		return nil
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrPublication,
 		Text:     fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
 		HintText: publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap",
-	}
+	})
 }
 
 // publishAnew takes a row filter or a column list off. Other tables stay as they are.
@@ -354,11 +354,11 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 	in := p.AllTables
 	for _, m := range members {
 		if m.HasFilter {
-			return nil, &Error{
+			return nil, withWay(&Error{
 				Kind:     ErrPublication,
 				Text:     fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t),
 				HintText: publishAnew(p.Name, t),
-			}
+			})
 		}
 		if m.OfTable && pt.Membership == 0 {
 			in, pt.Membership, pt.Version, pt.Inherited = true, m.OID, m.Version, m.Rel != def.OID
@@ -429,19 +429,19 @@ func (t *PublishedTable) checkPartitions(ctx context.Context, conn *pgx.Conn) er
 		detach := "alter table " + p.Parent.quoted() + " detach partition " + p.quoted()
 		switch {
 		case p.Foreign:
-			return &Error{
+			return withWay(&Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
 				HintText: "if it is an archive, take it out: " + detach + "; if events are written to it, put an ordinary partition in its place: begin; " + detach +
 					"; create table " + Table{p.Schema, p.Name + "_logged"}.quoted() + " partition of " + p.Parent.quoted() + " " + p.Bound +
 					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
-			}
+			})
 		case p.Unlogged:
-			return &Error{
+			return withWay(&Error{
 				Kind:     ErrTable,
 				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
 				HintText: "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
-			}
+			})
 		case p.Rewritten:
 			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)
 			t.Rewritten = append(t.Rewritten, entry)
@@ -471,12 +471,12 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 	}
 	for _, child := range children {
 		if !slices.Contains(tables, child) {
-			return &Error{
+			return withWay(&Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
 				HintText: "drop the trigger or rule that writes to it, and then: begin; insert into " + t.quoted() + " overriding system value select * from " + child.quoted() +
 					"; drop table " + child.quoted() + "; commit; if you need partitions, make the outbox a partitioned table",
-			}
+			})
 		}
 	}
 	return nil

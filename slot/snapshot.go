@@ -186,7 +186,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 	if now, err := s.files(ctx); err != nil {
 		return err
 	} else if now != files {
-		return &Error{Kind: ErrInUse, Text: "a table was rewritten while the snapshot was taken", HintText: "it is taken again"}
+		return withWay(&Error{Kind: ErrInUse, Text: "a table was rewritten while the snapshot was taken", HintText: "it is taken again"})
 	}
 	if err := s.conn.QueryRow(ctx, "select now()").Scan(&s.taken); err != nil {
 		return describe("take a snapshot", err)
@@ -208,9 +208,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return describe("take a snapshot", err)
 	}
 	if !ours {
-		e := &Error{Kind: ErrInUse, Text: "another instance takes the snapshot for slot " + quote(s.opt.Slot), HintText: "this one waits"}
+		e := withWay(&Error{Kind: ErrInUse, Text: "another instance takes the snapshot for slot " + quote(s.opt.Slot), HintText: "this one waits"})
 		if who, hint := pg.Holder(ctx, s.conn, snapshotLockName+s.opt.Slot); who != "" { // it may be none of ours
-			e.Text, e.HintText = e.Text+": "+who, hint
+			e.Text = e.Text + ": " + who
+			e.setHint(hint)
 		}
 		return e
 	}
@@ -219,10 +220,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return err
 	}
 	if info.Exists && !s.opt.Existing {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " was made by another instance", HintText: "this one waits for it"}
+		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " was made by another instance", HintText: "this one waits for it"})
 	}
 	if info.Exists && info.Active {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " is in use", HintText: "this one waits for it"}
+		return withWay(&Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " is in use", HintText: "this one waits for it"})
 	}
 	s.standby = info.InRecovery
 	if info.ConfirmedFlushLSN != nil {
@@ -302,10 +303,10 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 	}
 	_, err = reader.Close()
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrTable, Err: err, Text: fmt.Sprintf("a row of %s has %d bytes, which are more than an event may have", def, long.ActualBodyLen),
 			HintText: "raise relay.max_event_bytes, or delete the row",
-		}
+		})
 	}
 	if err != nil {
 		return describe("read "+def.String(), err)
@@ -337,10 +338,10 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.DuplicateObject {
-			return &Error{
+			return withWay(&Error{
 				Kind: ErrInUse, Text: doing, SQLState: e.Code, Err: err,
 				HintText: "another instance made it; this one waits for the slot",
-			}
+			})
 		}
 		return createFailed(ctx, s.conn, CreateOptions{Name: s.opt.Slot, Wait: s.opt.Wait}, err)
 	}

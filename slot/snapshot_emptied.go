@@ -44,11 +44,11 @@ func emptied(ctx context.Context, conn *pgx.Conn, def *Definition, column, where
 
 // emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
 func emptiedError(n int64, def *Definition, column string) *Error {
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrTable,
 		Text:     fmt.Sprintf("%d rows of %s are older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, column),
 		HintText: "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)",
-	}
+	})
 }
 
 // PassEmptied leaves rows out of Rows that have lost their payloads with a dropped column, and tells of them; nil: there are none.
@@ -75,7 +75,7 @@ func (c *Cursor) RefuseEmptied(ctx context.Context, sel Selection, column string
 		return err
 	}
 	e := emptiedError(n, c.def, column)
-	e.HintText += ", and run this again; or select other rows"
+	e.setHint(e.HintText + ", and run this again; or select other rows")
 	return e
 }
 
@@ -86,6 +86,6 @@ func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, col
 		return err
 	}
 	e := emptiedError(n, def, column)
-	e.HintText += "; the relay goes on then. This finds them: select * from " + def.from() + " where " + waits + " and " + condition
+	e.setHint(e.HintText + "; the relay goes on then. This finds them: select * from " + def.from() + " where " + waits + " and " + condition)
 	return e
 }

@@ -107,18 +107,18 @@ select before + 1, n - 1 from (
 // promotion when it restarts, and then that hole counts. Before the first published event, no row shows where the numbers begin.
 func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, all bool) error {
 	n, ok := s.numbers[def.OID]
-	none := &Error{
+	none := withWay(&Error{
 		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server's count of deleted rows does not tell, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",
 		HintText: `compare with what the application knows, then "walpost recover --give-up REASON"`,
-	}
+	})
 	if !ok {
 		return none
 	}
 	if n.last < 0 {
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the relay may not read the sequence of column " + n.column + ", which would tell",
 			HintText: "grant select on sequence " + n.sequence + " to " + pg.QuoteIdent(s.conn.Config().User) + `; then "walpost recover"`,
-		}
+		})
 	}
 	column, first := pg.QuoteIdent(n.column), n.first
 	if !all {
@@ -162,11 +162,11 @@ func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, 
 	if len(holes) > len(list) {
 		list = append(list, "more")
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind: ErrTable, Text: fmt.Sprintf("column %s of %s lacks the numbers %s: rows were deleted before they were published, or an insert was rolled back, or the sequence has skipped them in a crash or a promotion",
 			n.column, def, strings.Join(list, ", ")),
 		HintText: `compare with what the application knows: if it has deleted none of these rows, or they are not wanted, "walpost recover --give-up REASON". Cleanup leaves such holes, too, between rows that it keeps`,
-	}
+	})
 }
 
 // usualSQL gives the lengths of the holes among the thousand numbers before the given one, the shortest first, and how many numbers that are.

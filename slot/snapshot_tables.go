@@ -33,10 +33,10 @@ const readingSettings = "set idle_in_transaction_session_timeout = 0; set row_se
 func (s *Snapshot) refused(def *Definition, err error) error {
 	state := pg.SQLState(err)
 	if s.opt.Order != "" && state != pgerrcode.InsufficientPrivilege && strings.HasPrefix(state, "42") {
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
 			HintText: "name a column of the table, or an expression, in postgres.snapshot_order",
-		}
+		})
 	}
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.Kind != ErrDenied {
@@ -47,9 +47,9 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 		names[i] = def.quoted()
 	}
 	role := pg.QuoteIdent(s.conn.Config().User)
-	e.HintText = "grant select on " + strings.Join(names, ", ") + " to " + role
+	e.setHint("grant select on " + strings.Join(names, ", ") + " to " + role)
 	if strings.Contains(err.Error(), "row-level security") {
-		e.HintText = "the snapshot must see all rows: alter role " + role + " bypassrls, or let the table's owner relay"
+		e.setHint("the snapshot must see all rows: alter role " + role + " bypassrls, or let the table's owner relay")
 	}
 	return e
 }

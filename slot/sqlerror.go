@@ -15,7 +15,7 @@ import (
 func describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pe.Code == pgerrcode.InsufficientPrivilege {
-			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint}
+			return withWay(&Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, HintText: deniedHint})
 		}
 		return &pg.Error{Text: doing + ": " + err.Error(), HintText: pg.Describe(err).HintText, SQLState: pe.Code, Err: err}
 	}
@@ -27,7 +27,7 @@ const deniedHint = `grant walpost's role the right that the server names; "walpo
 
 // protocolError is for a message that no PostgreSQL sends.
 func protocolError(text string) *Error {
-	return &Error{Kind: ErrProtocol, Text: text, HintText: "see that no proxy alters the replication connection; if there is none, report it with the server's version"}
+	return withWay(&Error{Kind: ErrProtocol, Text: text, HintText: "see that no proxy alters the replication connection; if there is none, report it with the server's version"})
 }
 
 func quote(s string) string { return strconv.Quote(s) }

@@ -75,11 +75,11 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 		there, err := Inspect(ctx, conn, name)
 		_ = conn.Close(context.WithoutCancel(ctx))
 		if err == nil && there.Exists {
-			return &Error{
+			return withWay(&Error{
 				Text: fmt.Sprintf("two primaries run: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
 				HintText: "if applications use " + old.Address + ", as when a standby was promoted for a test: stop the newer one, or take it out of --dsn, and start the relay again; nothing is lost. " +
 					"After a failover: stop " + old.Address + `, save the rows that only it has, and run "walpost recover"`,
-			}
+			})
 		}
 	}
 	return nil

@@ -50,6 +50,17 @@ type StreamOptions struct {
 	// Default 100 ms.
 	ConfirmInterval time.Duration
 	Log             *zap.Logger
+
+	// Known is the newest delivered position of this process. Streaming starts there even if the
+	// slot is older. Open returns ErrForeign if the server's WAL does not contain it.
+	//
+	// Deprecated: Use Begin.
+	Known History
+	// Remembered returns the position that an earlier process stored. Streaming starts there if it
+	// is the newest one and the server's WAL contains it. Otherwise it is ignored.
+	//
+	// Deprecated: Use Begin.
+	Remembered func() (History, error)
 }
 
 // Stream is one replication session on a slot.
@@ -125,6 +136,9 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
 	}
+	if err := opt.beginAtKnown(); err != nil {
+		return nil, err
+	}
 	side, err := pg.Connect(ctx, unprepared(opt.Config), opt.Application)
 	if err != nil {
 		return nil, err
@@ -199,11 +213,11 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 		return anotherServer("system identifiers %s and %s", info.SystemID, id.SystemID)
 	}
 	if id.XLogPos < info.position() {
-		return &Error{
+		return withWay(&Error{
 			Kind:     ErrForeign,
 			Text:     fmt.Sprintf("the slot's position %s is not in the WAL of the server that was reached: system identifier %s, at %s", info.position(), id.SystemID, id.XLogPos),
 			HintText: "make all hosts of the DSN lead to one cluster, and its primary",
-		}
+		})
 	}
 	s.slotAt, s.start, s.confirmed = info.position(), info.position(), info.position()
 	if s.opt.Begin != nil {
@@ -278,10 +292,10 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	}
 	s.walEnd = max(s.walEnd, end)
 	if now != s.slotAt {
-		return &Error{
+		return withWay(&Error{
 			Kind: ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while it was taken", s.opt.Slot, s.slotAt, now),
 			HintText: "another instance had it; it is taken again",
-		}
+		})
 	}
 	return nil
 }

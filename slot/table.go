@@ -55,6 +55,11 @@ type Column struct {
 	Type    string // as format_type shows it
 	TypeOID uint32
 	TypeMod int32
+
+	// NotNull reports whether the column has a NOT NULL constraint.
+	//
+	// Deprecated: Query pg_attribute.attnotnull.
+	NotNull bool
 }
 
 // Definition is what the catalogue says of a table.
@@ -88,7 +93,7 @@ select c.oid, c.relkind::text, c.relpersistence::text
  where n.nspname = $1 and c.relname = $2`
 
 const columnsSQL = `
-select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attgenerated <> ''
+select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull, attgenerated <> ''
   from pg_attribute
  where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
  order by attnum`
@@ -118,11 +123,11 @@ func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 		return nil, describe("look up table "+t.String(), err)
 	}
 	if kind != "r" && kind != "p" {
-		return nil, &Error{
+		return nil, withWay(&Error{
 			Kind:     ErrTable,
 			Text:     t.String() + " is not a table",
 			HintText: "name the table itself: views and foreign tables have no changes that could be published",
-		}
+		})
 	}
 	def.Partitioned, def.Persistent = kind == "p", persistence == "p"
 	rows, err := conn.Query(ctx, columnsSQL, int64(def.OID))
@@ -190,33 +195,33 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err != nil || now == (Table{}) {
 		return err
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrTable,
 		Text:     t.String() + " is " + now.String() + " now",
 		HintText: "name it in the configuration of the relay and of every command, and start the relay again: --table " + shell.Quote(now.String()),
-	}
+	})
 }
 
 func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err := Moved(ctx, conn, t); err != nil {
 		return err
 	}
-	return &Error{
+	return withWay(&Error{
 		Kind:     ErrTable,
 		Text:     "table " + t.String() + " does not exist",
 		HintText: `create it with "walpost init --create-table", or name the outbox table with --table; names are case sensitive`,
-	}
+	})
 }
 
 // Check says whether the table can be an outbox: whether its changes reach the
 // WAL, and what fits, if not nil, says of its columns. The error is an *Error.
 func (d *Definition) Check(fits func(*Definition) error) error {
 	if !d.Persistent {
-		return &Error{
+		return withWay(&Error{
 			Kind:     ErrTable,
 			Text:     "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
 			HintText: "alter table " + d.quoted() + " set logged",
-		}
+		})
 	}
 	if fits == nil {
 		return nil
@@ -230,7 +235,7 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 		error
 		Hint() string
 	}](err); ok {
-		e.HintText = h.Hint()
+		e.setHint(h.Hint())
 	}
 	return e
 }

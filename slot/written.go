@@ -28,10 +28,10 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	case k.tracked:
 		return "pg_xact_commit_timestamp(xmin)", nil
 	}
-	return "", &Error{
+	return "", withWay(&Error{
 		Kind: ErrTable, Text: "nothing tells when the rows of " + def.String() + " were written",
 		HintText: "name a column of type timestamptz with --time-column; it has " + def.names(),
-	}
+	})
 }
 
 // WrittenIn is that without the time of the commit, which is a new one where the table was written
@@ -44,10 +44,10 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	if err != nil && !errors.Is(err, ErrTable) {
 		return "", err
 	}
-	return "", &Error{
+	return "", withWay(&Error{
 		Kind: ErrTable, Text: "no column tells when the rows of " + def.String() + " were written",
 		HintText: "name one in retention.time_column; it has " + def.names(),
-	}
+	})
 }
 
 // IsCommitTime says that this SQL gives the time of the commit, which the server forgets after a while.
@@ -81,7 +81,7 @@ func (p *Published) Unchanged(mark string) error {
 	before := marked(mark)
 	for _, t := range p.Tables {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
-			return &Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.Table.String() + " in publication " + quote(p.Name), HintText: "the relay does when it runs"}
+			return withWay(&Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.Table.String() + " in publication " + quote(p.Name), HintText: "the relay does when it runs"})
 		}
 	}
 	return p.ChangedSince(mark)

@@ -276,6 +276,9 @@ func TestTakeoverPlan(t *testing.T) {
 		slot["first_unconfirmed_at"] != nil || stored["state"] != "unknown" || stored["place"] != nil || len(report["steps"].([]any)) < 5 {
 		t.Errorf("got %s", got.stdout)
 	}
+	if slot["backlog_bytes"] == nil || slot["backlog_bytes"] != slot["lag_bytes"] {
+		t.Errorf("the deprecated backlog_bytes is %v, and lag_bytes %v", slot["backlog_bytes"], slot["lag_bytes"])
+	}
 }
 
 // TestNoteTakeover: the checkpoint follows the slot only where Debezium has had it since. Else an operator may have moved

@@ -91,6 +91,8 @@ type OwnSlot struct {
 	Slot
 	Timeline  *int32 `json:"timeline"`
 	Streaming bool   `json:"streaming"` // this instance has the slot
+	// OldConfirmedLSN repeats confirmed_lsn under its deprecated name.
+	OldConfirmedLSN *string `json:"confirmed_flush_lsn"`
 }
 
 // Cursor of a relay that polls, as it has written it last.
@@ -277,6 +279,7 @@ func ownSlot(s relay.Snapshot) OwnSlot {
 	out := OwnSlot{Streaming: s.SlotStreaming}
 	if s.Slot != nil {
 		out.Slot = SlotFrom(s.Slot)
+		out.OldConfirmedLSN = out.ConfirmedLSN
 	}
 	out.Name, out.SystemID = s.SlotName, text(s.SystemID)
 	if s.Timeline != 0 {

@@ -74,7 +74,7 @@ const (
 
 func (o *Options) check() error {
 	wrong := func(text, hint string) error {
-		return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint}
+		return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", o.Group, text), HintText: hint})
 	}
 	switch {
 	case len(o.Brokers) == 0 || slices.Contains(o.Brokers, ""):

@@ -77,7 +77,7 @@ func (r *Runner) Consumer() *outbox.Consumer { return r.outbox }
 // that waiting does not mend, such as a refused password.
 func (r *Runner) Run(ctx context.Context) error {
 	if !r.running.CompareAndSwap(false, true) {
-		return &outbox.Error{Text: fmt.Sprintf("runner of group %q: it runs already", r.opt.Group), HintText: "make another one with New for another member"}
+		return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: it runs already", r.opt.Group), HintText: "make another one with New for another member"})
 	}
 	defer r.running.Store(false)
 	if err := r.prepare(ctx); err != nil || ctx.Err() != nil {
@@ -307,7 +307,7 @@ func explained(err error) error {
 		if text, cut := strings.CutSuffix(err.Error(), ": %!w(<nil>)"); cut { // kafka-go wraps the wrong error
 			err = errors.New(text)
 		}
-		return &outbox.Error{Text: "another member of the group has another Kafka client", HintText: oneClient, Err: err}
+		return withWay(&outbox.Error{Text: "another member of the group has another Kafka client", HintText: oneClient, Err: err})
 	}
 	return err
 }
@@ -326,5 +326,5 @@ func (r *Runner) refused(doing string, err error) error {
 	case errors.Is(err, kafka.InconsistentGroupProtocol):
 		hint = "give all members of the group a balancer in common; " + oneClient
 	}
-	return &outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, doing), HintText: hint, Err: err}
+	return withWay(&outbox.Error{Text: fmt.Sprintf("runner of group %q: %s", r.opt.Group, doing), HintText: hint, Err: err})
 }

@@ -1,0 +1,6 @@
+package checkpoint
+
+// ErrSucceeded is the same error as ErrTakenOver.
+//
+// Deprecated: Use ErrTakenOver.
+var ErrSucceeded = ErrTakenOver
