@@ -40,7 +40,7 @@ func TestReplayMarksWhatWasInKafka(t *testing.T) {
 	offsets := map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: offsets}))
 	r.sendAll(t, 6)
-	r.drained(t)
+	r.until(t, "everything acked", func() bool { return r.ackedTotal() == 6 })
 	if got := replayed.Load(); got != 4 {
 		t.Errorf("%d of 6 records have Replay, want 4", got)
 	}

@@ -53,13 +53,13 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	case unreadable(pe):
 		e := pg.Describe(err)
 		const anew = `stop walpost, "walpost slot drop --leave-gap --reason WHY", "walpost recover", and start it again`
-		e.setHint(`the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: ` + anew)
+		e.HintText = `the server fails on its own files: its log says more, and the relay goes on when they are mended. If the WAL is damaged for good: ` + anew
 		if pe.Code == "XX000" && s.history.Timeline > 1 { // before 16, PostgreSQL does not invalidate such a slot
-			e.setHint(`if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
-				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`)
+			e.HintText = `if this server had the slot while it was a standby, vacuum on the primary may have removed catalogue rows that the slot needs. Then: ` + anew +
+				`. Else the server fails on its own files, and its log says more; the same steps lead past WAL that is damaged for good`
 		}
 		if pe.Code == "XX000" {
-			e.setHint(e.HintText + `. These steps also help after a restore that has left a slot which is newer than the data`)
+			e.HintText += `. These steps also help after a restore that has left a slot which is newer than the data`
 		}
 		return fmt.Errorf("replication stream: %w", e)
 	case pe.Code == pgerrcode.ObjectNotInPrerequisiteState:

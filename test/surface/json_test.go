@@ -1,0 +1,147 @@
+package surface
+
+import (
+	"cmp"
+	"go/ast"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/surface"
+)
+
+// outputs names what each function prints as JSON. When a function moves, change its key and keep the name.
+var outputs = map[string]string{
+	"cmd/walpost app.say":                   "any message",
+	"cmd/walpost app.operate":               "any operation",
+	"cmd/walpost operation.print":           "any operation --plan",
+	"cmd/walpost app.printCleanup":          "cleanup",
+	"cmd/walpost app.printConfig":           "config print",
+	"cmd/walpost newConfigReferenceCommand": "config reference",
+	"cmd/walpost newConfigValidateCommand":  "config validate",
+	"cmd/walpost app.explain":               "debezium explain",
+	"cmd/walpost app.printPlan":             "debezium takeover --plan",
+	"cmd/walpost app.drillClean":            "drill clean",
+	"cmd/walpost app.drillList":             "drill list",
+	"cmd/walpost app.drillRun":              "drill run",
+	"cmd/walpost app.printVerdict":          "guard",
+	"cmd/walpost app.listHolds":             "hold list",
+	"cmd/walpost app.printSetup":            "init",
+	"cmd/walpost app.printSQL":              "init --print",
+	"cmd/walpost app.printKafkaOnly":        "kafka-only",
+	"cmd/walpost peeking.print":             "peek",
+	"cmd/walpost quarantineRun.exportEvent": "quarantine export",
+	"cmd/walpost quarantineRun.list":        "quarantine list",
+	"cmd/walpost quarantineRun.show":        "quarantine show",
+	"cmd/walpost recovering.print":          "recover --plan",
+	"cmd/walpost replayPlan.print":          "replay --plan",
+	"cmd/walpost app.printStatus":           "status",
+	"cmd/walpost cursorView.show":           "status (poll)",
+	"cmd/walpost app.sharesStatus":          "status (shares)",
+	"cmd/walpost app.printVerified":         "verify",
+	"cmd/walpost app.verifyDays":            "verify --daily",
+	"cmd/walpost app.printConsumer":         "verify consumer",
+	"cmd/walpost app.printVersion":          "version",
+	"sink printable":                        "run --sink stdout",
+}
+
+// typed are the outputs whose type a call does not show: folder, type and the path to the value.
+var typed = map[string][3]string{
+	"/status.json":    {"internal/admin", "Status"},
+	"/readyz":         {"internal/admin", "readiness"},
+	"config print":    {"internal/config", "Table", ".settings[].value[]"},
+	"status (shares)": {"cmd/walpost", "cursorReport", ".shares[]"},
+}
+
+func TestJSONPathsAreKept(t *testing.T) {
+	t.Parallel()
+	s := load(t)
+	var entries []string
+	for folder := range s.files {
+		s.inspect(folder, func(function string, n ast.Node) {
+			site := folder + " " + function
+			name, registered := outputs[site]
+			value := printed(n)
+			if line, ok := n.(*ast.CompositeLit); ok && site == "sink printable" && strings.HasPrefix(types.ExprString(line.Type), "struct{") {
+				value = line // the function returns it as any
+			}
+			if value == nil {
+				return
+			}
+			if !registered {
+				t.Errorf("%q prints JSON: add it to outputs", site)
+			} else if typ := s.info.TypeOf(value); typ == nil || types.IsInterface(typ) {
+				t.Errorf("%s: the type of the JSON output is unknown: pass a struct", s.fset.Position(n.Pos()))
+			} else {
+				entries = append(entries, paths(t, name+": ", typ)...)
+			}
+		})
+	}
+	for name, at := range typed {
+		object := s.packages[module+at[0]].Scope().Lookup(at[1])
+		if object == nil {
+			t.Fatalf("%s has no type %s: correct typed", at[0], at[1])
+		}
+		entries = append(entries, paths(t, name+": "+at[2], object.Type())...)
+	}
+	surface.Keep(t, "testdata/json.txt", entries, *update)
+}
+
+// printed returns v if n is cli.WriteJSON(w, v) or json.NewEncoder(w).Encode(v).
+func printed(n ast.Node) ast.Expr {
+	call, ok := n.(*ast.CallExpr)
+	if !ok {
+		return nil
+	}
+	if f := types.ExprString(call.Fun); f == "cli.WriteJSON" || strings.HasPrefix(f, "json.NewEncoder(") && strings.HasSuffix(f, ").Encode") {
+		return call.Args[len(call.Args)-1]
+	}
+	return nil
+}
+
+// paths lists the values that encoding/json writes for a type, each with its kind, as in ".gaps[].id number".
+func paths(t *testing.T, path string, typ types.Type) (list []string) {
+	if methods := types.NewMethodSet(types.NewPointer(typ)); methods.Lookup(nil, "MarshalJSON") != nil {
+		t.Errorf("%s: %s has MarshalJSON, which hides its paths: print a plain struct", path, typ)
+	} else if methods.Lookup(nil, "MarshalText") != nil {
+		return []string{path + " string"}
+	}
+	switch u := typ.Underlying().(type) {
+	case *types.Pointer:
+		return paths(t, path, u.Elem())
+	case *types.Slice:
+		if types.Identical(u.Elem(), types.Typ[types.Byte]) {
+			return []string{path + " base64"}
+		}
+		return paths(t, path+"[]", u.Elem())
+	case *types.Map:
+		return paths(t, path+".*", u.Elem())
+	case *types.Interface:
+		return []string{path + " any"}
+	case *types.Struct:
+		for i := range u.NumFields() {
+			field := u.Field(i)
+			tag := strings.Split(reflect.StructTag(u.Tag(i)).Get("json"), ",")
+			switch {
+			case field.Embedded() && tag[0] == "":
+				list = append(list, paths(t, path, field.Type())...)
+			case !field.Exported() || tag[0] == "-":
+			case slices.Contains(tag[1:], "string"):
+				list = append(list, path+"."+cmp.Or(tag[0], field.Name())+" string")
+			default:
+				list = append(list, paths(t, path+"."+cmp.Or(tag[0], field.Name()), field.Type())...)
+			}
+		}
+		return list
+	case *types.Basic:
+		for info, kind := range map[types.BasicInfo]string{types.IsBoolean: "boolean", types.IsNumeric: "number", types.IsString: "string"} {
+			if u.Info()&info != 0 {
+				return []string{path + " " + kind}
+			}
+		}
+	}
+	t.Errorf("%s has the type %s: if that is from another module, declare it in foreign", path, typ)
+	return nil
+}
