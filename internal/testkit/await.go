@@ -44,10 +44,11 @@ func AwaitWithin(t *testing.T, within time.Duration, what string, cond func() bo
 	}
 	expired := time.NewTimer(within)
 	defer expired.Stop()
-	for began := time.Now(); !cond(); {
+	began := time.Now()
+	for asked := began; !cond(); asked = time.Now() {
 		// Many conditions read a topic or start a process. Asked without a pause, they take
-		// the CPU from the servers that they wait for.
-		pause := min(10*time.Millisecond+time.Since(began)/20, 250*time.Millisecond)
+		// the CPU from the servers that they wait for. So a costly one gets a longer pause.
+		pause := max(min(10*time.Millisecond+time.Since(began)/20, 250*time.Millisecond), min(time.Since(asked), 500*time.Millisecond))
 		select {
 		case <-time.After(pause):
 		case <-expired.C:
