@@ -107,9 +107,3 @@ require (
 	google.golang.org/protobuf v1.36.12 // indirect
 	honnef.co/go/tools v0.8.2 // indirect
 )
-
-tool honnef.co/go/tools/cmd/staticcheck
-
-replace github.com/walpost/walpost/outbox => ./outbox
-
-replace github.com/walpost/walpost/outbox/outboxkafka => ./outbox/outboxkafka

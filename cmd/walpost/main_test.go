@@ -170,6 +170,10 @@ func TestVersion(t *testing.T) {
 		"installed": {
 			&debug.BuildInfo{GoVersion: "go1.26.0", Main: debug.Module{Version: "v1.2.3"}}, "", "", "walpost v1.2.3, go1.26.0 ",
 		},
+		"installed from a commit": {
+			&debug.BuildInfo{GoVersion: "go1.26.0", Main: debug.Module{Version: "v0.0.0-20260102030405-0123456789ab"}}, "", "",
+			"walpost v0.0.0-20260102030405-0123456789ab, revision 0123456789ab, go1.26.0 ",
+		},
 		"built from a tree": {
 			&debug.BuildInfo{GoVersion: "go1.26.0", Main: debug.Module{Version: "(devel)"}, Settings: []debug.BuildSetting{
 				{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.modified", Value: "true"}, {Key: "GOOS", Value: "linux"}, {Key: "GOARCH", Value: "arm64"},

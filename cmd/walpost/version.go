@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/mod/module"
 
 	"github.com/walpost/walpost/internal/cli"
 )
@@ -56,6 +57,9 @@ func newVersionInfo(info *debug.BuildInfo, version, revision string) versionInfo
 		if v.Revision == "" {
 			v.Revision = settings["vcs.revision"]
 			v.Modified = settings["vcs.modified"] == "true"
+		}
+		if rev, err := module.PseudoVersionRev(info.Main.Version); v.Revision == "" && err == nil {
+			v.Revision = rev // "go install …@COMMIT" records the commit only in the version
 		}
 		if settings["GOOS"] != "" {
 			v.Platform = settings["GOOS"] + "/" + settings["GOARCH"]

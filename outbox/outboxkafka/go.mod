@@ -16,5 +16,3 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.15 // indirect
 	golang.org/x/text v0.41.0 // indirect
 )
-
-replace github.com/walpost/walpost/outbox => ../
