@@ -19,3 +19,5 @@ require (
 	golang.org/x/sync v0.22.0 // indirect
 	golang.org/x/text v0.41.0 // indirect
 )
+
+replace github.com/walpost/walpost/outbox => ../../../outbox
