@@ -213,5 +213,8 @@ func checkLibraries(t *testing.T, env []string, at string) {
 	for _, library := range []string{"outbox/outboxprom", "outbox/outboxotel", "outbox"} {
 		runIn(t, shop, env, "go", "get", modulePath+library+"@"+at)
 	}
-	runIn(t, shop, env, "go", "build", "-o", os.DevNull, ".", modulePath+"outbox/outboxprom", modulePath+"outbox/outboxotel")
+	imports := fmt.Sprintf("package main\nimport _ %q\nimport _ %q\n", modulePath+"outbox/outboxprom", modulePath+"outbox/outboxotel")
+	must.OK(t, os.WriteFile(filepath.Join(shop, "observe.go"), []byte(imports), 0o644))
+	runIn(t, shop, env, "go", "mod", "tidy")
+	runIn(t, shop, env, "go", "build", "-o", os.DevNull, ".")
 }
