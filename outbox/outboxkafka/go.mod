@@ -6,7 +6,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/walpost/walpost/outbox v0.0.0
+	github.com/walpost/walpost/outbox v0.0.0-20261230044318-27d99b7040aa
 )
 
 require (
@@ -16,5 +16,3 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.15 // indirect
 	golang.org/x/text v0.41.0 // indirect
 )
-
-replace github.com/walpost/walpost/outbox => ../
