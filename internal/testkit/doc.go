@@ -17,8 +17,12 @@
 // A server that cannot be had fails the test and says what to do. With -short
 // such tests are skipped, and say so.
 //
+// A test waits for a seat before it gets a server, so that all test processes of the
+// machine together do not overload it. Package tier keeps a test out of the default run.
+//
 // Other variables: WALPOST_TEST_PG chooses the major versions that Majors
-// returns ("14,16" or "all"); WALPOST_TEST_CACHE is the folder of unpacked
+// returns ("14,16" or "all"); WALPOST_TEST_KAFKA an older Kafka ("2.8" or "3.9");
+// WALPOST_TEST_DOCKER the folder with Docker's programs; WALPOST_TEST_CACHE is the folder of unpacked
 // binaries; WALPOST_TEST_LOG is a file to which the servers that were used are
 // appended, because go test shows no output of packages that pass.
 //
