@@ -10,8 +10,9 @@ import (
 // A huge record is in memory several times until Kafka has answered. The pool lets one such record in at a time, but
 // it cannot count what the relay is still reading from quarantine. So a release and huge records take turns.
 
-// reserveTime is how long a release waits for its turn.
-const reserveTime = 15 * time.Second
+// reserveTime is how long a release waits for its turn. After that the record counts as stuck, and both are in
+// memory at once. So it must exceed what slow servers take to refuse and store a record, retries included.
+const reserveTime = time.Minute
 
 // Reserve keeps memory free for records that the caller is about to read from quarantine. Submit takes no huge record until
 // Release or Unreserve. Reserve waits for the huge records that are under way. It does not wait for those that
