@@ -16,19 +16,15 @@ var Tables = []string{
 // Functions are those that they need.
 var Functions = []string{"walpost.keep_unpublished()", "walpost.sign_operation()"}
 
-// Statements make both; Upgrade gives those of an older release what has
-// come since.
-func Statements() []string {
-	return []string{createHeader, createOffsets, createGap, createQuarantine, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, createCleaned, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}
-}
+// Statements create both in the schema walpost, which must exist. They upgrade older tables, restore
+// missing ones, and may be run any number of times.
+func Statements() []string { return []string{migrateFrom(0)} }
 
-// Upgrade may be run any number of times.
-func Upgrade() []string {
-	return append([]string{addOwner, addProducers, addHistory, addOlderOffsets, addTopicID, addAhead, addInstallation, createGap, addGapRecent, createQuarantine, addNumber, addReference, dropIndexOfKeys, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, addLostVersion, addCompareTo, addAdvanced, addWrittenBy, addRole, addDeleted, addPartitions, addGapPartitions, addReleasing, addTopic, createCleaned, addCleanedPartitions, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows}, addSnapshot...)
-}
+// Upgrade is the same as Statements.
+func Upgrade() []string { return Statements() }
 
-// Current is an SQL condition: the tables have what this release needs. Each of the
-// statements of Upgrade is known by one thing that it makes.
+// Current is an SQL condition: no table, column or trigger of version 2 is missing. ReadSchema
+// reports the version.
 const Current = `((select count(*) = 17 from pg_attribute
           where attrelid = to_regclass('walpost.checkpoint') and attname in ('epoch', 'producers', 'newer_before', 'snapshot', 'ahead_epoch', 'in_doubt', 'compare_to', 'advanced', 'written_by', 'in_vain', 'deleted', 'counted_in', 'releasing', 'parts', 'dropped', 'topic', 'database_id') and not attisdropped)
         and (select count(*) = 2 from pg_attribute
@@ -45,6 +41,9 @@ const Current = `((select count(*) = 17 from pg_attribute
         and to_regclass('walpost.quarantine_part') is not null
         and (select count(*) = 2 from pg_trigger where tgrelid = to_regclass('walpost.quarantine') and tgname in ('keep_truncated', 'keep_deleted')))`
 
+// logColumns are the columns of walpost.operator_log that a relay may insert.
+const logColumns = "run, at, slot, role, operator, command, arguments, reason, plan, outcome"
+
 // Grants are the rights that the relay's role needs on the tables.
 func Grants(role string) []string {
 	const log = "walpost.operator_log" // what is in it, stays
@@ -55,7 +54,7 @@ func Grants(role string) []string {
 		"grant select, insert, update, delete on " + strings.Join(others, ", ") + " to " + role,
 		"grant select on " + hold + " to " + role,
 		// Not the log's id, nor its sequence: with the last number there is, no command could be logged any more.
-		"grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on " + log + " to " + role,
+		"grant select, insert (" + logColumns + ") on " + log + " to " + role,
 		"grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to " + role,
 	}
 }

@@ -124,6 +124,7 @@ type statusView struct {
 	publicationErr error
 	inDoubt        error // the database may be a copy
 	gaps           []checkpoint.Gap
+	schema         checkpoint.Schema
 	gapsDenied     error                         // see openGaps; nil: they are known
 	locked         *slot.Error                   // a stranger keeps the relay from reading the table
 	quarantine     *checkpoint.QuarantineSummary // nil: there is none
@@ -185,6 +186,9 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 			return nil, err
 		}
 		s.slotErr = err
+	}
+	if s.schema, err = checkpoint.ReadSchema(ctx, conn); err != nil {
+		return nil, pg.Describe(err)
 	}
 	if s.gaps, s.gapsDenied, err = openGaps(ctx, conn, c.Postgres.Slot); err != nil {
 		return nil, err
@@ -364,6 +368,9 @@ func (s *statusView) problems() problems {
 	}
 	if s.locked != nil {
 		list = append(list, s.locked)
+	}
+	if err := s.schema.Check(); err != nil {
+		list = append(list, err)
 	}
 	if s.gapsDenied != nil {
 		list = append(list, s.gapsDenied)

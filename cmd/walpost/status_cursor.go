@@ -81,6 +81,7 @@ type cursorView struct {
 	since         time.Time // the oldest of them
 	quarantine    *checkpoint.QuarantineSummary
 	gaps          []checkpoint.Gap
+	schema        checkpoint.Schema
 	gapsDenied    error // see openGaps; nil: they are known
 	older         bool  // rows from before the cursor wait for the operator's decision
 	kafkaOnly     checkpoint.KafkaOnlySummary
@@ -155,6 +156,9 @@ func (a *app) cursorStatus(ctx context.Context, at *pgx.ConnConfig, cfg *config.
 		if v.quarantine, err = checkpoint.ReadQuarantineForHints(ctx, conn, name); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return setupExit(pg.Describe(err))
 		}
+		if v.schema, err = checkpoint.ReadSchema(ctx, conn); err != nil {
+			return setupExit(pg.Describe(err))
+		}
 		if v.gaps, v.gapsDenied, err = openGaps(ctx, conn, name); err != nil {
 			return setupExit(err)
 		}
@@ -212,6 +216,9 @@ func (v *cursorView) problems() (list problems) {
 			text: "events wait, the oldest since " + v.since.UTC().Format(time.RFC3339),
 			hint: "ask the relay that has the lease why, " + owner.Name() + `: "walpost status" tells it on that machine, and so does its log`, passes: true,
 		})
+	}
+	if err := v.schema.Check(); err != nil {
+		list = append(list, err)
 	}
 	if v.gapsDenied != nil {
 		list = append(list, v.gapsDenied)

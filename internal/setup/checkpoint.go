@@ -16,22 +16,30 @@ import (
 const (
 	checkpointSQL = `select to_regclass('walpost.checkpoint') is not null and to_regclass('walpost.checkpoint_offset') is not null`
 
-	checkpointCurrentSQL = `select ` + checkpoint.Current + ` and ` + checkpoint.Signed
+	signedSQL = `select ` + checkpoint.Signed
 )
 
 // planCheckpoint also makes the schema, unless the table's guard does.
 func planCheckpoint(ctx context.Context, conn *pgx.Conn, guarded bool) (step, error) {
 	s := step{Step: Step{Name: "checkpoint", Object: "walpost.checkpoint", State: Unchanged}}
-	var there, current, behind, schema bool
+	var there, signed, behind, schema bool
 	if err := conn.QueryRow(ctx, checkpointSQL).Scan(&there); err != nil {
 		return s, failed("look for the checkpoint tables", err)
 	}
 	if there {
-		if err := conn.QueryRow(ctx, checkpointCurrentSQL).Scan(&current); err != nil {
+		tables, err := checkpoint.ReadSchema(ctx, conn)
+		if err == nil {
+			err = conn.QueryRow(ctx, signedSQL).Scan(&signed)
+		}
+		if err != nil {
 			return s, failed("look at the checkpoint tables", err)
 		}
-		if !current {
+		if !signed {
 			s.State, s.statements = Upgraded, append(checkpoint.Upgrade(), checkpoint.Renumber())
+			return s, nil
+		}
+		if migration := tables.Migration(); migration != "" {
+			s.State, s.statements = Upgraded, []string{migration, checkpoint.Renumber()}
 			return s, nil
 		}
 		if err := conn.QueryRow(ctx, "select "+checkpoint.NumbersBehind()).Scan(&behind); err != nil {

@@ -39,6 +39,7 @@ func (w *wiring) locate(ctx context.Context) error {
 			w.slotMonitor.Move(now)
 		}
 	}
+	w.migrate(ctx, migrationUnchecked)
 	return nil
 }
 
@@ -122,6 +123,7 @@ func (w *wiring) watch(ctx context.Context) {
 		case <-tick.C:
 		case <-w.look:
 		}
+		w.migrate(ctx, migrationFailed)
 		w.compareRivals(ctx)
 		w.lookAtStale(ctx)
 		at := w.hosts.Config()

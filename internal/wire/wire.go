@@ -319,6 +319,7 @@ type wiring struct {
 	onlyStale         atomic.Bool              // the last attempt at a session has found only an old primary
 	staleGaps         map[int32]checkpoint.Gap // by timeline; for watch alone
 	oldHasEvents      atomic.Bool              // one of them has, or is not compared yet
+	migration         atomic.Int32             // see migrate
 	topicNoted        bool                     // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// migrateTimeout bounds one attempt to upgrade the relay's tables.
+const migrateTimeout = 10 * time.Second
+
+// The values of wiring.migration.
+const (
+	migrationUnchecked = iota // the tables have not been read; the next session tries
+	migrationFailed           // as on a lock; watch tries again, so that delivery does not wait
+	migrationSettled          // the tables are up to date, or only "walpost init" can help
+)
+
+// migrate upgrades the relay's tables if the migration is in the given state, and warns if they stay
+// outdated. The relay then publishes without a checkpoint until they are upgraded (I10).
+func (w *wiring) migrate(ctx context.Context, state int32) {
+	if w.migration.Load() != state || w.confirmsNothing() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
+	defer cancel()
+	before, after, err := w.store.Migrate(ctx)
+	if err != nil && before.Version == 0 {
+		return // the server does not answer, which the session reports
+	}
+	outdated := after.Check()
+	switch {
+	case outdated != nil && err != nil:
+		w.opt.Log.Warn("the upgrade of the tables failed, and is retried", zap.Error(err), zap.String("hint", pg.Hint(outdated, "")))
+		w.migration.Store(migrationFailed)
+		return
+	case outdated != nil:
+		w.opt.Log.Warn("the tables are not up to date", zap.Error(outdated), zap.String("hint", pg.Hint(outdated, "")))
+	case after.Version > before.Version:
+		w.opt.Log.Info("upgraded the tables", zap.Int("from", before.Version), zap.Int("to", after.Version))
+	}
+	w.migration.Store(migrationSettled)
+}
