@@ -84,7 +84,7 @@ create table if not exists walpost.outbox_schema (
 // but the first find nothing to do. A table that is there already, because
 // "walpost init" or another tool made it, is taken over as it is if it has the
 // columns, and never altered. What a newer release has made fits this one, too: each step
-// only adds.
+// only adds. In an upgrade, new tables and functions get the privileges of the existing tables.
 func Migrate(ctx context.Context, db Beginner, o MigrateOptions) (MigrateReport, error) {
 	report := MigrateReport{DryRun: o.DryRun}
 	objects, err := o.objects()
@@ -255,10 +255,8 @@ func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	if m.dry || step.State == Unchanged {
 		return step, nil
 	}
-	for _, s := range step.Statements {
-		if _, err := m.tx.Exec(ctx, s); err != nil {
-			return step, err
-		}
+	if err := m.run(ctx, b, step); err != nil {
+		return step, err
 	}
 	if !m.adopts {
 		_, err = m.tx.Exec(ctx, setVersion, step.Object, step.Version)
