@@ -23,7 +23,7 @@ func describe(doing string, err error) error {
 	return &pg.Error{Text: doing + ": " + d.Text, HintText: d.HintText, Err: err}
 }
 
-const deniedHint = `grant walpost's role the right that the server names; "walpost init --print" shows the grants`
+const deniedHint = `grant walpost's role the right that the server names; "walpost init --grant-relay ROLE" grants the privileges`
 
 // protocolError is for a message that no PostgreSQL sends.
 func protocolError(text string) *Error {

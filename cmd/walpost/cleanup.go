@@ -112,7 +112,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		results, err := s.Sweep(ctx, tables)
 		switch {
 		case errors.Is(err, checkpoint.ErrNoStore):
-			return nil, &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --print" shows the grants`}
+			return nil, &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`}
 		case errors.Is(err, retention.ErrBusy):
 			return nil, &cli.Exit{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
 		case err != nil:

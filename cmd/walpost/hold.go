@@ -78,9 +78,9 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
 	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
-		hint := `"walpost init" makes the table; "walpost init --print" shows the grants`
+		hint := `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --print", and: ` +
+			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
 				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(conn.Config().User)
 		}
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}

@@ -31,6 +31,8 @@ type initFlags struct {
 	wait  time.Duration
 	print bool
 
+	relays, writers []string
+
 	consumer, consumerOnly bool
 
 	copy, original bool
@@ -69,6 +71,8 @@ publication is empty.`,
 	flags.BoolVar(&f.failover, "failover", true, "let standbys synchronize the slot (PostgreSQL 17 and later)")
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long the slot may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it")
+	flags.StringArrayVar(&f.relays, "grant-relay", nil, "grant this `role` the privileges that the relay needs; repeatable")
+	flags.StringArrayVar(&f.writers, "grant-writer", nil, "grant this `role` the privileges to write events; repeatable")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print, also print the tables that a consumer keeps")
 	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print, print only those, for the consumer's database")
 	flags.BoolVar(&f.copy, "copy", false, "the database was copied from another one, and gets a relay and topics of its own")
@@ -84,6 +88,14 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	if f.copy && f.original || (f.copy || f.original) && (f.print || !f.checkpoint) {
 		return cli.UsageError("--copy and --original exclude each other, --print and --checkpoint=false", "see docs/high-availability.md")
+	}
+	for _, role := range slices.Concat(f.relays, f.writers) {
+		if f.consumerOnly {
+			return cli.UsageError("--consumer-only prints no grants", "omit --grant-relay and --grant-writer")
+		}
+		if role == "" || role == "public" { // GRANT reads "public" as every role, even in quotes
+			return cli.UsageError(fmt.Sprintf("%q is not a role", role), "give --grant-relay and --grant-writer the name of an existing role")
+		}
 	}
 	if f.consumerOnly {
 		return a.printSQL(setup.Options{}, setup.ConsumerSQL)
@@ -118,6 +130,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Original:  f.original,
 		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
 		NoteOlder: a.connector == nil && cfg.Origin("postgres.snapshot") == "default",
+		Relays:    f.relays,
+		Writers:   f.writers,
+		Polls:     cfg.Source == config.SourcePoll,
+		Deletes:   cfg.Retention.Published > 0,
 	}
 	run, print := setup.Run, setup.SQL
 	if cfg.Source == config.SourcePoll {
@@ -137,6 +153,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
 		return err
+	}
+	if err := setup.CheckRoles(cmd.Context(), conn, opt); err != nil {
+		return setupExit(err)
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -159,6 +178,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
+	granted, err := setup.Grant(cmd.Context(), conn, opt)
+	if err != nil {
+		return setupExit(err)
+	}
 	ofSource(cfg, result.Gaps)
 	if f.copy {
 		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
@@ -175,7 +198,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
 		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
-	return a.printSetup(result, followUp(cmd, cfg))
+	return a.printSetup(result, granted, followUp(cmd, cfg))
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
@@ -315,7 +338,7 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 	return err
 }
 
-func (a *app) printSetup(result *setup.Result, next string) error {
+func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string) error {
 	for i := range result.Steps {
 		result.Steps[i].Note = a.withFlags(result.Steps[i].Note)
 	}
@@ -336,6 +359,7 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		}
 		a.warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", which does not bring them", next+" --snapshot initial publishes them, too")
 	}
+	result.Steps = append(result.Steps, granted...)
 	if a.json() {
 		var start *string
 		if result.StartLSN != "" {

@@ -76,7 +76,7 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	list, err := a.compareKafkaOnly(ctx, conn, cfg)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 	}
 	if err != nil {
 		return setupExit(err)

@@ -146,7 +146,7 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 	return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {
-			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 		}
 		if _, said := errors.AsType[*cli.Exit](err); err != nil && !said {
 			return "", setupExit(pg.Describe(err))

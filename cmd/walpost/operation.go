@@ -81,7 +81,7 @@ func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operat
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	entry := op.entry(cmd, slot)
-	const hint = `"walpost init" makes walpost.operator_log; "walpost init --print" shows the grants`
+	const hint = `"walpost init" makes walpost.operator_log; "walpost init --grant-relay ROLE" grants the privileges`
 	err := entry.Log(ctx, conn, "")
 	switch {
 	case err == nil:

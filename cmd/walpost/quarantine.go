@@ -155,7 +155,7 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 	defer func() { _ = r.conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfUnknownSlot(ctx, r.conn, cfg)
 	if err = do(r, ctx); errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --print" shows the grants`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 	}
 	return err
 }

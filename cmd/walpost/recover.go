@@ -236,7 +236,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `grant this role the rights in schema walpost that "walpost init --print" shows, and run it again; a restore may have left them out`}
+		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`}
 	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}

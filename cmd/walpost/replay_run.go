@@ -29,7 +29,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	resumable := true
 	if err := state.Save(ctx, r.conn); errors.Is(err, checkpoint.ErrNoStore) {
 		resumable = false
-		r.app.warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --print" shows the grants`)
+		r.app.warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
 	} else if err != nil {
 		return "", setupExit(pg.Describe(err))
 	}

@@ -119,7 +119,7 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 		case strings.Contains(pe.Message, "row-level security"):
 			hint = "the role of --dsn has to see all rows: alter role ... bypassrls, or let the table's owner relay"
 		case cfg == nil: // it could connect
-			hint = `"walpost init --print" shows what has to be granted to the relay's role`
+			hint = `"walpost init --grant-relay ROLE" grants the privileges that the relay needs`
 		default:
 			hint = "grant connect on database " + database + " to " + user
 		}

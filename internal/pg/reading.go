@@ -34,6 +34,6 @@ func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
 	}
 	return Work{
 		Table: table, Policies: true,
-		HintText: `run this command as a role that has only the rights that "walpost init --print" shows for the relay; if you trust the other role with your rights, add ` + trustSetting + `=on to --dsn`,
+		HintText: `run this command as a role that has only the privileges of "walpost init --grant-relay ROLE"; if you trust the other role with your rights, add ` + trustSetting + `=on to --dsn`,
 	}.Check(ctx, conn)
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -342,44 +341,5 @@ func TestChosenNumber(t *testing.T) {
 			}
 			r.Confirm(e.position + 1)
 		}
-	}
-}
-
-// TestWritersChooseNoOrder: with the grant that "init --print" shows, who writes events chooses neither their numbers nor the
-// transaction that they count to.
-func TestWritersChooseNoOrder(t *testing.T) {
-	db := testkit.Connect(t, database(t, 0))
-	opt := setup.Options{Slot: "walpost.poll", Tables: []slot.Table{table}}
-	own, err := setup.PollSQL(opt)
-	must.OK(t, err)
-	opt.CreateTables = true
-	made, err := setup.PollSQL(opt)
-	must.OK(t, err)
-	if !strings.Contains(own, "--   grant insert (...) on ") {
-		t.Error("for a table that is there it shows no grant for some columns only")
-	}
-	marked, err := setup.PollSQL(setup.Options{Slot: opt.Slot, Tables: opt.Tables, Marks: "published_at"})
-	must.OK(t, err)
-	if !strings.Contains(marked, "--   grant insert (...) on ") {
-		t.Error("for a table with a mark it shows no grant for some columns only")
-	}
-	_, grant, _ := strings.Cut(made, "--   grant insert ")
-	grant, _, _ = strings.Cut(grant, " to ...;")
-	tx, err := db.Begin(t.Context()) // it takes the role back
-	must.OK(t, err)
-	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
-	role := pgx.Identifier{testkit.Unique("writer")}.Sanitize()
-	for _, sql := range []string{"create role " + role, "grant insert " + grant + " to " + role, "set local role " + role} {
-		testkit.ExecOn(t, tx, sql)
-	}
-	for column, refused := range map[string]bool{"seq": true, "tx": true, "tenant_id": false} {
-		try, err := tx.Begin(t.Context())
-		must.OK(t, err)
-		_, err = try.Exec(t.Context(), "insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, "+column+`) overriding system value
-			values (gen_random_uuid(), 'order', 'a', 'Changed', '{}', now(), '99')`)
-		if (pg.SQLState(err) == "42501") != refused || !refused && err != nil {
-			t.Errorf("%s: %v", column, err)
-		}
-		must.OK(t, try.Rollback(t.Context()))
 	}
 }

@@ -75,7 +75,7 @@ func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *parts {
 		err := p.quarantine.keepPart(ctx, at, number, data)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			p.log.Warn("a row that is too large to be an event cannot be kept", zap.Error(err),
-				zap.String("hint", `"walpost init" makes the table for it; "walpost init --print" shows the grants`))
+				zap.String("hint", `"walpost init" makes the table for it; "walpost init --grant-relay ROLE" grants the privileges`))
 			p.rowKept, err = false, nil
 		}
 		return err

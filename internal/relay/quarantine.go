@@ -187,7 +187,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 			return nil, &hiddenError{err}
 		}
 		q.log.Warn("no quarantine: an event that Kafka refuses holds those behind it", zap.Error(err),
-			zap.String("hint", `"walpost init" makes the table; "walpost init --print" shows the grants`))
+			zap.String("hint", `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`))
 		return nil, nil
 	}
 	if err != nil {

@@ -70,7 +70,7 @@ func (t *Table) work(deletes bool) pg.Work {
 	name, only := strings.CutPrefix(t.from(), "only ")
 	return pg.Work{
 		Table: name, Partitions: !only, Deletes: deletes,
-		HintText: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --print" shows the grants`,
+		HintText: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --grant-relay ROLE" grants the privileges`,
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 // oldestPolled is the first version with pg_snapshot and xid8.
 const oldestPolled = 130000
 
-var replacedTrigger = regexp.MustCompile(`^create or replace (trigger (\w+) [\w ]+ on ([\w.]+))`)
+var replacedTrigger = regexp.MustCompile(`(?m)^create or replace (trigger (\w+) [\w ]+ on ([\w.]+))`)
 
 // in13 is a statement as PostgreSQL 13 takes it.
 func in13(statement string) string {
@@ -92,7 +92,7 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		if err := checkNothingToTake(ctx, conn, opt.ofShare(steps[first].Object)); err != nil {
 			return nil, err
 		}
-		steps[first].statements = append(steps[first].statements, checkpoint.CreateWorkers)
+		steps[first].statements = append(steps[first].statements, checkpoint.WithGrants(checkpoint.CreateWorkers))
 	}
 	older := 0
 	if steps[first].State == Created && opt.Marks == "" {
@@ -247,7 +247,7 @@ func planCursor(ctx context.Context, conn *pgx.Conn, opt Options) (step, error) 
 		if err != nil {
 			return s, failed("identify the server", err)
 		}
-		s.State, s.statements = Created, append([]string{checkpoint.CreateCursor}, beginCursor(opt, pg.QuoteLiteral(systemID))...)
+		s.State, s.statements = Created, append([]string{checkpoint.WithGrants(checkpoint.CreateCursor)}, beginCursor(opt, pg.QuoteLiteral(systemID))...)
 		return s, poll.CheckMarks(ctx, conn, opt.Slot, opt.Tables[0], opt.Marks, false)
 	case there.Outbox != opt.Tables[0].String():
 		s.State, s.statements = Upgraded, []string{poll.RenameSQL(opt.Slot, opt.Tables[0])}
@@ -261,8 +261,7 @@ func beginCursor(opt Options, systemID string) []string {
 	return []string{poll.CreateSQL(opt.Slot, opt.Tables[0], opt.Marks, systemID), checkpoint.BeginSQL(opt.Slot) + " on conflict do nothing"}
 }
 
-// PollSQL is everything that Poll would do in a database that has none of it, with the grants of the
-// roles as comments.
+// PollSQL is everything that Poll would do in a database that has none of it, and what Grant would do.
 func PollSQL(opt Options) (string, error) {
 	if opt.Payload == "" {
 		opt.Payload = Payloads[0]
@@ -299,9 +298,7 @@ func PollSQL(opt Options) (string, error) {
 		}
 		line(guard+";", "", unless("select where to_regclass("+pg.QuoteLiteral(name)+") is not null", statements...)+";")
 	}
-	rights := "select"
 	if opt.Marks != "" {
-		rights += ", update (" + pg.QuoteIdent(opt.Marks) + ")"
 		line("", "-- Rows with a mark count as published. If walpost's tables were dropped, those that were in quarantine",
 			"-- have a mark and are not in Kafka: take their marks away.")
 	} else {
@@ -312,7 +309,7 @@ func PollSQL(opt Options) (string, error) {
 			line(s + ";")
 		}
 	}
-	line("", "-- What a relay leaves behind, so that its successor sends nothing twice.")
+	line("", "-- What a relay leaves behind, so that its successor sends nothing twice.", localLockTimeout)
 	for _, s := range checkpoint.Statements() {
 		line(s + ";")
 	}
@@ -323,31 +320,14 @@ func PollSQL(opt Options) (string, error) {
 			line(s + ";")
 		}
 	}
-	grants := append(checkpoint.Grants("walpost_relay"), "grant select, insert, update on walpost.poll_cursor to walpost_relay")
 	if opt.Shares > 1 {
 		line("", "-- The instances that divide the shares among them.", checkpoint.CreateWorkers+";")
-		grants = append(grants, checkpoint.GrantWorkers("walpost_relay"))
 	}
 	line("", "commit;", "",
-		"-- Roles. The relay needs neither REPLICATION nor a right to create:",
-		"--   create role walpost_relay login password '...';",
-		"--   grant connect on database ... to walpost_relay;",
-		"--   grant "+rights+" on "+name+" to walpost_relay;")
-	for _, grant := range grants {
-		line("--   " + grant + ";")
-	}
-	line("-- Let it also select from the sequence of that table. Else it does not notice when the sequence goes back.",
-		"-- The application inserts, and nothing else:")
-	columns := chosenColumns(opt, t)
-	if columns == "" {
-		if opt.Marks == "" {
-			line("-- Name all its columns but the one that a sequence fills, and tx: who may write these can stop the relay.")
-		} else {
-			line("-- Name all its columns but the mark and the one that a sequence fills: who may write these chooses the order, or hides a row.")
-		}
-		columns = " (...)"
-	}
-	line("--   grant insert" + columns + " on " + name + " to ...;")
+		"-- An administrator creates the relay's role. It needs neither REPLICATION nor CREATE:",
+		"--   create role walpost_relay login password '...';")
+	opt.Polls = true
+	printGrants(opt, func(s string) { line(s) })
 	if err := printConsumer(opt, func(s string) { line(s) }); err != nil {
 		return "", err
 	}

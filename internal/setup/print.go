@@ -13,8 +13,10 @@ import (
 // newest stands for a server with everything that a statement can ask for.
 const newest = 180000
 
-// SQL is everything that Run would do in a database that has none of it, with
-// the grants of the roles as comments.
+// localLockTimeout limits how long a running relay waits behind an upgrade of its tables.
+const localLockTimeout = "set local lock_timeout = '5s';"
+
+// SQL is everything that Run would do in a database that has none of it, and what Grant would do.
 func SQL(opt Options) (string, error) {
 	if err := opt.check(); err != nil {
 		return "", err
@@ -71,6 +73,7 @@ func SQL(opt Options) (string, error) {
 	if opt.Checkpoint {
 		line("")
 		line("-- What a relay leaves behind, so that its successor sends nothing twice.")
+		line(localLockTimeout)
 		for _, statement := range checkpoint.Statements() {
 			line(statement + ";")
 		}
@@ -107,73 +110,27 @@ func SQL(opt Options) (string, error) {
 		}
 		line("")
 	}
-	line(pg.OwnPath + ";")
-	line("")
-	rights, connections := "no right on the tables", "10"
+	connections := "10"
 	if opt.LaterSlot {
-		rights, connections = "to read the tables, for the snapshot", "12"
+		connections = "12"
 	}
-	line("-- Roles. The relay needs " + rights + ":")
+	line("-- An administrator creates the relay's role. On a managed service, grant the provider's")
+	line("-- replication role instead of REPLICATION.")
 	line("--   create role walpost_relay login replication connection limit " + connections + " password '...';")
-	line("--   grant connect on database ... to walpost_relay;")
-	line("--   pg_hba.conf: hostssl <database> walpost_relay <address>/32 scram-sha-256")
 	line("-- REPLICATION reads every table of the cluster, through a slot of its own, and drops")
-	line("-- any slot: guard this password like a superuser's. Give pg_hba.conf no other line for")
-	line("-- the role, and the relay sslmode=verify-full, so that only this server gets it.")
-	if opt.LaterSlot {
-		for _, t := range opt.Tables {
-			line("--   grant select on " + pg.QuoteQualified(t.Schema, t.Name) + " to walpost_relay;")
-		}
-	}
-	if opt.Checkpoint {
-		for _, grant := range checkpoint.Grants("walpost_relay") {
-			line("--   " + grant + ";")
-		}
-	}
-	if opt.Checkpoint && !opt.LaterSlot && !opt.Messages {
-		line("-- With the right to read the tables it also publishes from them what a lost slot")
-		line("-- has kept back, and knows after a failover which events only Kafka has:")
-		for _, t := range opt.Tables {
-			line("--   grant select on " + pg.QuoteQualified(t.Schema, t.Name) + " to walpost_relay;")
-			if sequence := t.Name + "_seq_seq"; opt.CreateTables && len(sequence) < 64 { // else the server has made another name
-				line("--   grant select on sequence " + pg.QuoteQualified(t.Schema, sequence) + " to walpost_relay;")
-			} else {
-				line("-- If a sequence numbers the rows of " + pg.QuoteQualified(t.Schema, t.Name) + ", grant select on that sequence, too.")
-			}
-		}
-	}
-	line("-- Optional: to show who holds the slot, and the oldest transaction. The owner of the tables")
-	line("-- may not grant this; a superuser may, or a role with the admin option on pg_read_all_stats:")
-	line("--   grant pg_read_all_stats to walpost_relay;")
+	line("-- any slot: guard this password like a superuser's. Give the role one line in pg_hba.conf,")
+	line("-- and the relay sslmode=verify-full, so that only this server gets it.")
 	if opt.Messages {
-		line("-- Every role that can connect may write events. To let only the services do that:")
-		line("--   revoke execute on function pg_logical_emit_message(boolean, text, text), pg_logical_emit_message(boolean, text, bytea) from public;")
-		line("--   grant execute on function pg_logical_emit_message(boolean, text, text), pg_logical_emit_message(boolean, text, bytea) to ...;")
-	} else {
-		line("-- The application inserts, and nothing else:")
+		line("-- Every role that can connect may write events, until a superuser revokes EXECUTE on the")
+		line("-- functions pg_logical_emit_message from PUBLIC.")
 	}
-	for _, t := range opt.Tables {
-		line("--   grant insert" + chosenColumns(opt, t) + " on " + pg.QuoteQualified(t.Schema, t.Name) + " to ...;")
-	}
+	printGrants(opt, line)
+	line("")
+	line(pg.OwnPath + ";")
 	if err := printConsumer(opt, line); err != nil {
 		return "", err
 	}
 	return b.String(), nil
-}
-
-// chosenColumns are those of a table of ours that a writer may choose: the order of the events
-// and the time of their transaction are the server's.
-func chosenColumns(opt Options, t slot.Table) string {
-	if !opt.CreateTables {
-		return ""
-	}
-	var names []string
-	for _, c := range created(t, opt.Payload).Columns {
-		if c.Name != "seq" && c.Name != "created_at" {
-			names = append(names, c.Name)
-		}
-	}
-	return " (" + strings.Join(names, ", ") + ")"
 }
 
 // ConsumerSQL is only what a consumer needs in its own database.

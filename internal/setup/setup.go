@@ -58,6 +58,11 @@ type Options struct {
 	// CheckIDs says why the ids of a table that exists are not those of events; may be nil.
 	CheckIDs func(context.Context, *pgx.Conn, *slot.Definition) error
 
+	// Relays and Writers are the roles to which Grant, SQL and PollSQL give privileges.
+	Relays, Writers []string
+	Polls           bool // the relay polls the table
+	Deletes         bool // the relay deletes published rows
+
 	used bool // a relay has worked with the publication
 }
 
@@ -70,11 +75,12 @@ const (
 	Upgraded  State = "upgraded"
 	Unchanged State = "unchanged"
 	Later     State = "later"
+	Granted   State = "granted"
 )
 
 // Step is one object that the relay needs.
 type Step struct {
-	Name   string `json:"name"`   // table, publication, checkpoint, slot or cursor
+	Name   string `json:"name"`   // table, publication, checkpoint, slot, cursor, relay or writer
 	Object string `json:"object"` // its own name
 	State  State  `json:"state"`
 	Note   string `json:"note,omitempty"`

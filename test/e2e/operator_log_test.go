@@ -115,12 +115,7 @@ func TestOperatorLog(t *testing.T) {
 		t.Errorf("discard without the right to log: exit %d\n%s", code, stderr)
 	}
 	// The hint names what is missing.
-	for line := range strings.Lines(o.must("init", "--print")) {
-		if grant, found := strings.CutPrefix(line, "--   grant"); found && strings.Contains(grant, "walpost.operator_log") {
-			grant, _, _ = strings.Cut(grant, " to ")
-			o.exec("grant" + grant + " to " + query[string](denied, "select session_user"))
-		}
-	}
+	o.must("init", "--grant-relay", query[string](denied, "select session_user"))
 	denied.must("quarantine", "discard", fmt.Sprint(ids[1]), "--reason", "test data")
 	// No role can write an entry in another's name, or for another time.
 	if _, err := denied.db.Exec(t.Context(), `insert into walpost.operator_log (run, at, slot, role, operator, command, arguments, reason, plan)

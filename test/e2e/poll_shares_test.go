@@ -244,20 +244,11 @@ func TestSharesRole(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
 	o := newMarkedOutbox(t)
-	sql := o.must(inShares(2, "init", "--print")...)
-	o.exec(sql)
 	role := testkit.Unique("relay")
-	o.exec("create role " + role + " login; grant select on outbox_events to " + role)
+	o.exec("create role " + role + " login")
 	t.Cleanup(func() { execAfter(t, o.dsn, "drop owned by "+role+"; drop role "+role) })
-	late := ""
-	for _, found := range regexp.MustCompile(`--   (grant .* to )walpost_relay;`).FindAllStringSubmatch(sql, -1) {
-		switch grant := found[1] + role + ";"; {
-		case strings.Contains(grant, "poll_worker"), strings.Contains(grant, "published_at"):
-			late += grant
-		case !strings.Contains(grant, "on database"):
-			o.exec(grant)
-		}
-	}
+	o.exec(o.must(inShares(2, "init", "--print", "--grant-relay", role)...))
+	o.exec("revoke all on walpost.poll_worker from " + role + "; revoke update on outbox_events from " + role)
 	u, err := url.Parse(o.dsn)
 	must.OK(t, err)
 	u.User = url.User(role)
@@ -268,7 +259,7 @@ func TestSharesRole(t *testing.T) {
 	o.awaitCount("order", 100)
 	first.awaitSaid("on walpost.poll_worker to ")
 	first.awaitSaid("published rows get no marks")
-	o.exec(late)
+	o.must(inShares(2, "init", "--grant-relay", role)...)
 	o.awaitMarks()
 	limited.start(inShares(2)...)
 	o.awaitOwners(2)

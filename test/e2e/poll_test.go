@@ -150,17 +150,12 @@ func TestPollRole(t *testing.T) {
 	dsn := testkit.Postgres(t, kafkaMajor).NewDB(t)
 	o := bareOutbox(t, dsn, testkit.Kafka(t).Addr())
 	o.polled = true
-	sql := o.must("init", "--create-table", "--print")
-	o.exec(sql)
-	o.exec(sql)
 	role := testkit.Unique("relay")
 	o.exec("create role " + role + " login")
 	t.Cleanup(func() { execAfter(t, dsn, "drop owned by "+role+"; drop role "+role) })
-	for line := range strings.SplitSeq(sql, "\n") {
-		if grant, ok := strings.CutPrefix(line, "--   grant "); ok && strings.HasSuffix(grant, " to walpost_relay;") && !strings.Contains(grant, "on database") {
-			o.exec(strings.Replace("grant "+grant, "walpost_relay", role, 1))
-		}
-	}
+	sql := o.must("init", "--create-table", "--print", "--grant-relay", role)
+	o.exec(sql)
+	o.exec(sql)
 	u, err := url.Parse(dsn)
 	must.OK(t, err)
 	u.User = url.User(role)
