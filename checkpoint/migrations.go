@@ -7,7 +7,7 @@ import (
 
 // migrations[n] takes the tables from version n to n+1. A migration only adds, so that an older relay
 // keeps working, and it is idempotent, so that running all of them restores what was dropped. To
-// change the tables, append a migration; never edit a released one.
+// change the tables, append a migration and extend Statements; never edit a released migration.
 var migrations = [][]string{
 	// Version 1. A new installation gets these two tables with the columns of version 2.
 	{createHeader, createOffsets},
@@ -28,9 +28,8 @@ func migrateFrom(version int) string {
 	for i := version; i < len(migrations); i++ {
 		statements = append(statements, fmt.Sprintf("-- Version %d.\n%s", i+1, strings.Join(migrations[i], ";\n")))
 	}
-	return WithGrants(append(statements, fmt.Sprintf(`if coalesce(%s, 0) < %d then
-  comment on table walpost.checkpoint is '%s%[2]d';
-end if`, storedVersion("'walpost.checkpoint'::regclass"), len(migrations), versionPrefix))...)
+	stored := storedVersion("'walpost.checkpoint'::regclass")
+	return WithGrants(append(statements, fmt.Sprintf("if coalesce(%s, 0) < %d then\n  %s;\nend if", stored, len(migrations), storeVersion()))...)
 }
 
 // WithGrants returns one statement that runs the given ones. What they create in the schema walpost

@@ -16,12 +16,14 @@ var Tables = []string{
 // Functions are those that they need.
 var Functions = []string{"walpost.keep_unpublished()", "walpost.sign_operation()"}
 
-// Statements create both in the schema walpost, which must exist. They upgrade older tables, restore
-// missing ones, and may be run any number of times.
-func Statements() []string { return []string{migrateFrom(0)} }
+// Statements create both in a new installation. The schema walpost must exist.
+func Statements() []string {
+	return []string{createHeader, createOffsets, createGap, createQuarantine, indexKeys, indexTopics, indexDue, createOperatorLog, signOperation, signOperations, createMaintenance, createReplay, createKafkaOnly, createCleaned, createHold, createReaders, createParts, createKeeper, keepTruncated, keepDeletedRows, storeVersion()}
+}
 
-// Upgrade is the same as Statements.
-func Upgrade() []string { return Statements() }
+// Upgrade runs all migrations: it upgrades older tables and creates missing ones, with the privileges
+// of walpost.checkpoint. It may be run any number of times.
+func Upgrade() []string { return []string{migrateFrom(0)} }
 
 // Current is an SQL condition: no table, column or trigger of version 2 is missing. ReadSchema
 // reports the version.

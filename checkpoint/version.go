@@ -14,6 +14,10 @@ import (
 // without a grant, pg_dump keeps it, and it is dropped with the table.
 const versionPrefix = "walpost schema version "
 
+func storeVersion() string {
+	return fmt.Sprintf("comment on table walpost.checkpoint is '%s%d'", versionPrefix, len(migrations))
+}
+
 func storedVersion(table string) string {
 	return `substring(obj_description(` + table + `, 'pg_class') from '^` + versionPrefix + `([0-9]{1,9})$')::integer`
 }

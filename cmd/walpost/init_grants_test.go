@@ -25,8 +25,13 @@ select array(select name || ' ' || string_agg(lower(privilege_type), ',' order b
 
 // TestInitGrants: an owner who is no superuser gets the same privileges from init and from the SQL that it prints.
 func TestInitGrants(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs servers: run without -short")
+	}
 	t.Parallel()
-	server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
+	server, err := pgserver.Start(t.Context(), pgserver.Options{Major: pgserver.Newest, FsyncOff: true, Log: t.Logf})
+	must.OK(t, err)
+	t.Cleanup(func() { _ = server.Close() })
 	const relay, writer = `Re'lay "$walpost$" %s`, "app; --\n\\"
 	testkit.Exec(t, server.DSN("postgres"), "create role owner login replication", "create role "+pg.QuoteIdent(relay), "create role "+pg.QuoteIdent(writer))
 	const (

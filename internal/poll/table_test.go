@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/poll"

@@ -57,7 +57,7 @@ func planCheckpoint(ctx context.Context, conn *pgx.Conn, guarded bool) (step, er
 	if !schema && !guarded {
 		s.statements = append(s.statements, createSchema)
 	}
-	s.statements = append(s.statements, checkpoint.Statements()...)
+	s.statements = append(s.statements, checkpoint.Upgrade()...)
 	return s, nil
 }
 

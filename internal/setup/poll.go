@@ -279,7 +279,7 @@ func PollSQL(opt Options) (string, error) {
 	}
 	line("-- What walpost needs to poll an outbox. Run it in the database of the outbox, as the",
 		"-- owner of its table, who also needs the right to create in the database.",
-		"-- What is there already, is left as it is: it may run again.",
+		"-- It upgrades the tables of an earlier version, and may run again.",
 		"-- PostgreSQL 13 needs some of it in other words: there run init without --print.", "", "begin;", "",
 		"-- Functions that others have made in schema public are not called.",
 		"set local search_path = pg_catalog, pg_temp;", "",
@@ -310,7 +310,7 @@ func PollSQL(opt Options) (string, error) {
 		}
 	}
 	line("", "-- What a relay leaves behind, so that its successor sends nothing twice.", localLockTimeout)
-	for _, s := range checkpoint.Statements() {
+	for _, s := range checkpoint.Upgrade() {
 		line(s + ";")
 	}
 	line("", "-- How far it is. What is committed from here on is published; what was there before, by:",

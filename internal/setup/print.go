@@ -39,7 +39,7 @@ func SQL(opt Options) (string, error) {
 		line("-- its tables, who also needs the right to create in the database.")
 	}
 	line("-- wal_level must be logical: alter system set wal_level = logical, and restart.")
-	line("-- What is there already, is left as it is: it may run again.")
+	line("-- It upgrades the tables of an earlier version, and may run again.")
 	line("")
 	line("-- Functions that others have made in schema public are not called.")
 	line(pg.SafePath + ";")
@@ -74,7 +74,7 @@ func SQL(opt Options) (string, error) {
 		line("")
 		line("-- What a relay leaves behind, so that its successor sends nothing twice.")
 		line(localLockTimeout)
-		for _, statement := range checkpoint.Statements() {
+		for _, statement := range checkpoint.Upgrade() {
 			line(statement + ";")
 		}
 		if !opt.LaterSlot {

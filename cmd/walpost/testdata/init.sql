@@ -1,7 +1,7 @@
 -- What walpost needs. Run it in the database of the outbox, as the owner of
 -- its tables, who also needs the right to create in the database.
 -- wal_level must be logical: alter system set wal_level = logical, and restart.
--- What is there already, is left as it is: it may run again.
+-- It upgrades the tables of an earlier version, and may run again.
 
 -- Functions that others have made in schema public are not called.
 set search_path = pg_catalog, pg_temp;
@@ -108,6 +108,13 @@ create publication "Pub-1" for table "public"."outbox_events", "My-App"."Out.Box
 end if; end $walpost$;
 
 -- What a relay leaves behind, so that its successor sends nothing twice.
+set local lock_timeout = '5s';
+do $walpost$ declare
+  tables_before oid[] := array(select oid from pg_class where relnamespace = 'walpost'::regnamespace);
+  functions_before oid[] := array(select oid from pg_proc where pronamespace = 'walpost'::regnamespace);
+  command text;
+begin
+-- Version 1.
 create table if not exists walpost.checkpoint (
   slot              text primary key,
   system_identifier text not null,
@@ -157,6 +164,35 @@ create table if not exists walpost.checkpoint_offset (
   topic_id     text,
   primary key (slot, topic, partition)
 ) with (fillfactor = 50);
+-- Version 2.
+alter table walpost.checkpoint
+  add column if not exists owner text not null default '',
+  add column if not exists epoch bigint not null default 0;
+alter table walpost.checkpoint
+  add column if not exists producers text[] not null default '{}';
+alter table walpost.checkpoint
+  add column if not exists saved_at timestamptz,
+  add column if not exists publication text not null default '',
+  add column if not exists tables text[] not null default '{}',
+  add column if not exists published_before xid8,
+  add column if not exists next_before xid8,
+  add column if not exists next_lsn pg_lsn,
+  add column if not exists newer_before xid8,
+  add column if not exists shifted_at timestamptz;
+alter table walpost.checkpoint_offset
+  add column if not exists older_offset bigint,
+  add column if not exists newer_offset bigint,
+  add column if not exists first_offset bigint;
+alter table walpost.checkpoint_offset
+  add column if not exists topic_id text;
+alter table walpost.checkpoint
+  add column if not exists recent text[] not null default '{}',
+  add column if not exists ahead bigint,
+  add column if not exists ahead_epoch bigint;
+alter table walpost.checkpoint
+  add column if not exists database_id text not null default '',
+  add column if not exists installation text not null default '',
+  add column if not exists in_doubt text not null default '';
 create table if not exists walpost.gap (
   id                bigint generated always as identity primary key,
   slot              text not null,
@@ -181,6 +217,12 @@ create table if not exists walpost.gap (
   closed_by         text,
   closed_because    text
 );
+alter table walpost.gap
+  add column if not exists recent text[] not null default '{}',
+  add column if not exists rows_read bigint not null default 0,
+  add column if not exists deleted bigint,
+  add column if not exists counted_in text not null default '',
+  add column if not exists deletes boolean not null default false;
 create table if not exists walpost.quarantine (
   id             bigint generated always as identity primary key,
   number         bigint,
@@ -211,6 +253,13 @@ create table if not exists walpost.quarantine (
   value_sha256   bytea,
   unique (slot, commit_lsn, ordinal, digest)
 );
+alter table walpost.quarantine
+  add column if not exists number bigint,
+  add column if not exists committed_at timestamptz;
+alter table walpost.quarantine
+  add column if not exists value_bytes integer,
+  add column if not exists value_sha256 bytea;
+drop index if exists walpost.quarantine_open;
 create index if not exists quarantine_keys on walpost.quarantine (slot, topic, coalesce(sha256(key), ''), id) where state in ('refused', 'behind');
 create index if not exists quarantine_topics on walpost.quarantine (slot, topic, id) where state = 'topic';
 create index if not exists quarantine_due on walpost.quarantine (slot, retry_at) where retry_at is not null;
@@ -270,6 +319,33 @@ create table if not exists walpost.kafka_only (
   version     bigint,
   primary key (slot, topic, partition, log_offset)
 );
+alter table walpost.kafka_only
+  add column if not exists version bigint;
+alter table walpost.checkpoint
+  add column if not exists compare_to pg_lsn;
+alter table walpost.checkpoint
+  add column if not exists advanced jsonb;
+alter table walpost.checkpoint
+  add column if not exists written_by xid8;
+alter table walpost.checkpoint
+  add column if not exists role text not null default '',
+  add column if not exists in_vain text[] not null default '{}';
+alter table walpost.checkpoint
+  add column if not exists deleted bigint,
+  add column if not exists counted_in text not null default '',
+  add column if not exists deletes boolean not null default false;
+alter table walpost.checkpoint
+  add column if not exists parts jsonb,
+  add column if not exists dropped boolean not null default true,
+  alter column dropped set default false;
+alter table walpost.gap
+  add column if not exists parts jsonb,
+  add column if not exists dropped boolean not null default true,
+  alter column dropped set default false;
+alter table walpost.checkpoint
+  add column if not exists releasing bigint[] not null default '{}';
+alter table walpost.checkpoint
+  add column if not exists topic text[] not null default '{}';
 create table if not exists walpost.cleaned (
   source_table text not null,
   slice        timestamptz not null,
@@ -283,6 +359,8 @@ create table if not exists walpost.cleaned (
   dropped      bigint[] not null default '{}',
   primary key (source_table, slice)
 );
+alter table walpost.cleaned
+  add column if not exists dropped bigint[] not null default '{}';
 create table if not exists walpost.hold (
   id             bigint primary key,
   tenant_id      text,
@@ -320,6 +398,34 @@ create or replace trigger keep_truncated before truncate on walpost.quarantine
   for each statement execute function walpost.keep_unpublished();
 create or replace trigger keep_deleted before delete on walpost.quarantine
   for each row when (old.state in ('refused', 'behind', 'topic') and current_setting('application_name') not like 'walpost/%') execute function walpost.keep_unpublished();
+alter table walpost.checkpoint add column if not exists snapshot text not null default 'unknown';
+alter table walpost.checkpoint alter column snapshot set default 'none';
+if coalesce(substring(obj_description('walpost.checkpoint'::regclass, 'pg_class') from '^walpost schema version ([0-9]{1,9})$')::integer, 0) < 2 then
+  comment on table walpost.checkpoint is 'walpost schema version 2';
+end if;
+-- In an upgrade, new objects get the owner and the privileges of walpost.checkpoint.
+for command in
+  with model as (select relowner as owner, coalesce(relacl, acldefault('r', relowner)) as acl from pg_class
+                  where oid = 'walpost.checkpoint'::regclass and oid = any (tables_before)),
+  added as (select oid::regclass as name, relname, relkind, relowner from pg_class
+             where relnamespace = 'walpost'::regnamespace and relkind in ('r', 'S') and oid <> all (tables_before))
+  select format('alter table %s owner to %s', name, owner::regrole) from added, model where relkind = 'r' and relowner <> owner
+  union all
+  select format('alter function %s owner to %s', oid::regprocedure, owner::regrole) from pg_proc, model
+   where pronamespace = 'walpost'::regnamespace and oid <> all (functions_before) and proowner <> owner
+  union all
+  select format('grant %s %s on %s to %s', privilege_type,
+                case when relname = 'operator_log' and privilege_type = 'INSERT' then '(run, at, slot, role, operator, command, arguments, reason, plan, outcome)' end,
+                name, case when grantee = 0 then 'public' else grantee::regrole::text end)
+    from added, model, aclexplode(acl)
+   where grantee <> owner and privilege_type = any (case
+           when relname in ('gap_id_seq', 'quarantine_id_seq') then '{UPDATE}'::text[] when relkind = 'S' then '{}'
+           when relname = 'hold' then '{SELECT}' when relname = 'operator_log' then '{SELECT,INSERT}'
+           when relname = 'poll_cursor' then '{SELECT,INSERT,UPDATE}' else '{SELECT,INSERT,UPDATE,DELETE}' end)
+loop
+  execute command;
+end loop;
+end $walpost$;
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, published_before, database_id)
 values ('orders', '', 0, '0/0', '', pg_snapshot_xmin(pg_current_snapshot()), coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12))) on conflict do nothing;
 
@@ -342,29 +448,12 @@ update walpost.checkpoint c set next_before = published_before, next_lsn = s.con
   from pg_database d left join pg_stat_database s on s.datid = d.oid, pg_stat_archiver a where d.datname = current_database())
   from pg_replication_slots s where s.slot_name = c.slot and c.slot = 'orders' and c.epoch = 0 and c.next_lsn is null;
 
-reset search_path;
-
--- Roles. The relay needs no right on the tables:
+-- An administrator creates the relay's role. On a managed service, grant the provider's
+-- replication role instead of REPLICATION.
 --   create role walpost_relay login replication connection limit 10 password '...';
---   grant connect on database ... to walpost_relay;
---   pg_hba.conf: hostssl <database> walpost_relay <address>/32 scram-sha-256
 -- REPLICATION reads every table of the cluster, through a slot of its own, and drops
--- any slot: guard this password like a superuser's. Give pg_hba.conf no other line for
--- the role, and the relay sslmode=verify-full, so that only this server gets it.
---   grant usage on schema walpost to walpost_relay;
---   grant select, insert, update, delete on walpost.checkpoint, walpost.checkpoint_offset, walpost.gap, walpost.quarantine, walpost.quarantine_part, walpost.maintenance, walpost.replay, walpost.kafka_only, walpost.cleaned, walpost.readers to walpost_relay;
---   grant select on walpost.hold to walpost_relay;
---   grant select, insert (run, at, slot, role, operator, command, arguments, reason, plan, outcome) on walpost.operator_log to walpost_relay;
---   grant update on sequence walpost.gap_id_seq, walpost.quarantine_id_seq to walpost_relay;
--- With the right to read the tables it also publishes from them what a lost slot
--- has kept back, and knows after a failover which events only Kafka has:
---   grant select on "public"."outbox_events" to walpost_relay;
---   grant select on sequence "public"."outbox_events_seq_seq" to walpost_relay;
---   grant select on "My-App"."Out.Box" to walpost_relay;
---   grant select on sequence "My-App"."Out.Box_seq_seq" to walpost_relay;
--- Optional: to show who holds the slot, and the oldest transaction. The owner of the tables
--- may not grant this; a superuser may, or a role with the admin option on pg_read_all_stats:
---   grant pg_read_all_stats to walpost_relay;
--- The application inserts, and nothing else:
---   grant insert (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version, payload, occurred_at, tenant_id, traceparent, tracestate, headers) on "public"."outbox_events" to ...;
---   grant insert (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version, payload, occurred_at, tenant_id, traceparent, tracestate, headers) on "My-App"."Out.Box" to ...;
+-- any slot: guard this password like a superuser's. Give the role one line in pg_hba.conf,
+-- and the relay sslmode=verify-full, so that only this server gets it.
+-- For the grants, add --grant-relay ROLE and --grant-writer ROLE to this command.
+
+reset search_path;
