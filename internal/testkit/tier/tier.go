@@ -30,6 +30,7 @@ const (
 	Chaos      Shard = "chaos"      // the chaos test, conformance, drills and all simulator seeds
 	Compatible Shard = "compatible" // a real Debezium, and the examples in other languages
 	Builds     Shard = "builds"     // the image, a release, mutants and the test kit's own servers
+	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
 )
 
 // Long skips the test unless tier 2 is enabled.

@@ -1,0 +1,165 @@
+// Package upgrade tests that this version continues from what earlier versions have stored.
+//
+// Tier 2 builds the earlier versions from git. Tier 1 starts from what they left behind, which is in
+// testdata. To write those files, as after adding a release:
+//
+//	WALPOST_TEST_LONG=1 go test ./test/upgrade -run TestFromBinaries -update
+package upgrade
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/outbox"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
+
+// release is an earlier version of walpost.
+type release struct {
+	commit   string
+	outdated bool // the relay's tables need an upgrade
+}
+
+var releases = []release{{"aa63580", true}, {"855be634", false}}
+
+// When the old relay is killed, the events up to these numbers are:
+const (
+	checkpointed = 10 // covered by its checkpoint
+	consumed     = 15 // applied by the old consumer
+	published    = 20 // in Kafka
+	written      = 30 // in the outbox
+)
+
+func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
+	for _, old := range releases {
+		t.Run(old.commit+"/superuser", func(t *testing.T) { test(t, old, false) })
+		t.Run(old.commit+"/least_privileges", func(t *testing.T) { test(t, old, true) })
+	}
+}
+
+func TestFromDumps(t *testing.T) {
+	t.Parallel()
+	eachCase(t, func(t *testing.T, old release, least bool) {
+		s := newSite(t, least)
+		s.restore(old)
+		s.carryOn(old, least)
+	})
+}
+
+func TestFromBinaries(t *testing.T) {
+	tier.Long(t, tier.Upgrade)
+	t.Parallel()
+	programs := t.TempDir()
+	eachCase(t, func(t *testing.T, old release, least bool) {
+		s := newSite(t, least)
+		s.runOld(old.build(t, programs))
+		if *update && least {
+			s.dump(old)
+		}
+		s.carryOn(old, least)
+	})
+}
+
+// TestRelayBeforeInit: a relay that may not upgrade its tables reports that, publishes, and takes
+// up the checkpoint once init has run.
+func TestRelayBeforeInit(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, true)
+	s.restore(releases[0])
+	r := s.start(today(t))
+	confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
+	s.await(r, "the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
+	s.wantOutdated()
+	if log := r.log.String(); !strings.Contains(log, "have version 1") || !strings.Contains(log, "walpost init") {
+		t.Error("the relay does not report the version and the command")
+	}
+	s.must(today(t), s.owner, "init")
+	s.awaitHealthy(r)
+}
+
+func (s *site) wantOutdated() {
+	s.t.Helper()
+	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "have version 1") || !strings.Contains(got.Stderr, `run "walpost init`) {
+		s.t.Errorf("status on outdated tables: %+v", got)
+	}
+}
+
+func (s *site) awaitHealthy(r *relay) {
+	s.t.Helper()
+	s.awaitCheckpoint(r)
+	s.await(r, "the relay is ready with its checkpoint", func() bool {
+		status, err := r.Status(s.t.Context())
+		if len(status.Gaps) > 0 {
+			s.t.Fatalf("gaps: %+v", status.Gaps)
+		}
+		return err == nil && status.Ready && status.Protection.Checkpoint == nil
+	})
+	if got := s.status(); got.Code != 0 {
+		s.t.Errorf("status: %+v", got)
+	}
+}
+
+// carryOn continues with the relay and the library of this checkout. Only a relay that may not
+// alter outdated tables needs a step by hand.
+func (s *site) carryOn(old release, least bool) {
+	t, ctx := s.t, s.t.Context()
+	if old.outdated {
+		s.wantOutdated()
+		if least {
+			s.must(today(t), s.owner, "init")
+		}
+	}
+	_, err := outbox.Migrate(ctx, testkit.Connect(t, s.owner), outbox.MigrateOptions{})
+	must.OK(t, err)
+	r := s.start(today(t))
+	s.awaitHealthy(r)
+
+	const total = written + 10
+	s.killInFlight(r, written+1, total, s.write)
+	s.awaitHealthy(s.start(today(t)))
+
+	var numbers []int
+	for _, record := range testkit.ReadAll(t, s.brokers, s.name) {
+		n, err := strconv.Atoi(string(record.Value))
+		must.OK(t, err)
+		numbers = append(numbers, n)
+	}
+	wantOnceInOrder(t, "Kafka", numbers, total)
+
+	// The consumer reads the topic from its start, so it gets what the old one has applied again.
+	consumer, err := outbox.NewConsumer(testkit.Connect(t, s.app), outbox.ConsumerOptions{Name: "billing"})
+	must.OK(t, err)
+	must.OK(t, consumer.Join(ctx, "billing"))
+	for _, n := range numbers {
+		_, err := consumer.Process(ctx, event(n), func(ctx context.Context, tx pgx.Tx, _ outbox.Message) error {
+			_, err := tx.Exec(ctx, "insert into effects (n) values ($1)", n)
+			return err
+		})
+		must.OK(t, err)
+	}
+	must.OK(t, s.db.QueryRow(ctx, "select array(select n from public.effects order by id)").Scan(&numbers))
+	wantOnceInOrder(t, "the consumer's effects", numbers, total)
+}
+
+func wantOnceInOrder(t *testing.T, where string, numbers []int, total int) {
+	t.Helper()
+	got, want := map[string][]int{}, map[string][]int{}
+	for _, n := range numbers {
+		got[event(n).AggregateID] = append(got[event(n).AggregateID], n)
+	}
+	for n := 1; n <= total; n++ {
+		want[event(n).AggregateID] = append(want[event(n).AggregateID], n)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s (-want +got):\n%s", where, diff)
+	}
+}
