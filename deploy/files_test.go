@@ -20,7 +20,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
@@ -432,17 +431,6 @@ func TestPage(t *testing.T) {
 	write(t, filepath.Join(dir, "kafka"), "secret")
 	write(t, filepath.Join(dir, "walpost.yaml"), replace(t, text, "/run/secrets/walpost", dir))
 	newProgram(t).must("config", "validate", "--config", filepath.Join(dir, "walpost.yaml"))
-}
-
-// TestPageGrants: docs/production.md has every grant that the relay needs on its own tables.
-func TestPageGrants(t *testing.T) {
-	t.Parallel()
-	text := strings.Join(strings.Fields(read(t, page)), " ")
-	for _, grant := range checkpoint.Grants("walpost_relay") {
-		if !strings.Contains(text, grant+";") {
-			t.Errorf("%s lacks: %s;", page, grant)
-		}
-	}
 }
 
 // TestNames: the commands, flags and variables are there that these files and the page name.

@@ -7,7 +7,7 @@
 #    There is no public one yet.
 # 2. Write the connection strings into the Secrets, and the brokers into the ConfigMap.
 # 3. kubectl apply -f kubernetes.yaml
-# 4. As the owner of the database, run the grants under "Roles" in docs/production.md.
+# 4. As the owner of the database, run: walpost init --grant-relay walpost_relay --grant-writer ROLE
 # 5. kubectl exec deploy/walpost -- /walpost status
 #
 # Until the Job has made the slot, the relays end with code 4 and are started again. When the slot is lost or gone

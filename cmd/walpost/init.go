@@ -45,11 +45,13 @@ func newInitCommand(a *app) *cobra.Command {
 		Use:   "init [flags]",
 		Short: "Create the publication, the slot and optionally the table",
 		Long: `Create the publication, the replication slot and walpost's own tables. From then on,
-PostgreSQL retains WAL until the relay confirms it. It is safe to run init again.
+PostgreSQL retains WAL until the relay confirms it. It is safe to run init again,
+which also upgrades the tables of an earlier version.
 
 The role must own the outbox tables and have REPLICATION and CREATE on the database.
 Alternatively, give the output of --print to your DBA.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
+  walpost init --grant-relay walpost_relay --grant-writer shop_app
   walpost init --create-table --payload json --print
   walpost init --slot orders --publication orders --table sales.outbox
   walpost init --source poll --create-table`,
