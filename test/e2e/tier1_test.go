@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 // tier1 names the end-to-end tests of a plain "go test ./...", and what each one represents.
