@@ -31,6 +31,8 @@ type initFlags struct {
 	wait  time.Duration
 	print bool
 
+	relays, writers []string
+
 	consumer, consumerOnly bool
 
 	copy, original bool
@@ -43,11 +45,13 @@ func newInitCommand(a *app) *cobra.Command {
 		Use:   "init [flags]",
 		Short: "Create the publication, the slot and optionally the table",
 		Long: `Create the publication, the replication slot and walpost's own tables. From then on,
-PostgreSQL retains WAL until the relay confirms it. It is safe to run init again.
+PostgreSQL retains WAL until the relay confirms it. It is safe to run init again,
+which also upgrades the tables of an earlier version.
 
 The role must own the outbox tables and have REPLICATION and CREATE on the database.
 Alternatively, give the output of --print to your DBA.`,
 		Example: `  walpost init --dsn postgres://owner@db/shop --create-table
+  walpost init --grant-relay walpost_relay --grant-writer shop_app
   walpost init --create-table --payload json --print
   walpost init --slot orders --publication orders --table sales.outbox
   walpost init --source poll --create-table`,
@@ -61,6 +65,8 @@ Alternatively, give the output of --print to your DBA.`,
 	flags.BoolVar(&f.failover, "failover", true, "let standbys synchronize the slot (PostgreSQL 17 and later)")
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long slot creation may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it; needs no connection")
+	flags.StringArrayVar(&f.relays, "grant-relay", nil, "grant this `role` what the relay needs, except REPLICATION; repeatable")
+	flags.StringArrayVar(&f.writers, "grant-writer", nil, "grant this `role` what it needs to write events; repeatable")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print: include a consumer's tables")
 	flags.BoolVar(&f.consumerOnly, "consumer-only", false, "with --print: print only a consumer's tables")
 	flags.BoolVar(&f.copy, "copy", false, "declare this database a clone that gets its own relay and topics")
@@ -76,6 +82,14 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	if f.copy && f.original || (f.copy || f.original) && (f.print || !f.checkpoint) {
 		return cli.UsageError("--copy and --original exclude each other, --print and --checkpoint=false", "see docs/high-availability.md")
+	}
+	for _, role := range slices.Concat(f.relays, f.writers) {
+		if f.consumerOnly {
+			return cli.UsageError("--consumer-only prints no grants", "omit --grant-relay and --grant-writer")
+		}
+		if role == "" || role == "public" { // GRANT reads "public" as every role, even in quotes
+			return cli.UsageError(fmt.Sprintf("%q is not a role", role), "give --grant-relay and --grant-writer the name of an existing role")
+		}
 	}
 	if f.consumerOnly {
 		return a.printSQL(setup.Options{}, setup.ConsumerSQL)
@@ -110,6 +124,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Original:  f.original,
 		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
 		NoteOlder: a.connector == nil && cfg.Origin("postgres.snapshot") == "default",
+		Relays:    f.relays,
+		Writers:   f.writers,
+		Polls:     cfg.Source == config.SourcePoll,
+		Deletes:   cfg.Retention.Published > 0,
 	}
 	run, print := setup.Run, setup.SQL
 	if cfg.Source == config.SourcePoll {
@@ -129,6 +147,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
 		return err
+	}
+	if err := setup.CheckRoles(cmd.Context(), conn, opt); err != nil {
+		return setupExit(err)
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -151,6 +172,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
+	granted, err := setup.Grant(cmd.Context(), conn, opt)
+	if err != nil {
+		return setupExit(err)
+	}
 	ofSource(cfg, result.Gaps)
 	if f.copy {
 		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
@@ -167,7 +192,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
 		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
-	return a.printSetup(result, followUp(cmd, cfg))
+	return a.printSetup(result, granted, followUp(cmd, cfg))
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
@@ -307,7 +332,7 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 	return err
 }
 
-func (a *app) printSetup(result *setup.Result, next string) error {
+func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string) error {
 	for i := range result.Steps {
 		result.Steps[i].Note = a.withFlags(result.Steps[i].Note)
 	}
@@ -328,6 +353,7 @@ func (a *app) printSetup(result *setup.Result, next string) error {
 		}
 		a.warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", which does not bring them", next+" --snapshot initial publishes them, too")
 	}
+	result.Steps = append(result.Steps, granted...)
 	if a.json() {
 		var start *string
 		if result.StartLSN != "" {
