@@ -189,7 +189,7 @@ func (m *migration) lock(ctx context.Context) error {
 		if sqlState(err) != "55P03" || part.Rollback(ctx) != nil || m.tx.QueryRow(ctx, migrateHolder).Scan(&who) != nil {
 			return err
 		}
-		return &Error{Text: "another session migrates: " + who, HintText: "run it again when that session has ended; if it is no service of yours, end it with pg_terminate_backend", Err: err}
+		return withWay(&Error{Text: "another session migrates: " + who, HintText: "run it again when that session has ended; if it is no service of yours, end it with pg_terminate_backend", Err: err})
 	}
 	if err := part.Commit(ctx); err != nil {
 		return err
@@ -201,7 +201,7 @@ func (m *migration) lock(ctx context.Context) error {
 func (m *migration) object(ctx context.Context, b object) (MigrateStep, error) {
 	if len(b.table) == 1 {
 		if m.schema == "" {
-			return MigrateStep{}, &Error{Text: "the search path names no schema that exists", HintText: "name the tables with their schema, or create it"}
+			return MigrateStep{}, withWay(&Error{Text: "the search path names no schema that exists", HintText: "name the tables with their schema, or create it"})
 		}
 		b.table = pgx.Identifier{m.schema, b.table[0]}
 	}
@@ -291,10 +291,10 @@ func (m *migration) fits(ctx context.Context, b object) error {
 	if len(lacks) == 0 {
 		return nil
 	}
-	return &Error{
+	return withWay(&Error{
 		Text:     "the table is there, but has no column " + strings.Join(lacks, ", "),
 		HintText: "choose another name for the outbox, or add the columns as outbox.SQL has them",
-	}
+	})
 }
 
 func name(table pgx.Identifier) string { return strings.Join(table, ".") }
@@ -303,12 +303,12 @@ func migrateError(doing string, err error) error {
 	e := &Error{Text: "migrate: " + doing, Err: err}
 	switch sqlState(err) {
 	case "42501":
-		e.HintText = "let the tables' owner run Migrate, or where there are none, somebody who may create them what outbox.SQL gives"
+		e.setHint("let the tables' owner run Migrate, or where there are none, somebody who may create them what outbox.SQL gives")
 	case "55P03":
-		e.HintText = "another session holds a lock; nothing was changed, so run it again"
+		e.setHint("another session holds a lock; nothing was changed, so run it again")
 	}
 	if h, ok := err.(*Error); ok {
-		e.HintText = h.HintText
+		e.setHint(h.HintText)
 	}
 	return e
 }

@@ -3,7 +3,6 @@ package surface
 import (
 	"go/ast"
 	"go/types"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -27,9 +26,6 @@ func TestErrorsFillWay(t *testing.T) {
 		}
 		s.inspect(folder, func(function string, n ast.Node) {
 			at := s.fset.Position(n.Pos())
-			if filepath.Base(at.Filename) == "migrate.go" {
-				return
-			}
 			switch n := n.(type) {
 			case *ast.CallExpr:
 				if types.ExprString(n.Fun) == "withWay" {
