@@ -130,3 +130,25 @@ func TestReservedPortsDiffer(t *testing.T) {
 		seen[port.Number] = true
 	}
 }
+
+// TestSeatsAreShared uses two values of one name, as two processes would.
+func TestSeatsAreShared(t *testing.T) {
+	t.Parallel()
+	name := "test-" + strconv.Itoa(os.Getpid())
+	ours, theirs := proc.NewSeats(name, 2), proc.NewSeats(name, 2)
+	first, err := ours.Take(within(t))
+	must.OK(t, err)
+	second, err := theirs.Take(within(t))
+	must.OK(t, err)
+	defer second.Unlock()
+
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if _, err := theirs.Take(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("a third seat of two: %v", err)
+	}
+	first.Unlock()
+	third, err := theirs.Take(within(t))
+	must.OK(t, err)
+	third.Unlock()
+}
