@@ -10,6 +10,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -39,6 +40,9 @@ const (
 	written      = 30 // in the outbox
 )
 
+// total is the number of events when carryOn returns.
+const total = written + 10
+
 func eachCase(t *testing.T, test func(t *testing.T, old release, least bool)) {
 	for _, old := range releases {
 		t.Run(old.commit+"/superuser", func(t *testing.T) { test(t, old, false) })
@@ -61,11 +65,18 @@ func TestFromBinaries(t *testing.T) {
 	programs := t.TempDir()
 	eachCase(t, func(t *testing.T, old release, least bool) {
 		s := newSite(t, least)
-		s.runOld(old.build(t, programs))
+		walpost, app := old.build(t, programs)
+		s.runOld(walpost, app)
 		if *update && least {
 			s.dump(old)
 		}
-		s.carryOn(old, least)
+		r := s.carryOn(old, least)
+
+		// A rollback: the old relay works with the upgraded tables.
+		r.End(syscall.SIGTERM)
+		s.write(total+1, total+10)
+		s.awaitCheckpoint(s.start(walpost))
+		wantOnceInOrder(t, "Kafka after a rollback", s.inKafka(), total+10)
 	})
 }
 
@@ -110,7 +121,7 @@ func (s *site) awaitHealthy(r *relay) {
 
 // carryOn continues with the relay and the library of this checkout. Only a relay that may not
 // alter outdated tables needs a step by hand.
-func (s *site) carryOn(old release, least bool) {
+func (s *site) carryOn(old release, least bool) *relay {
 	t, ctx := s.t, s.t.Context()
 	if old.outdated {
 		s.wantOutdated()
@@ -123,16 +134,10 @@ func (s *site) carryOn(old release, least bool) {
 	r := s.start(today(t))
 	s.awaitHealthy(r)
 
-	const total = written + 10
 	s.killInFlight(r, written+1, total, s.write)
-	s.awaitHealthy(s.start(today(t)))
-
-	var numbers []int
-	for _, record := range testkit.ReadAll(t, s.brokers, s.name) {
-		n, err := strconv.Atoi(string(record.Value))
-		must.OK(t, err)
-		numbers = append(numbers, n)
-	}
+	r = s.start(today(t))
+	s.awaitHealthy(r)
+	numbers := s.inKafka()
 	wantOnceInOrder(t, "Kafka", numbers, total)
 
 	// The consumer reads the topic from its start, so it gets what the old one has applied again.
@@ -148,6 +153,16 @@ func (s *site) carryOn(old release, least bool) {
 	}
 	must.OK(t, s.db.QueryRow(ctx, "select array(select n from public.effects order by id)").Scan(&numbers))
 	wantOnceInOrder(t, "the consumer's effects", numbers, total)
+	return r
+}
+
+func (s *site) inKafka() (numbers []int) {
+	for _, record := range testkit.ReadAll(s.t, s.brokers, s.name) {
+		n, err := strconv.Atoi(string(record.Value))
+		must.OK(s.t, err)
+		numbers = append(numbers, n)
+	}
+	return numbers
 }
 
 func wantOnceInOrder(t *testing.T, where string, numbers []int, total int) {
