@@ -52,6 +52,8 @@ func TestFastShutdown(t *testing.T) {
 				o, server := privateOutbox(t, pgserver.Options{Major: major})
 				r := o.start("--in-flight-bytes", "1MiB") // there is no topic, so that the memory fills
 				o.insertMany("order", 1, tt.count/2, 7)
+				// The relay may confirm WAL before this commit at any time, so the slot's position is no bound.
+				committed := o.walNow()
 				o.insertMany("order", tt.count/2+1, tt.count/2, 7)
 				last := uint64(0)
 				r.await("events that are stuck", func(s admin.Status) bool {
@@ -63,13 +65,12 @@ func TestFastShutdown(t *testing.T) {
 					last = s.Received
 					return stuck
 				})
-				held := o.confirmed()
 				stopFast(t, server)
 				r.await("not being ready", func(s admin.Status) bool { return !s.Ready })
 				must.OK(t, server.StartAgain(t.Context()))
 				o.reconnect()
-				if now := query[bool](o, `select confirmed_flush_lsn <= $1::pg_lsn from pg_replication_slots`, held); !now {
-					t.Errorf("the shutdown confirmed more than %s", held)
+				if now := query[bool](o, `select confirmed_flush_lsn < $1::pg_lsn from pg_replication_slots`, committed); !now {
+					t.Errorf("the shutdown confirmed the unpublished transaction that ends at %s", committed)
 				}
 				o.createTopic("order")
 				r.await("all events", func(s admin.Status) bool {
