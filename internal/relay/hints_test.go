@@ -52,6 +52,8 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 			for _, to := range n.Lhs {
 				assigns = assigns || lastName(to) == "HintText"
 			}
+		case *ast.CallExpr:
+			assigns = assigns || lastName(n.Fun) == "setHint"
 		case *ast.CompositeLit:
 			fields := make(map[string]ast.Expr)
 			for _, element := range n.Elts {
