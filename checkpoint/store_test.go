@@ -213,3 +213,20 @@ func TestPolledWithoutWAL(t *testing.T) {
 		t.Errorf("got %+v, %v", c, err)
 	}
 }
+
+// TestClaimBehindAPoolerIsOriginal checks that a claim inside a transaction leaves a checkpoint that does not
+// look like one restored from a dump.
+func TestClaimBehindAPoolerIsOriginal(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
+	s := newStore(t, pg.Pooled(dsn), "orders")
+	claim(t, s, "first")
+	must.OK(t, s.Save(t.Context(), checkpoint.Checkpoint{SystemID: "7000", Timeline: 1, LSN: 0x200, KafkaCluster: "k"}, false))
+	claim(t, s, "second")
+	c, err := s.Load(t.Context())
+	must.OK(t, err)
+	if !c.Original {
+		t.Errorf("the checkpoint counts as restored from a dump: %+v", c)
+	}
+}

@@ -2,12 +2,15 @@ package sink
 
 import (
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -90,5 +93,36 @@ func testI9HiddenTopicCountsAsDeleted(t *testing.T) {
 	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{"t", 0}: 3}}))
 	if deleted := r.Status().Deleted; !slices.Equal(deleted, []string{"t"}) {
 		t.Errorf("deleted: %q", deleted)
+	}
+}
+
+// TestRecreatedTopicIsDoubtedOnce checks that the sink waits for one partition to reach its old end, and not for
+// each of them in turn, before it releases events into a recreated topic.
+func TestRecreatedTopicIsDoubtedOnce(t *testing.T) { virtual(t, testRecreatedTopicIsDoubtedOnce) }
+func testRecreatedTopicIsDoubtedOnce(t *testing.T) {
+	const partitions = 4
+	core, logs := observer.New(zap.WarnLevel)
+	r := newRig(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(partitions, "t")), func(o *Options) { o.Log = zap.New(core) }).start(t)
+	r.send(t, "t", 0, "k")
+	r.drained(t)
+
+	var released []*Record
+	r.Kafka.mu.Lock()
+	for _, l := range r.topics["t"].lanes {
+		id := []byte(strconv.Itoa(int(l.partition)))
+		record := &Record{Topic: "t", Partition: l.partition, Key: id, Headers: []Header{{Name: "id", Value: id}}}
+		r.doubted(l, record, newHasher())
+		l.doubt.from = 100 // where the deleted topic's partition ended
+		released = append(released, record)
+	}
+	r.Kafka.mu.Unlock()
+
+	there, err := r.Stored(r.ctx, released)
+	must.OK(t, err)
+	if len(there) != partitions || slices.Contains(there, true) {
+		t.Errorf("found in the new topic: %v", there)
+	}
+	if n := logs.FilterMessageSnippet("ends before the checkpoint's offset").Len(); n != 1 {
+		t.Errorf("%d partitions were doubted, want 1", n)
 	}
 }

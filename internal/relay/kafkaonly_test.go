@@ -26,6 +26,10 @@ func TestSignsThatTheDatabaseWentBack(t *testing.T) {
 		"another timeline":               {func(c *checkpoint.Checkpoint, _ *recovery) { c.Timeline = 4 }, 0, true},
 		"not finished":                   {func(c *checkpoint.Checkpoint, _ *recovery) { c.CompareTo = 50 }, 0, true},
 		"the checkpoint is much older":   {nil, time.Hour, true},
+		"a base backup without the slot": {func(_ *checkpoint.Checkpoint, r *recovery) {
+			r.gaps.note(checkpoint.Gap{From: 90, Reason: checkpoint.SlotMissing})
+		}, 5 * time.Second, true},
+		"the slot is there": {nil, 5 * time.Second, false},
 		"records have times of their own": {func(_ *checkpoint.Checkpoint, r *recovery) {
 			r.opt.Timed = false
 		}, time.Hour, false},
