@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -16,7 +17,7 @@ import (
 // are gone afterwards.
 func TestServe(t *testing.T) {
 	t.Parallel()
-	needServers(t)
+	testkit.NeedServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var stdout output
