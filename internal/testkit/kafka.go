@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,18 +105,30 @@ func CreateTopic(t testing.TB, brokers []string, name string, partitions int) {
 func CreateTopicSpec(t testing.TB, brokers []string, spec topic.Spec) {
 	t.Helper()
 	must.OK(t, topic.Create(t.Context(), brokers, spec))
-	t.Cleanup(func() { DeleteTopic(t, brokers, spec.Name) })
+	CleanUpTopic(t, brokers, spec.Name)
 }
 
-// DeleteTopic deletes a topic. It is only logged if that fails: the test may
+// CleanUpTopic deletes a topic when the test ends. It is only logged if that fails: the test may
 // have stopped the brokers.
-func DeleteTopic(t testing.TB, brokers []string, name string) {
+func CleanUpTopic(t testing.TB, brokers []string, name string) {
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		if err := topic.Delete(ctx, brokers, name); err != nil {
+			t.Log(err)
+		}
+	})
+}
+
+// DeleteTopic deletes a topic and waits until the broker has forgotten it. The broker learns of the
+// deletion later than the controller, and serves the old records until then.
+func DeleteTopic(t *testing.T, brokers []string, name string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	if err := topic.Delete(ctx, brokers, name); err != nil {
-		t.Log(err)
-	}
+	must.OK(t, topic.Delete(t.Context(), brokers, name))
+	Await(t, "the broker to forget topic "+name, func() bool {
+		names, err := topic.List(t.Context(), brokers)
+		return err == nil && !slices.Contains(names, name)
+	})
 }
 
 // ReadAll returns all records of a topic up to its present end, partition by

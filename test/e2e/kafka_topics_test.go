@@ -59,7 +59,7 @@ func TestTopicCreated(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("made")
-	t.Cleanup(func() { testkit.DeleteTopic(t, o.brokers, name) })
+	testkit.CleanUpTopic(t, o.brokers, name)
 	r := o.start("--topics-create", "--topics-partitions", "3", "--topics-replication-factor", "1",
 		"--topics-config", "retention.ms=1234567", "--topics-config", "cleanup.policy=compact,delete")
 	o.insertMany("made", 1, 90, 9)

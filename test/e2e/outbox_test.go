@@ -208,16 +208,10 @@ func (o *outbox) createTopic(aggregateType string) string {
 	return name
 }
 
-// deleteTopic also waits until the broker has forgotten the topic. It learns of that later than the controller, and
-// takes or refuses events as before until then.
+// deleteTopic deletes the topic of an aggregate type.
 func (o *outbox) deleteTopic(aggregateType string) {
 	o.t.Helper()
-	name := o.topic(aggregateType)
-	testkit.DeleteTopic(o.t, o.brokers, name)
-	testkit.Await(o.t, "the broker to forget the topic", func() bool {
-		names, err := topic.List(o.t.Context(), o.brokers)
-		return err == nil && !slices.Contains(names, name)
-	})
+	testkit.DeleteTopic(o.t, o.brokers, o.topic(aggregateType))
 }
 
 // read returns what has arrived for an aggregate type.
