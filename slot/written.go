@@ -81,7 +81,7 @@ func (p *Published) Unchanged(mark string) error {
 	before := marked(mark)
 	for _, t := range p.Tables {
 		if before == nil || !slices.ContainsFunc(before.Tables, func(was PublishedTable) bool { return was.OID == t.OID }) {
-			return withWay(&Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.Table.String() + " in publication " + quote(p.Name), HintText: "the relay does when it runs"})
+			return withWay(&Error{Kind: ErrPublication, Text: "no relay has looked at table " + t.String() + " in publication " + quote(p.Name), HintText: "the relay does when it runs"})
 		}
 	}
 	return p.ChangedSince(mark)

@@ -25,6 +25,6 @@ func TestStandbyFollowsAnotherPrimary(t *testing.T) {
 			return l.timeline == 9
 		})
 		b.stop(nil)
-		b.result()
+		_ = b.result()
 	})
 }

@@ -146,7 +146,7 @@ func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 		b := setup(t)
 		s := silent{b.relay.opt.Translator, make(chan struct{})}
 		b.relay.opt.Translator = s
-		b.server.tables.Tables = append(b.server.tables.Tables, slot.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
+		b.tables.Tables = append(b.tables.Tables, slot.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
 		b.start()
 		b.raw(beginMessage(500))
 		b.raw(relation(20003, "outbox_events_detached"))

@@ -674,7 +674,7 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 					}
 					l.mu.Unlock()
 					end(b)
-					b.result()
+					_ = b.result()
 					l.mu.Lock()
 					defer l.mu.Unlock()
 					if len(l.gaps) == 0 || l.gaps[0].Reason != reason {
