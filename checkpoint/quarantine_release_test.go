@@ -454,6 +454,7 @@ func TestForget(t *testing.T) {
 // TestTooNew: a broker whose clock is slow refuses what was committed a moment ago as too new.
 func TestTooNew(t *testing.T) {
 	t.Parallel()
+	testkit.NeedServers(t) // it may wait, and "a moment ago" must come after that
 	for name, c := range map[string]struct {
 		age  time.Duration
 		want bool

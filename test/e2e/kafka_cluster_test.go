@@ -20,7 +20,7 @@ import (
 // TestConfiguredBrokerGone: the only broker that the relay was told of leaves for good,
 // and the others lead its partitions.
 func TestConfiguredBrokerGone(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -39,7 +39,7 @@ func TestConfiguredBrokerGone(t *testing.T) {
 
 // TestSlowBroker: each answer takes longer than the relay is told to wait.
 func TestSlowBroker(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Proxied: true})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.DirectAddr())
@@ -57,7 +57,7 @@ func TestSlowBroker(t *testing.T) {
 
 // TestThrottled: a quota lets the relay write little. That is said, and is no outage.
 func TestThrottled(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -99,7 +99,7 @@ func TestThrottled(t *testing.T) {
 // TestConnectionsExpire: the broker closes connections that idle, and those whose login
 // is old. The next request fails once, and nothing was wrong.
 func TestConnectionsExpire(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{SASL: true, Settings: map[string]string{
 		"connections.max.idle.ms": "4000", "connections.max.reauth.ms": "6000",

@@ -124,7 +124,7 @@ func TestConnectionsCut(t *testing.T) {
 // of what is being written; with two gone nothing is confirmed, and everything
 // arrives once they are back.
 func TestThreeBrokers(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, 15).NewDB(t), cluster.Addr())

@@ -20,7 +20,7 @@ import (
 // waits for that partition than fits in memory. It is set aside, and everything else flows,
 // also the topic's other partitions. When the broker is back, it comes by itself, in order.
 func TestPartitionWithoutLeader(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	const partitions, dead = 3, 1
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
@@ -114,7 +114,7 @@ func withoutAFollower(t *testing.T) (o *outbox, r *relay, cluster *kafkaserver.C
 // TestFollowerGoneForGood: what waits for the partition fills the memory at once, so no other delivery shows that the cluster
 // works. The other topic gets its events all the same. The hint names the broker, and leads to the end without it.
 func TestFollowerGoneForGood(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	o, r, cluster, follower := withoutAFollower(t)
 	must.OK(t, cluster.Kill9(t.Context(), follower))
@@ -140,7 +140,7 @@ func TestFollowerGoneForGood(t *testing.T) {
 // answers for them nor shows them to a reader. They are set aside, and tried meanwhile. When the replica is back,
 // the relay finds them, and none comes twice.
 func TestStoredWithTooFewReplicasOnKafka(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	o, r, cluster, follower := withoutAFollower(t)
 	l := o.startLoad("order", 11, 10, 7)
@@ -164,7 +164,7 @@ func TestStoredWithTooFewReplicasOnKafka(t *testing.T) {
 // wants what it lacks. The gap stays and says why, and the other topics get their events. Once the
 // broker is back, the same command publishes what is missing.
 func TestRecoverWithoutALeader(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -202,7 +202,7 @@ func TestRecoverWithoutALeader(t *testing.T) {
 // TestTopicBackWithoutAPartition: a whole topic was missing, and is there but for the partition of a broker that
 // is away. The others flow, and that one follows by itself when its broker is back.
 func TestTopicBackWithoutAPartition(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	const dead = 1
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
@@ -237,7 +237,7 @@ func TestTopicBackWithoutAPartition(t *testing.T) {
 // for it, and more comes than fits in memory. It is set aside, the busy topic flows, and so it is
 // after a start. That one has its fence, though the brokers allow only short transactions.
 func TestNewPartitionWithoutLeader(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3, Settings: map[string]string{"transaction.max.timeout.ms": "5000"}})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -284,7 +284,7 @@ func TestNewPartitionWithoutLeader(t *testing.T) {
 // TestAdvertisedAddress: the broker answers where it is asked for, and says that it is
 // elsewhere. The hint names that address and the setting, and following it is enough.
 func TestAdvertisedAddress(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Advertised: "127.0.0.1:1"})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.DirectAddr())
@@ -309,7 +309,7 @@ func TestAdvertisedAddress(t *testing.T) {
 // TestReadQuota: a relay is killed in a large transaction, and a quota lets the next one read
 // slowly what was delivered of it. That takes longer, and nothing comes twice.
 func TestReadQuota(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	const rows = 20_000
 	cluster := privateKafka(t, kafkaserver.Options{})
@@ -400,7 +400,7 @@ func TestI9LastRecordLost(t *testing.T) {
 
 // TestFewerReplicasThanMinISR: a topic can never take a record, and its events fill the memory. The other topics flow.
 func TestFewerReplicasThanMinISR(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Release: "2.8"}) // newer brokers ask for no more replicas than a topic has
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())

@@ -21,7 +21,7 @@ import (
 // same, status names the settings, the next start does not wait for them, and once they are
 // mended both protections come back while the relay runs.
 func TestNoCoordinators(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	const setting, groups = "transaction.state.log.replication.factor", "offsets.topic.replication.factor"
 	cluster := privateKafka(t, kafkaserver.Options{Settings: map[string]string{setting: "3", groups: "3"}})
@@ -66,7 +66,7 @@ func TestNoCoordinators(t *testing.T) {
 // TestOldPartitionOffline: a partition that was written long ago has lost its only
 // broker. The next relay does without its end, says so, and delivers all the rest.
 func TestOldPartitionOffline(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
@@ -100,7 +100,7 @@ func TestOldPartitionOffline(t *testing.T) {
 // TestReplicaGone: a partition that was written has lost one of its two replicas, and wants
 // both. The next relay does without the fence, and gets it back when its advice is followed.
 func TestReplicaGone(t *testing.T) {
-	tier.Long(t, tier.Brokers)
+	tier.Long(t, tier.Partitions)
 	t.Parallel()
 	cluster := privateKafka(t, kafkaserver.Options{Brokers: 3})
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())

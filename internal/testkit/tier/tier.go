@@ -22,7 +22,8 @@ const (
 	Postgres   Shard = "postgres"   // DDL, restarts, privileges and faults of one server
 	Failover   Shard = "failover"   // standbys, promotions, clones, restores and upgrades
 	Kafka      Shard = "kafka"      // topics, partitions, the producer and the quarantine
-	Brokers    Shard = "brokers"    // brokers that stop, are replaced or form a cluster
+	Brokers    Shard = "brokers"    // a broker that stops, is replaced or has ACLs
+	Partitions Shard = "partitions" // partitions without a leader or replicas, and clusters of brokers
 	Commands   Shard = "commands"   // verify, replay, cleanup, drain and the other operator commands
 	Sources    Shard = "sources"    // polling, WAL messages, snapshots and Debezium's files
 	Limits     Shard = "limits"     // large data and hostile input, with bounds on memory
