@@ -49,12 +49,25 @@ func (o *outbox) verify(code int, flags ...string) (v verified) {
 // produce writes a record as it is.
 func (o *outbox) produce(partition int, r *topic.Record) {
 	o.t.Helper()
+	var before int64
+	testkit.Await(o.t, "the end of "+r.Topic, func() bool {
+		var err error
+		before, err = topic.Count(o.t.Context(), o.brokers, r.Topic)
+		return err == nil
+	})
+	failed := false
 	testkit.Await(o.t, "a record in "+r.Topic, func() bool {
+		if failed { // the broker may have stored the record all the same
+			if now, err := topic.Count(o.t.Context(), o.brokers, r.Topic); err != nil || now > before {
+				return err == nil
+			}
+		}
 		response, err := kafkaAdmin(o.t, o.brokers).Produce(o.t.Context(), &kafka.ProduceRequest{
 			Topic: r.Topic, Partition: partition, RequiredAcks: kafka.RequireAll,
 			Records: kafka.NewRecordReader(kafka.Record{Time: r.Time, Key: kafka.NewBytes(r.Key), Value: kafka.NewBytes(r.Value), Headers: r.Headers}),
 		})
-		return err == nil && response.Error == nil
+		failed = err != nil || response.Error != nil
+		return !failed
 	})
 }
 
