@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
+	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
 func read(t *testing.T, name string) string {
@@ -23,10 +24,8 @@ func read(t *testing.T, name string) string {
 
 // TestAlerts runs alerts_test.yaml with Prometheus' own program.
 func TestAlerts(t *testing.T) {
+	tier.Long(t, tier.Builds)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("may download promtool: run without -short")
-	}
 	_, _ = read(t, "alerts.yaml"), read(t, "alerts_test.yaml") // "go test" notices a change of files that the test reads itself
 	cache, err := fetch.Open(proc.Self(), t.Logf)
 	must.OK(t, err)

@@ -192,7 +192,6 @@ func TestI9TablesOfWalpostDropped(t *testing.T) {
 
 // TestWindowAge: it counts while a row is not published, and is zero afterwards.
 func TestWindowAge(t *testing.T) {
-	t.Parallel()
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, _ string) {
 		var monitor poll.Monitor
 		r := read(open(t, opt))

@@ -141,6 +141,7 @@ func TestQuarantineRestored(t *testing.T) {
 // TestReplaceLostByARestore: an operator has replaced an event, and the database is restored to a time before that. The relay
 // takes the new form from Kafka. It does not publish the old one, nor the later events again, also when it reads the table.
 func TestReplaceLostByARestore(t *testing.T) {
+	tier.Long(t, tier.Kafka)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		early    bool // the restored database has the row, and no entry in quarantine

@@ -58,7 +58,7 @@ var tier1 = map[string]string{
 	"TestQuarantine":             "quarantine list, show and retry",
 	"TestQuarantineMissingTopic": "a missing topic",
 	"TestQuarantineRow":          "a row that gives no event",
-	"TestReplaceLostByARestore":  "quarantine replace",
+	"TestReplaceSaysWhatIsOdd":   "quarantine replace",
 	"TestI9GiveUpOneGap":         "recover --give-up",
 	"TestCleanup":                "cleanup",
 	"TestI9CleanupWithoutARelay": "cleanup keeps the last copy",
