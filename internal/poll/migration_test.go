@@ -70,7 +70,6 @@ func refusals(t *testing.T, db *pgx.Conn, opt poll.Options) []error {
 
 // TestSequenceWentBack: new rows do not pass older ones that wait, and the hint gives them their place. Where none waits, nothing holds.
 func TestSequenceWentBack(t *testing.T) {
-	t.Parallel()
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, sequence string) {
 		restart := func(with string) { testkit.ExecOn(t, db, "alter sequence "+sequence+" restart with "+with) }
 		restart("200")
@@ -100,7 +99,6 @@ func TestSequenceWentBack(t *testing.T) {
 
 // TestSequenceGetsACache: the session ends, all say the same, and the hint mends it.
 func TestSequenceGetsACache(t *testing.T) {
-	t.Parallel()
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, sequence string) {
 		r := read(open(t, opt))
 		testkit.ExecOn(t, db, "alter sequence "+sequence+" cache 50")
@@ -118,7 +116,6 @@ func TestSequenceGetsACache(t *testing.T) {
 // TestPayloadIsGone: rows that have lost their payloads with the column do not become tombstones, also where the look has waited for
 // the migration. A tombstone that is written later is one.
 func TestPayloadIsGone(t *testing.T) {
-	t.Parallel()
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, _ string) {
 		opt.Payload = func(*slot.Definition) string { return "payload" }
 		r := read(open(t, opt))
@@ -167,7 +164,6 @@ func TestMarkIsRenamed(t *testing.T) {
 // TestI9TablesOfWalpostDropped: the quarantine is gone with them. Where init can tell that a relay has polled, that is a gap. Marks alone may
 // be those of another program: it warns.
 func TestI9TablesOfWalpostDropped(t *testing.T) {
-	t.Parallel()
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, _ string) {
 		after := func(sql string, gap, warns bool) {
 			t.Helper()
