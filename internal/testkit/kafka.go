@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -125,10 +124,7 @@ func CleanUpTopic(t testing.TB, brokers []string, name string) {
 func DeleteTopic(t *testing.T, brokers []string, name string) {
 	t.Helper()
 	must.OK(t, topic.Delete(t.Context(), brokers, name))
-	Await(t, "the broker to forget topic "+name, func() bool {
-		names, err := topic.List(t.Context(), brokers)
-		return err == nil && !slices.Contains(names, name)
-	})
+	Await(t, "the broker to forget topic "+name, func() bool { return topic.Gone(t.Context(), brokers, name) })
 }
 
 // ReadAll returns all records of a topic up to its present end, partition by

@@ -90,6 +90,20 @@ func Delete(ctx context.Context, brokers []string, name string) error {
 	return nil
 }
 
+// Gone reports whether a deleted topic is neither listed nor reserved. With ZooKeeper, its name stays
+// taken for a while after the brokers have forgotten it.
+func Gone(ctx context.Context, brokers []string, name string) bool {
+	if names, err := List(ctx, brokers); err != nil || slices.Contains(names, name) {
+		return false
+	}
+	client, done := newClient(brokers)
+	defer done()
+	response, err := client.CreateTopics(ctx, &kafka.CreateTopicsRequest{
+		ValidateOnly: true, Topics: []kafka.TopicConfig{{Topic: name, NumPartitions: 1, ReplicationFactor: 1}},
+	})
+	return err == nil && !errors.Is(response.Errors[name], kafka.TopicAlreadyExists)
+}
+
 // List returns the names of all topics but internal ones, sorted.
 func List(ctx context.Context, brokers []string) ([]string, error) {
 	client, done := newClient(brokers)
