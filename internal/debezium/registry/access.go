@@ -3,29 +3,58 @@ package registry
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
+	"net"
 	"net/http"
-	"os"
+	"net/url"
+	"strconv"
 	"strings"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
-
-	"github.com/walpost/walpost/internal/keystore"
 )
 
-// access sets who asks a registry, and how: with a password, a token or a certificate.
-func (r *reader) access(c *client, ssl, header string) {
-	c.http = &http.Client{Timeout: patience, CheckRedirect: sameServer} // tokens are asked for without a deadline of their own
-	if t := r.tls(ssl); t != nil {
-		c.http.Transport = &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment}
+// httpClient uses the environment's proxy unless one is given. Both arguments can be nil.
+func httpClient(t *tls.Config, proxy *url.URL) *http.Client {
+	c := &http.Client{Timeout: patience, CheckRedirect: sameServer} // tokens are asked for without a deadline of their own
+	switch {
+	case proxy != nil:
+		c.Transport = &http.Transport{TLSClientConfig: t, Proxy: http.ProxyURL(proxy)}
+	case t != nil:
+		c.Transport = &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment}
 	}
-	for name, value := range r.options {
-		if name, ok := strings.CutPrefix(name, header); ok {
-			c.headers = append(c.headers, name, strings.TrimSpace(value))
+	return c
+}
+
+// proxy returns the address of an HTTP proxy, or nil: the converters use one only if
+// both host and port are set.
+func (r *reader) proxy(prefix, host, port string) *url.URL {
+	if host == "" || port == "" {
+		return nil
+	}
+	n, err := strconv.Atoi(port)
+	if err != nil || n > 65535 {
+		r.fail(prefix+"port", port, errors.New("not a port number"), "write the proxy's port")
+	}
+	if n <= 0 {
+		return nil
+	}
+	scheme := "http"
+	if u, err := url.Parse(host); err == nil && u.Host != "" { // Confluent's Apache client takes a URL
+		scheme, host = u.Scheme, u.Hostname()
+	}
+	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(n))}
+}
+
+// headers returns the names and values of the options after a prefix.
+func (r *reader) headers(prefix string) []string {
+	var pairs []string
+	for option := range r.options {
+		if name, ok := strings.CutPrefix(option, prefix); ok {
+			pairs = append(pairs, name, r.text(option))
 		}
 	}
+	return pairs
 }
 
 // sameServer lets a client follow only redirects that keep the host, and TLS: each request has the credentials.
@@ -40,60 +69,10 @@ func sameServer(next *http.Request, before []*http.Request) error {
 	return nil
 }
 
-// tokens lets a client ask for tokens by OAuth's client credentials.
-func (r *reader) tokens(c *client, endpoint, id, secret, scope string) {
+// useTokens logs in with OAuth's client credentials, and fetches the tokens through via.
+func (c *client) useTokens(via *http.Client, endpoint, id, secret, scope string) {
 	config := clientcredentials.Config{ClientID: id, ClientSecret: secret, TokenURL: endpoint, Scopes: strings.Fields(scope)}
-	c.http = config.Client(context.WithValue(context.Background(), oauth2.HTTPClient, c.http))
-	c.http.CheckRedirect = sameServer
-	c.http.Timeout = 0 // questions to the registry have a deadline
-}
-
-// tls reads the stores after a prefix; nil: there are none.
-func (r *reader) tls(prefix string) *tls.Config {
-	trusted := []byte(r.text(prefix + "truststore.certificates"))
-	if len(trusted) == 0 {
-		trusted = r.store(prefix+"truststore.location", r.text(prefix+"truststore.password"))
-	}
-	own := r.store(prefix+"keystore.location", first(r.text(prefix+"keystore.password"), r.text(prefix+"key.password")))
-	if len(trusted)+len(own) == 0 {
-		return nil
-	}
-	t := &tls.Config{MinVersion: tls.VersionTLS12}
-	if len(trusted) > 0 {
-		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(trusted) {
-			r.fail(prefix+"truststore.location", r.text(prefix+"truststore.location"), errors.New("there is no certificate in it"), "name the store with the registry's authority")
-		}
-	}
-	if len(own) > 0 {
-		pair, err := tls.X509KeyPair(own, own)
-		if err != nil {
-			r.fail(prefix+"keystore.location", r.text(prefix+"keystore.location"), err, "name a store with a key and its certificate")
-		}
-		t.Certificates = []tls.Certificate{pair}
-	}
-	return t
-}
-
-func (r *reader) store(option, password string) []byte {
-	file := r.text(option)
-	if file == "" {
-		return nil
-	}
-	data, err := os.ReadFile(file)
-	if err == nil {
-		data, err = keystore.PEM(data, password)
-	}
-	if err != nil {
-		r.fail(option, file, err, "name a file that can be read, with its password beside it")
-	}
-	return data
-}
-
-func first(texts ...string) string {
-	for _, t := range texts {
-		if t != "" {
-			return t
-		}
-	}
-	return ""
+	tokens := config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, via))
+	// Requests to the registry have a deadline, so this client needs no timeout.
+	c.http = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: c.http.Transport}, CheckRedirect: sameServer}
 }

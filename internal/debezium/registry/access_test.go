@@ -65,6 +65,11 @@ func TestAccess(t *testing.T) {
 		"Apicurio, password": {ClassApicurioAvro, apicurio("apicurio.auth.username", "u", "apicurio.auth.password", "p"), basic},
 		"Apicurio, OAuth": {ClassApicurioJSON, apicurio("apicurio.auth.service.token.endpoint", server.URL+"/token",
 			"apicurio.auth.client.id", "c", "apicurio.auth.client.secret", "s"), "Authorization: Bearer t0"},
+		"Apicurio 3, password": {ClassApicurioAvro, apicurio("apicurio.registry.auth.username", "u", "apicurio.registry.auth.password", "p"), basic},
+		"Apicurio 3, OAuth": {ClassApicurioAvro, apicurio("apicurio.registry.auth.service.token.endpoint", server.URL+"/token",
+			"apicurio.registry.auth.client.id", "c", "apicurio.registry.auth.client.secret", "s"), "Authorization: Bearer t0"},
+		"Confluent, token and cluster": {ClassConfluentAvro, confluent("bearer.auth.credentials.source", "STATIC_TOKEN", "bearer.auth.token", "t1",
+			"bearer.auth.logical.cluster", "lsrc-1"), "target-sr-cluster: lsrc-1"},
 		"Apicurio, header": {ClassApicurioAvro, apicurio("apicurio.registry.request.headers.X-Key", "k"), "X-Key: k"},
 	} {
 		want = test.want
@@ -98,7 +103,7 @@ func TestTokenFollowsNoRedirect(t *testing.T) {
 	}))
 	defer server.Close()
 	c := &client{http: server.Client()}
-	new(reader).tokens(c, server.URL+"/token", "id", "secret", "")
+	c.useTokens(c.http, server.URL+"/token", "id", "secret", "")
 	for path, followed := range map[string]bool{"/here": true, "/elsewhere": false} {
 		response, err := c.http.Get(server.URL + path)
 		if err == nil {

@@ -1,17 +1,21 @@
 package registry
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 )
 
 // apicurio speaks version 2 of Apicurio's own API.
 type apicurio struct {
 	client
-	register  bool
-	ifExists  string
-	contentID bool
+	register   bool
+	ifExists   string
+	contentID  bool
+	canonical  bool // registration compares canonical forms
+	exactFirst bool // a lookup prefers the version with the same text
 }
 
 type artifact struct {
@@ -27,10 +31,14 @@ func (a *apicurio) id(at subject, kind, text string) (int64, error) {
 	var found artifact
 	var err error
 	if a.register {
-		_, err = a.ask(http.MethodPost, group+"?ifExists="+url.QueryEscape(a.ifExists)+"&canonical=false", text, &found,
+		_, err = a.ask(http.MethodPost, group+"?ifExists="+url.QueryEscape(a.ifExists)+"&canonical="+strconv.FormatBool(a.canonical), text, &found,
 			"X-Registry-ArtifactId", at.name, "X-Registry-ArtifactType", kind)
-	} else {
-		_, err = a.ask(http.MethodPost, group+"/"+url.PathEscape(at.name)+"/meta?canonical=true", text, &found)
+		return a.number(&found), err
+	}
+	lookup := group + "/" + url.PathEscape(at.name) + "/meta?canonical="
+	_, err = a.ask(http.MethodPost, lookup+strconv.FormatBool(!a.exactFirst), text, &found)
+	if no, ok := errors.AsType[*refusal](err); ok && a.exactFirst && no.status == http.StatusNotFound {
+		_, err = a.ask(http.MethodPost, lookup+"true", text, &found)
 	}
 	return a.number(&found), err
 }

@@ -20,6 +20,9 @@ const maxAnswer = 1 << 20
 // errNoNumber is an answer that only looks like that of a registry.
 var errNoNumber = errors.New("the registry's answer has no number of a schema")
 
+// errNotImplemented is the status 501.
+var errNotImplemented = errors.New("the registry answers 501")
+
 // refusal is a registry's answer that will be the same next time.
 type refusal struct {
 	status  int
@@ -57,6 +60,19 @@ func (c *client) ask(method, path, body string, into any, headers ...string) (te
 		return nil, fmt.Errorf("the answer is not that of a schema registry: %w", err)
 	}
 	return text, nil
+}
+
+// askOptional gets a resource that not every registry has, or shows to every account.
+// A refusal or an answer of another shape leaves into empty; an outage is an error.
+func (c *client) askOptional(path string, into any) error {
+	text, err := c.ask(http.MethodGet, path, "", nil)
+	if _, no := errors.AsType[*refusal](err); no || errors.Is(err, errNotImplemented) {
+		return nil
+	}
+	if err == nil {
+		_ = json.Unmarshal(text, into)
+	}
+	return err
 }
 
 func (c *client) one(method, address, body string, headers []string) ([]byte, error) {
@@ -98,6 +114,9 @@ func (c *client) one(method, address, body string, headers []string) ([]byte, er
 	}
 	if refused(answer.StatusCode) {
 		return nil, &refusal{answer.StatusCode, said.Message}
+	}
+	if answer.StatusCode == http.StatusNotImplemented {
+		return nil, fmt.Errorf("%w: %s", errNotImplemented, said.Message)
 	}
 	return nil, fmt.Errorf("the registry answers %d: %s", answer.StatusCode, said.Message)
 }

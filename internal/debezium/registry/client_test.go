@@ -60,10 +60,9 @@ func (silent) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestSilentTokenEndpoint(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // it fails where anything waits for ever
-		r, c := &reader{}, &client{bases: []string{"http://registry.example/"}}
-		r.access(c, "", "")
+		c := &client{http: httpClient(nil, nil), bases: []string{"http://registry.example/"}}
 		c.http.Transport = silent{}
-		r.tokens(c, "http://tokens.example/", "id", "secret", "")
+		c.useTokens(c.http, "http://tokens.example/", "id", "secret", "")
 		if _, err := c.ask(http.MethodGet, "", "", nil); err == nil {
 			t.Error("there is an answer")
 		}

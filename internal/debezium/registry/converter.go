@@ -42,6 +42,7 @@ const (
 	byRecord
 	byTopicRecord
 	byQualifiedRecord
+	byBareTopic
 )
 
 // subject is where a registry keeps the versions of a schema. Confluent's has no
@@ -73,10 +74,12 @@ type converter struct {
 	idHeader   string
 	newest     bool          // write with the newest version, not with ours
 	strict     bool          // the newest version has to be compatible with ours
-	refresh    time.Duration // of the newest version; 0: never
+	refresh    time.Duration // of what the registry answered; 0: never
 	now        func() time.Time
 	payload    kafkaconnect.Converter // of extended and json
 	withSchema kafkaconnect.Converter
+
+	associations *associations // asked before naming applies; nil: there are none
 
 	topic   string
 	schemas map[*kafkaconnect.Schema]*schema
@@ -321,13 +324,10 @@ func (c *converter) number(known *schema) (*written, error) {
 	w := &written{}
 	id, text := int64(0), known.text
 	if c.newest {
-		if id, text, err = c.store.latest(at); err == nil && id > 0 && text != known.text && !c.proto && c.json == nil {
+		if id, text, err = c.store.latest(at); err == nil && id > 0 && text != known.text && !c.proto && c.json == nil && !c.extended {
 			if w.latest, err = parseLatest(text, known, c.strict); err != nil {
 				return nil, c.fail("the newest version of "+at.name+": "+err.Error(), "register a version that fits")
 			}
-		}
-		if c.refresh > 0 {
-			w.until = c.now().Add(c.refresh)
 		}
 	} else {
 		kind := "AVRO"
@@ -340,6 +340,9 @@ func (c *converter) number(known *schema) (*written, error) {
 			kind = "JSON"
 		}
 		id, err = c.store.id(at, kind, known.text)
+	}
+	if c.refresh > 0 {
+		w.until = c.now().Add(c.refresh)
 	}
 	if err == nil && id <= 0 {
 		err = errNoNumber
@@ -368,7 +371,17 @@ func (c *converter) number(known *schema) (*written, error) {
 // subject names the place of a schema in the registry.
 func (c *converter) subject(known *schema) (subject, error) {
 	at := subject{name: c.topic + "-" + part(c.role)}
-	if c.naming != byTopic {
+	if c.associations != nil {
+		switch name, err := c.associations.subject(c.topic, c.now); {
+		case err != nil:
+			return at, c.answer(at, err)
+		case name != "":
+			return subject{name: name}, nil
+		}
+	}
+	if c.naming == byBareTopic {
+		at.name = c.topic
+	} else if c.naming != byTopic {
 		r := known.record
 		if r == nil {
 			return at, c.fail("the strategy names schemas by their record, and this value is none", "use the strategy that names them by topic")
@@ -406,12 +419,15 @@ func (c *converter) refuse(problem, hint string) error {
 func (c *converter) answer(at subject, err error) error {
 	e := &kafkaconnect.Error{Converter: c.class, Problem: "schema of " + at.name + ": " + err.Error()}
 	var refusal *refusal
+	var rule *ruleError
 	switch {
+	case errors.As(err, &rule):
+		e.Refused, e.HintText = true, ruleHint
 	case !errors.As(err, &refusal):
 		e.Passing, e.HintText = true, "see that the schema registry runs and can be reached; walpost tries again"
 	case refusal.status == 404:
 		e.HintText = "register the schema, or switch automatic registration on"
-	case refusal.status == 401, refusal.status == 403:
+	case refusal.status == 401, refusal.status == 403, refusal.status == 407:
 		e.HintText = "check the credentials of the schema registry"
 	default:
 		e.HintText = "see what the registry does not take: mostly the rule of compatibility"

@@ -11,6 +11,7 @@ import (
 // dialect is how one converter maps Connect's types to Avro's.
 type dialect struct {
 	metadata bool                   // connect.meta.data
+	space    string                 // avro.namespace
 	scrub    bool                   // scrub.invalid.names
 	textKeys bool                   // allow.optional.map.keys
 	keepNull bool                   // ignore.default.for.nullables

@@ -10,6 +10,8 @@
 // the optional column, so that the one has no branch of a union before it and the
 // other has.
 //
+// A schema with rules for writing is refused, because they may encrypt fields (rules.go).
+//
 // A schema is asked for once. What the registry refuses is the row's fault, and the
 // row is set aside; a registry that does not answer is tried again (kafkaconnect.Error's
 // Passing).

@@ -30,6 +30,7 @@ func New(class string, role kafkaconnect.Role, options map[string]string, o kafk
 	switch class {
 	case ClassApicurioAvro, ClassApicurioJSON:
 		c.extended = class == ClassApicurioJSON
+		c.dialect.space = r.text("avro.namespace")
 		c.apicurio(r, !o.Inner)
 	case ClassConfluentAvro, ClassProtobuf:
 		c.dialect.optional = class == ClassProtobuf && r.flag("optional.for.nullables", false)
@@ -115,101 +116,24 @@ func (r *reader) flag(name string, standard bool) bool {
 	}
 }
 
-func (c *converter) apicurio(r *reader, headers bool) {
-	const own = "apicurio.registry."
-	base := strings.TrimSuffix(r.text(own+"url"), "/")
-	if base == "" {
-		r.fail(own+"url", "", errors.New("no registry is named"), "set it to the address of the schema registry")
-	}
-	if !strings.Contains(base, "/apis/") {
-		base += "/apis/registry/v2"
-	}
-	// Version 3 of the converters speaks another interface, and has other defaults. Its
-	// registry has the interface of version 2 as well.
-	before, third := strings.CutSuffix(base, "/apis/registry/v3")
-	if third {
-		base = before + "/apis/registry/v2"
-	}
-	a := &apicurio{
-		client:   client{bases: []string{base + "/"}, user: r.text("apicurio.auth.username"), pass: r.text("apicurio.auth.password")},
-		register: r.flag(own+"auto-register", false), ifExists: r.text(own + "auto-register.if-exists"),
-		contentID: strings.EqualFold(cmp.Or(r.text(own+"use-id"), map[bool]string{true: "contentId"}[third]), "contentId") && !c.extended,
-	}
-	if a.ifExists == "" {
-		a.ifExists = "RETURN_OR_UPDATE"
-	}
-	r.access(&a.client, own+"request.ssl.", own+"request.headers.")
-	endpoint := r.text("apicurio.auth.service.token.endpoint")
-	if service := r.text("apicurio.auth.service.url"); service != "" {
-		endpoint = service + "/realms/" + r.text("apicurio.auth.realm") + "/protocol/openid-connect/token"
-	}
-	if endpoint != "" {
-		a.user = ""
-		r.tokens(&a.client, endpoint, r.text("apicurio.auth.client.id"), r.text("apicurio.auth.client.secret"), r.text("apicurio.auth.client.scope"))
-	}
-	c.store = a
-	c.newest = r.flag(own+"find-latest", false) && !a.register && !c.extended
-	c.refresh = 30 * time.Second
-	c.group, c.artifact = r.text(own+"artifact.group-id"), r.text(own+"artifact.artifact-id")
-	c.naming = r.naming(own+"artifact-resolver-strategy", map[string]naming{
-		"io.apicurio.registry.serde.strategy.TopicIdStrategy": byTopic, "io.apicurio.registry.serde.strategy.SimpleTopicIdStrategy": byTopic,
-		"io.apicurio.registry.serde.avro.strategy.RecordIdStrategy":          byRecord,
-		"io.apicurio.registry.serde.avro.strategy.TopicRecordIdStrategy":     byTopicRecord,
-		"io.apicurio.registry.serde.avro.strategy.QualifiedRecordIdStrategy": byQualifiedRecord,
-	})
-	c.idHeader = "apicurio." + part(c.role) + ".globalId"
-	if a.contentID {
-		c.idHeader = "apicurio." + part(c.role) + ".contentId"
-	}
-	handler := r.text(own + "id-handler")
-	four := r.flag(own+"as-confluent", false) || strings.HasSuffix(handler, "4ByteIdHandler") || third && handler == ""
-	switch {
-	case r.flag(own+"headers.enabled", !third) && headers: // in a header, whatever the handler
-	case four:
-		c.idSize = 4
-	default:
-		c.idSize = 8
-	}
-}
+// minRefresh keeps a cache lifetime of zero from costing a request for every row.
+const minRefresh = time.Second
 
-func (c *converter) schemaRegistry(r *reader) {
-	s := &confluent{register: r.flag("auto.register.schemas", true), normalize: r.flag("normalize.schemas", false)}
-	for address := range strings.SplitSeq(r.text("schema.registry.url"), ",") {
-		s.bases = append(s.bases, strings.TrimSuffix(strings.TrimSpace(address), "/")+"/")
+// period reads the lifetime of a cache. It returns 0 if the option is unset or negative.
+func (r *reader) period(name string, unit time.Duration) time.Duration {
+	text := r.text(name)
+	if text == "" {
+		return 0
 	}
-	if s.bases[0] == "/" {
-		r.fail("schema.registry.url", "", errors.New("no registry is named"), "set it to the address of the schema registry")
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		r.fail(name, text, errors.New("not a number"), "write a whole number")
 	}
-	if r.first("basic.auth.credentials.source") == "USER_INFO" {
-		s.user, s.pass, _ = strings.Cut(r.first("basic.auth.user.info"), ":")
+	if n < 0 {
+		return 0
 	}
-	if r.first("bearer.auth.credentials.source") == "STATIC_TOKEN" {
-		s.token = r.first("bearer.auth.token")
-	}
-	r.access(&s.client, "schema.registry.ssl.", "request.header.")
-	if r.first("bearer.auth.credentials.source") == "OAUTHBEARER" {
-		r.tokens(&s.client, r.first("bearer.auth.issuer.endpoint.url"), r.first("bearer.auth.client.id"), r.first("bearer.auth.client.secret"), r.first("bearer.auth.scope"))
-		for option, header := range map[string]string{"bearer.auth.logical.cluster": "target-sr-cluster", "bearer.auth.identity.pool.id": "Confluent-Identity-Pool-Id"} {
-			if value := r.first(option); value != "" {
-				s.headers = append(s.headers, header, value)
-			}
-		}
-	}
-	c.store, c.idSize = s, 4
-	c.newest = r.flag("use.latest.version", false) && !s.register
-	c.strict = r.flag("latest.compatibility.strict", true)
-	const strategies = "io.confluent.kafka.serializers.subject."
-	c.naming = r.naming(part(c.role)+".subject.name.strategy", map[string]naming{
-		strategies + "TopicNameStrategy": byTopic, strategies + "RecordNameStrategy": byRecord, strategies + "TopicRecordNameStrategy": byTopicRecord,
-	})
-}
-
-// first reads an option that has two names.
-func (r *reader) first(name string) string {
-	if v := r.text("schema.registry." + name); v != "" {
-		return v
-	}
-	return r.text(name)
+	const century = 100 * 365 * 24 * time.Hour
+	return max(min(time.Duration(n), century/unit)*unit, minRefresh)
 }
 
 func (r *reader) naming(option string, known map[string]naming) naming {

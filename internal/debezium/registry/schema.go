@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -158,7 +159,7 @@ func (b *builder) named(n *node, s *kafkaconnect.Schema) {
 		return
 	}
 	b.unnamed++
-	n.space, n.name = namespace, "ConnectDefault"
+	n.space, n.name = cmp.Or(b.opt.space, namespace), "ConnectDefault"
 	if b.unnamed > 1 {
 		n.name += strconv.Itoa(b.unnamed)
 	}
@@ -197,7 +198,7 @@ func (b *builder) table(s *kafkaconnect.Schema) (*node, error) {
 		items, err := b.again(s.Elem)
 		return &node{kind: "map", items: items}, err
 	}
-	entry := &node{kind: "record", space: namespace, name: "MapEntry"}
+	entry := &node{kind: "record", space: cmp.Or(b.opt.space, namespace), name: "MapEntry"}
 	if s.Name != "" {
 		entry.space, entry.name = b.split(s.Name)
 		entry.props = []byte(`,"connect.internal.type":"MapEntry"`)
