@@ -4,7 +4,7 @@ import "regexp"
 
 // Names of keys, variables and files with something secret. Those of misspelt passwords are among them.
 var (
-	secretName = regexp.MustCompile(`(?i)pas+w|pass(phrase)?$|pwd|secret|token|jaas|credential|api[._-]?key|user\.info|(^|[._-])(private|access)[._-]key|keystore\.key$`)
+	secretName = regexp.MustCompile(`(?i)pas+w|pass(phrase)?$|pwd|secret|token|jaas|credential|api[._-]?key|user\.info|(^|[._-])(private|access)[._-]key|keystore\.key$|client[._-]key$`)
 	// notSecret are those that only look so.
 	notSecret = regexp.MustCompile(`(?i)\.(location|type|algorithm|class)$|token\.endpoint`)
 	// header is one that a converter sends to its schema registry: any can say who asks.

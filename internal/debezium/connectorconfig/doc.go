@@ -32,6 +32,9 @@
 //
 //	git diff v3.7.1.Final..v3.8.0.Final -- '*/transforms/outbox/*' '*/converters/*'
 //
+// Add new options of the registry converters to testdata/registry-options.tsv.
+// TestEveryRegistryOption fails until each has a rule.
+//
 // Run random and published configurations through both programs:
 //
 //	go run ./test/compat -debezium 3.8.0.Final -seed $RANDOM -random 40

@@ -131,7 +131,7 @@ func (r *reading) commonOption(option string, s *setting) verdict {
 	var best verdict
 	for i, c := range []ConverterSpec{r.spec.Key, r.spec.Value, r.spec.Header} {
 		v := r.decideConverterOption(c.Class, option, s)
-		if i == 0 || v.severity == SeverityRefused || best.severity != SeverityRefused && v.decision == Honoured {
+		if i == 0 || v.severity == SeverityRefused || best.severity != SeverityRefused && (v.decision == Honoured || v.severity == SeverityDiffers && best.decision != Honoured) {
 			best = v
 		}
 	}

@@ -143,7 +143,6 @@ func TestConverters(t *testing.T) {
 		{v + ".bearer.auth.credentials.source", "OAUTHBEARER", Honoured, SeveritySame, "", confluent},
 		{v + ".bearer.auth.credentials.source", "CUSTOM", Refused, SeverityRefused, "STATIC_TOKEN", confluent},
 		{v + ".request.header.x-team", "a", Honoured, SeveritySame, "header", confluent},
-		{v + ".use.schema.id", "3", Refused, SeverityRefused, "", confluent},
 		{v + ".apicurio.auth.client.id", "x", Honoured, SeveritySame, "", apicurio},
 		{v + ".apicurio.registry.request.ssl.truststore.location", "/trust.jks", Honoured, SeveritySame, "TLS", apicurio},
 		{v + ".apicurio.registry.request.headers.x-team", "a", Honoured, SeveritySame, "header", apicurio},

@@ -1,0 +1,139 @@
+package connectorconfig
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestEveryRegistryOption fails for an option of a converter that has no rule.
+func TestEveryRegistryOption(t *testing.T) {
+	t.Parallel()
+	list, err := os.ReadFile("testdata/registry-options.tsv")
+	must.OK(t, err)
+	classes := map[string][]string{
+		"confluent": {classConfluentAvro, classJSONSchema, classProtobuf},
+		"avro":      {classConfluentAvro}, "json": {classJSONSchema}, "protobuf": {classProtobuf}, "apicurio": {classApicurioAvro},
+	}
+	for _, line := range strings.Split(strings.TrimSpace(string(list)), "\n")[1:] {
+		kind, option, _ := strings.Cut(line, "\t")
+		if classes[kind] == nil {
+			t.Fatalf("no class for %q", line)
+		}
+		for _, class := range classes[kind] {
+			if findOption(class, option) == nil {
+				t.Errorf("%s: %s has no rule", class, option)
+			}
+		}
+	}
+}
+
+// valueConverter gives the keys of a value converter; options are NAME=VALUE.
+func valueConverter(class string, options ...string) map[string]string {
+	keys := map[string]string{"value.converter": class}
+	for _, option := range options {
+		name, value, _ := strings.Cut(option, "=")
+		keys["value.converter."+name] = value
+	}
+	return keys
+}
+
+func TestRegistryOptions(t *testing.T) {
+	t.Parallel()
+	const (
+		v, a     = "value.converter.", "value.converter.apicurio.registry."
+		url      = "schema.registry.url=http://r"
+		inHeader = confluentSerializers + "schema.id.HeaderSchemaIdSerializer"
+	)
+	avro := valueConverter(classConfluentAvro, url)
+	lookup := valueConverter(classConfluentAvro, url, "auto.register.schemas=false")
+	second := valueConverter(classApicurioAvro, "apicurio.registry.url=http://r/apis/registry/v2", "apicurio.registry.auto-register=true")
+	third := valueConverter(classApicurioAvro, "apicurio.registry.url=http://r/apis/registry/v3")
+	nested := valueConverter(classApicurioAvro, "apicurio.registry.url=http://r/apis/registry/v3")
+	nested["transforms.outbox.table.expand.json.payload"] = "true"
+	testDecisions(t, []decided{
+		{v + "option.of.tomorrow", "x", Ignored, SeverityDiffers, "does not know", avro},
+		{a + "option-of-tomorrow", "x", Ignored, SeverityDiffers, "does not know", third},
+		{v + "use.latest.versions", "true", Ignored, SeverityDiffers, `did you mean "value.converter.use.latest.version"`, avro},
+		{v + "schemas.enable", "false", Ignored, SeverityNote, "no such option", avro},
+		{v + "schema.registry.url", "http://r", Ignored, SeverityNote, "no such option", third},
+
+		{v + "value.schema.id.serializer", inHeader, Refused, SeverityRefused, "header", avro},
+		{v + "key.schema.id.serializer", inHeader, Ignored, SeverityNote, "only the key converter", avro},
+		{v + "value.schema.id.serializer", confluentSerializers + "schema.id.PrefixSchemaIdSerializer", Ignored, SeveritySame, "default", avro},
+		{v + "context.name.strategy", "com.example.Contexts", Refused, SeverityRefused, "context", avro},
+		{v + "value.subject.name.strategy", confluentSerializers + "subject.AssociatedNameStrategy", Honoured, SeveritySame, "", avro},
+		{v + "use.latest.with.metadata", "major=1", Refused, SeverityRefused, "metadata", lookup},
+		{v + "use.latest.with.metadata", "major=1", Ignored, SeverityNote, "auto.register.schemas", avro},
+		{v + "use.schema.guid", "0-1", Refused, SeverityRefused, "fixed", lookup},
+		{v + "use.schema.id", "3", Refused, SeverityRefused, "fixed", lookup},
+		{v + "use.schema.id", "-1", Ignored, SeveritySame, "default", lookup},
+		{v + "validation.rules.execution", "AFTER_DOMAIN_RULES", Refused, SeverityRefused, "validation", lookup},
+		{v + "rule.executors._default_.param.secret", "s", Ignored, SeverityDiffers, "quarantined", avro},
+		{v + "rule.executors.check.disabled", "true", Honoured, SeveritySame, "", avro},
+		{v + "proxy.host", "proxy", Honoured, SeveritySame, "", avro},
+		{v + "schema.registry.proxy.port", "3128", Honoured, SeveritySame, "", avro},
+		{v + "proxy.port", "http", Refused, SeverityRefused, "number", avro},
+		{v + "basic.auth.credentials.source", "SASL_INHERIT", Refused, SeverityRefused, "USER_INFO", avro},
+		{v + "ssl.truststore.location", "/t.jks", Ignored, SeverityNote, "schema.registry.ssl.truststore.location", avro},
+		{v + "ssl.truststore.location", "/t.jks", Honoured, SeveritySame, "TLS", valueConverter(classConfluentAvro, url, "bearer.auth.credentials.source=OAUTHBEARER")},
+		{v + "ignore.default.for.nullables", "true", Honoured, SeveritySame, "", valueConverter(classProtobuf, url)},
+		{v + "json.fail.invalid.schema", "true", Ignored, SeverityDiffers, "validate", valueConverter(classJSONSchema, url, "auto.register.schemas=false", "use.latest.version=true")},
+
+		{a + "auth.username", "u", Honoured, SeveritySame, "", third},
+		{a + "tls.truststore.location", "/t.jks", Honoured, SeveritySame, "TLS", third},
+		{a + "tls.truststore.location", "classpath:t.jks", Refused, SeverityRefused, "class path", third},
+		{a + "auto-register.if-exists", "FIND_OR_CREATE_VERSION", Honoured, SeveritySame, "", third},
+		{a + "serde.contract-rules.enabled", "true", Refused, SeverityRefused, "rules", third},
+		{a + "schema-resolver", "com.example.Resolver", Refused, SeverityRefused, "Java", third},
+		{a + "converter.serializer", apicurioSerde + "avro.AvroKafkaSerializer", Ignored, SeveritySame, "default", second},
+		{a + "headers.handler", "com.example.Headers", Refused, SeverityRefused, "Java", second},
+		{a + "headers.handler", "com.example.Headers", Ignored, SeverityNote, "no headers", third},
+		{a + "headers.value.globalId.name", "schema", Honoured, SeveritySame, "", second},
+		{a + "dereference-schema", "false", Ignored, SeverityDiffers, "inline", second},
+		{a + "auto-register", "true", Honoured, SeverityDiffers, "inline", nested},
+		{a + "auto-register", "true", Honoured, SeveritySame, "", third},
+		{v + "avro.namespace", "com.example", Honoured, SeveritySame, "", third},
+	})
+}
+
+// Debezium Server gives an option without key. or value. to every converter.
+func TestRegistryOptionsOfServer(t *testing.T) {
+	t.Parallel()
+	const file = `debezium.sink.type=kafka
+debezium.source.connector.class=io.debezium.connector.postgresql.PostgresConnector
+debezium.format.key=json
+debezium.format.value=avro
+debezium.format.schema.registry.url=http://r
+debezium.format.value.auto.register.schemas=false
+debezium.format.use.schema.guid=0-1
+debezium.format.option.of.tomorrow=x
+`
+	_, report, err := Read(Options{Config: "application.properties", ConfigData: []byte(file), ReadFile: files{}.read})
+	if report == nil {
+		t.Fatal(err)
+	}
+	for key, want := range map[string]Severity{"use.schema.guid": SeverityRefused, "option.of.tomorrow": SeverityDiffers} {
+		if e := entry(t, report, serverFormat+key); e.Severity != want {
+			t.Errorf("%s: got %s, want %s", key, e.Severity, want)
+		}
+	}
+}
+
+func TestRegistrySecretsAreMasked(t *testing.T) {
+	t.Parallel()
+	options := []string{"apicurio.registry.url=http://r"}
+	for _, name := range []string{"auth.password", "auth.client.secret", "tls.client-key", "tls.keystore.password", "proxy.password"} {
+		options = append(options, "apicurio.registry."+name+"=swordfish")
+	}
+	spec, report, err := readMap(t, valueConverter(classApicurioAvro, options...))
+	must.OK(t, err)
+	var converted strings.Builder
+	must.OK(t, Convert(&converted, spec, "c.properties"))
+	if shown := fmt.Sprintf("%+v", report.Entries) + converted.String(); strings.Contains(shown, "swordfish") {
+		t.Errorf("got %s", shown)
+	}
+}
