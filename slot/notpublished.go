@@ -37,13 +37,20 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 
 // notPublished is the error of a table that is not in the publication. A relay that may not read the table cannot fill the gap
 // at once, and newer events would come first. So the hint has the grant, too.
-func notPublished(ctx context.Context, conn *pgx.Conn, publication string, def *Definition) *Error {
+func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *Error {
+	publication := p.Name
 	e := withWay(&Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
 		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
 		HintText: "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted() +
 			"; rows written meanwhile are shown as a gap",
 	})
+	if p.Update || p.Delete {
+		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {
+			e.setHint(lacks.String() + ", so its updates or deletes would fail in this publication. Give it one, or first run: alter publication " +
+				pg.QuoteIdent(publication) + " set (publish = 'insert'). Then: " + e.HintText)
+		}
+	}
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
 		e.setHint(e.HintText + ". So that they come before newer ones, first: grant select on " + def.quoted() + " to " + role)

@@ -374,7 +374,7 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 		in = pt.Version != ""
 	}
 	if !in {
-		return nil, notPublished(ctx, conn, p.Name, def)
+		return nil, notPublished(ctx, conn, p, def)
 	}
 	same, err := pt.lookAltered(ctx, conn)
 	if err != nil {

@@ -17,6 +17,8 @@ import (
 type Step struct {
 	Text      string
 	Statement string
+	// Note says what the statement adds or leaves out; it may be empty.
+	Note string
 }
 
 // Publication says what is to be done so that the publication publishes the
@@ -46,7 +48,11 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 		if there, e := published(ctx, conn, name, t); e != nil || there {
 			continue // in it, but not as it should be: the slot will say how
 		}
-		lacking = append(lacking, pg.QuoteQualified(t.Schema, t.Name))
+		quoted := pg.QuoteQualified(t.Schema, t.Name)
+		if err := checkWritable(ctx, conn, p, quoted); err != nil {
+			return nil, err
+		}
+		lacking = append(lacking, quoted)
 	}
 	if len(lacking) == 0 {
 		return nil, nil
@@ -55,6 +61,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	return []Step{{
 		Text:      "publication " + name + " gets " + list + "; what was written to it before is not in the stream",
 		Statement: "alter publication " + pg.QuoteIdent(name) + " add table " + list,
+		Note:      "added " + list + "; rows written before are not in the stream",
 	}}, nil
 }
 
@@ -67,54 +74,67 @@ func published(ctx context.Context, conn *pgx.Conn, name string, t slot.Table) (
 
 func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) ([]Step, error) {
 	name := spec.PublicationName
+	operations, limit, err := operations(ctx, conn, spec, tables, deletes)
+	if err != nil {
+		return nil, err
+	}
+	step := Step{Text: "publication " + name + " is made", Statement: statement(spec, tables, operations)}
 	switch spec.PublicationAutocreate {
 	case "disabled":
 		return nil, &slot.Error{
 			Kind:     slot.ErrPublication,
 			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
-			HintText: "create it: " + statement(spec, tables, "insert, update"),
+			HintText: "create it: " + step.Statement,
 		}
 	case "no_tables":
 		return nil, &slot.Error{
 			Kind:     slot.ErrPublication,
 			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
-			HintText: "create it: " + statement(spec, tables, "insert, update"),
+			HintText: "create it: " + step.Statement,
 		}
+	case "all_tables":
+		step.Text += ", of the tables that the connector needs only, where Debezium would take all tables"
 	}
-	operations, err := operations(ctx, conn, spec, tables)
-	if err != nil {
-		return nil, err
+	if limit != nil {
+		step.Note = "it publishes only inserts, because " + limit.String()
+		step.Text += "; " + step.Note
 	}
-	if deletes && strings.Contains(operations, "update") && !(spec.HasSkipped && slices.Contains(splitOperations(spec), "d")) {
-		operations += ", delete"
-	}
-	text := "publication " + name + " is made"
-	if spec.PublicationAutocreate == "all_tables" {
-		text += ", of the tables that the connector needs only, where Debezium would take all tables"
-	}
-	return []Step{{Text: text, Statement: statement(spec, tables, operations)}}, nil
+	return []Step{step}, nil
 }
 
-// operations that make records: inserts, and updates that change a primary
-// key. To publish updates of a table without a replica identity would make the
-// application's updates fail.
-func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table) (string, error) {
-	if spec.HasSkipped && slices.Contains(splitOperations(spec), "u") {
-		return "insert", nil
+// operations lists those that make records: inserts, updates that change a primary key, and deletes if they are wanted.
+// The list applies to all tables, so one without a usable replica identity limits it to inserts.
+func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
+	skipped := func(op string) bool { return spec.HasSkipped && slices.Contains(splitOperations(spec), op) }
+	if skipped("u") {
+		return "insert", nil, nil
 	}
 	for _, t := range tables {
-		var identified bool
-		err := conn.QueryRow(ctx, `
-select c.relreplident in ('f', 'i') or c.relreplident = 'd' and exists (select from pg_index where indrelid = c.oid and indisprimary)
-  from pg_class c where c.oid = $1::text::regclass`, pg.QuoteQualified(t.Schema, t.Name)).Scan(&identified)
-		if err != nil {
-			return "", pg.Describe(err)
-		}
-		if !identified {
-			return "insert", nil
+		if limit, err = pg.FindNoIdentity(ctx, conn, pg.QuoteQualified(t.Schema, t.Name), spec.PublicationName); limit != nil || err != nil {
+			return "insert", limit, err
 		}
 	}
-	return "insert, update", nil
+	if deletes && !skipped("d") {
+		return "insert, update, delete", nil, nil
+	}
+	return "insert, update", nil, nil
+}
+
+// checkWritable refuses to add a table to a publication that would make its updates or deletes fail.
+func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, table string) error {
+	if !p.Update && !p.Delete {
+		return nil
+	}
+	lacks, err := pg.FindNoIdentity(ctx, conn, table, p.Name)
+	if lacks == nil {
+		return err
+	}
+	return &slot.Error{
+		Kind: slot.ErrPublication,
+		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
+		HintText: "give the table a replica identity, usually a primary key that is not deferrable; or, if no subscriber needs more than inserts: alter publication " +
+			pg.QuoteIdent(p.Name) + " set (publish = 'insert')",
+	}
 }
 
 func splitOperations(spec *connectorconfig.Spec) []string {

@@ -24,18 +24,36 @@ type Options struct {
 	Log  *zap.Logger
 }
 
+// selected returns the tables of opt, or else those that the connector selects.
+func selected(ctx context.Context, conn *pgx.Conn, opt Options) (Selected, error) {
+	if len(opt.Tables) > 0 {
+		return Selected{Outbox: opt.Tables}, nil
+	}
+	return Select(ctx, conn, opt.Spec)
+}
+
+// Plan returns the step that Run would take for the publication, or nil if it needs none.
+func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
+	found, err := selected(ctx, conn, opt)
+	if err != nil {
+		return nil, err
+	}
+	steps, err := Publication(ctx, conn, opt.Spec, found)
+	if len(steps) == 0 {
+		return nil, err
+	}
+	return &steps[0], nil // there is at most one
+}
+
 // Run finds the outbox tables and makes the publication where it is missing. Errors
 // that are not a *slot.Error, or of the configuration, are passing faults.
 func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error) {
 	if _, err := slot.CheckServer(ctx, conn); err != nil {
 		return nil, err
 	}
-	var err error
-	found := Selected{Outbox: opt.Tables}
-	if len(opt.Tables) == 0 {
-		if found, err = Select(ctx, conn, opt.Spec); err != nil {
-			return nil, err
-		}
+	found, err := selected(ctx, conn, opt)
+	if err != nil {
+		return nil, err
 	}
 	if found.Unrouted() {
 		opt.Log.Warn("the router's predicate leaves out every table that the connector captures: their changes are published as they are",
