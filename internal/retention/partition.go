@@ -166,6 +166,15 @@ func (s *Sweeper) MakePartitions(ctx context.Context, tables []*slot.Definition)
 	return made, err
 }
 
+// parentSQL returns the owner and the replica identity for a new partition. PostgreSQL does not pass the identity on, and
+// without one a publication of updates or deletes makes these statements fail.
+const parentSQL = `
+select pg_get_userbyid(relowner), case when relreplident = 'f' then 'full' else coalesce((
+         select 'using index ' || quote_ident(own.relname)
+           from pg_index parent join pg_inherits on inhparent = parent.indexrelid join pg_index i on i.indexrelid = inhrelid join pg_class own on own.oid = i.indexrelid
+          where parent.indrelid = c.oid and parent.indisreplident and i.indrelid = $2::text::regclass), 'default') end
+  from pg_class c where oid = $1::bigint::oid`
+
 // makePartition gives the new partition to the owner of the table. PostgreSQL builds an index on a partition with the rights
 // of that partition's owner. If it stayed ours, the table's owner could run code with our rights at any later time.
 func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, from, to string) error {
@@ -173,11 +182,11 @@ func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, f
 		" for values from ("+pg.QuoteLiteral(from)+") to ("+pg.QuoteLiteral(to)+")"); err != nil {
 		return err
 	}
-	var owner string
-	if err := tx.QueryRow(ctx, `select pg_get_userbyid(relowner) from pg_class where oid = $1::bigint::oid`, int64(def.OID)).Scan(&owner); err != nil {
+	var owner, identity string
+	if err := tx.QueryRow(ctx, parentSQL, int64(def.OID), name).Scan(&owner, &identity); err != nil {
 		return err
 	}
-	_, err := tx.Exec(ctx, "alter table "+name+" owner to "+pg.QuoteIdent(owner))
+	_, err := tx.Exec(ctx, "alter table "+name+" replica identity "+identity+", owner to "+pg.QuoteIdent(owner))
 	return err
 }
 

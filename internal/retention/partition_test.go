@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -85,5 +86,21 @@ func TestPartitions(t *testing.T) {
 				t.Errorf("%d events in the ledger, %d partitions, %v", events, partitions, err)
 			}
 		})
+	}
+}
+
+// TestNewPartitionGetsTheIdentity: without it, updates would fail in a publication that includes them.
+func TestNewPartitionGetsTheIdentity(t *testing.T) {
+	t.Parallel()
+	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
+	for _, identity := range []string{"full", "using index key"} {
+		testkit.ExecOn(t, conn, `drop table if exists box; drop publication if exists p; create table box (at date not null) partition by range (at);
+			create unique index key on box (at); alter table box replica identity `+identity+`; create publication p for table box`)
+		def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: "box"})
+		must.OK(t, err)
+		must.OK(t, pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error {
+			return makePartition(t.Context(), tx, def, "public.next", "2030-01-01", "2030-02-01")
+		}))
+		testkit.ExecOn(t, conn, `insert into box values ('2030-01-01'); update box set at = at + 1`)
 	}
 }
