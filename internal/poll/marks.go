@@ -130,9 +130,10 @@ func (c *cursor) markSQL() string {
 	table, number := pg.QuoteQualified(o.table.Schema, o.table.Name), pg.QuoteIdent(o.number)
 	these := number + " operator(pg_catalog.=) any (" + numbersOf(c.marking.published) + ")"
 	same := o.digest() + " operator(pg_catalog.=) any (" + digestsOf(c.marking.published) + ")"
-	without := " from " + table + " w where " + these + " and " + column + " is null and "
+	unmarked := " where " + these + " and " + column + " is null and "
+	without := " from " + table + " w" + unmarked
 	return "set local statement_timeout = " + strconv.FormatInt(c.lease.Milliseconds()/4, 10) + "; set local search_path to default; " +
-		"update " + table + " set " + column + " = pg_catalog.now() where " + these + " and " + number + " operator(pg_catalog.=) any (select " + number + without + same + " for no key update skip locked); " +
+		"update " + table + " w set " + column + " = pg_catalog.now()" + unmarked + same + " and " + number + " operator(pg_catalog.=) any (select " + number + without + same + " for no key update skip locked); " +
 		"set constraints all immediate; set local search_path = pg_catalog, pg_temp; " +
 		"select case when " + same + " then " + o.digest() + " end, w.xmin = pg_current_xact_id()::xid" + without + "(" + same + " or w.xmin = pg_current_xact_id()::xid)"
 }
@@ -346,7 +347,7 @@ select coalesce((select format_type(atttypid, -1) || case when attnotnull then '
 
 // Marked says why a table cannot have its mark in a column; empty: it can. A default of the column is an error, which has a hint of its own.
 func Marked(ctx context.Context, conn *pgx.Conn, def *slot.Definition, o *Outbox, column string) (problem string, err error) {
-	if !o.Unique {
+	if !o.Unique && !o.Partitioned { // no index can span partitions: the digests tell rows with one number apart
 		return "its column " + o.Number + " has no unique index", nil
 	}
 	var kind string

@@ -177,3 +177,31 @@ func TestManyRowsWithoutAMark(t *testing.T) {
 		t.Errorf("new rows wait, and the session says: %v", err)
 	}
 }
+
+// TestMarksInPartitions: no index makes the numbers unique, and the mark moves a row. A row that has the number of a
+// published one gets no mark until it is published itself.
+func TestMarksInPartitions(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	db := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, db, `create table outbox_events (id bigserial, event_id uuid, aggregate_type text, aggregate_id text, aggregate_version bigint, event_type text,
+		payload jsonb, occurred_at timestamptz, published_at timestamptz) partition by list (published_at);
+		create table fresh partition of outbox_events for values in (null); create table old partition of outbox_events default`)
+	initialise(t, dsn, setup.Options{Marks: "published_at"})
+	opt := options(t, dsn, "one")
+	opt.Marks = "published_at"
+	testkit.ExecOn(t, db, insertManySQL, 1, 2)
+	for _, want := range []struct{ read, left string }{{"1 2", "3 4"}, {"3 4", ""}} {
+		r := read(open(t, opt))
+		last := r.expect(t, strings.Fields(want.read)...)
+		if want.left != "" {
+			testkit.ExecOn(t, db, "alter sequence outbox_events_id_seq restart")
+			testkit.ExecOn(t, db, insertManySQL, 3, 4)
+		}
+		r.Confirm(last.position + 1)
+		must.OK(t, r.Close(t.Context()))
+		if got := unmarked(t, db); got != want.left {
+			t.Fatalf("after %s: without a mark: %q, want %q", want.read, got, want.left)
+		}
+	}
+}
