@@ -185,7 +185,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		a.warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
 			`"walpost verify" names them: it finds no row for them (unknown)`)
 	}
-	a.warnAfterSetup(cmd.Context(), cfg, opt.Tables, result)
+	a.warnAfterSetup(cmd.Context(), cfg, opt, result)
 	if a.connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
@@ -196,13 +196,20 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
-func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, tables []slot.Table, result *setup.Result) {
+func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
 	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	a.warnOfColumns(ctx, conn, cfg, tables)
+	a.warnOfColumns(ctx, conn, cfg, opt.Tables)
+	warnings, err := setup.Review(ctx, conn, opt, result)
+	for _, w := range warnings {
+		a.warn(w.Text, w.HintText)
+	}
+	if err != nil {
+		a.warn("could not "+err.Error(), "run init again")
+	}
 	if cfg.Source == config.SourcePoll {
 		a.warnOfCursors(ctx, conn, cfg)
 	}

@@ -170,15 +170,20 @@ func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
 	return nil
 }
 
-// connectorSetup does what a connector does at its start, and leaves the rest to
-// init.
+// connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
+// publication.
 func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
 	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
 	if err != nil {
 		return err
 	}
-	t, err := debezium.Start(ctx, a.startOptions(cfg, conn, zap.NewNop()))
+	look := a.startOptions(cfg, conn, zap.NewNop())
+	look.Look = true
+	t, err := debezium.Start(ctx, look)
 	if err != nil {
+		return err
+	}
+	if opt.Change, err = publicationChange(ctx, look); err != nil {
 		return err
 	}
 	opt.CheckIDs = nil // the connector maps the columns
@@ -186,6 +191,19 @@ func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		cfg.Origin("postgres.snapshot") == "default" && a.connector.SnapshotMode != "no_data"
 	return nil
+}
+
+func publicationChange(ctx context.Context, opt debezium.Options) (*setup.PublicationChange, error) {
+	conn, err := pg.Connect(ctx, opt.Config, opt.Application)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	step, err := start.Plan(ctx, conn, start.Options{Spec: opt.Spec, Tables: opt.Tables})
+	if step == nil {
+		return nil, err
+	}
+	return &setup.PublicationChange{Statement: step.Statement, Note: step.Note}, nil
 }
 
 // startExit gives a fault of the start its exit code: what only a person can

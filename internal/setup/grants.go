@@ -20,10 +20,13 @@ import (
 // one depends on the catalog, it is a block that queries the catalog.
 
 // grantEach returns a block that runs the statement in each row of the query.
-func grantEach(query string) string {
-	tag := "$walpost$"
+func grantEach(query string) string { return executeEach("walpost", query) }
+
+// executeEach is grantEach with a label for the dollar quotes, so that the block can be nested in another.
+func executeEach(label, query string) string {
+	tag := "$" + label + "$"
 	for i := 0; strings.Contains(query, tag); i++ { // a name can contain it
-		tag = fmt.Sprintf("$walpost%d$", i)
+		tag = fmt.Sprintf("$%s%d$", label, i)
 	}
 	return "do " + tag + " declare command text; begin for command in\n  " + query + "\nloop execute command; end loop; end " + tag
 }
@@ -114,10 +117,10 @@ func writerGrants(opt Options, role string) []string {
 // grantSteps has one step for each role.
 func grantSteps(opt Options) (steps []step) {
 	for _, role := range opt.Relays {
-		steps = append(steps, step{Step{Name: "relay", Object: role, State: Granted}, relayGrants(opt, role)})
+		steps = append(steps, step{Step: Step{Name: "relay", Object: role, State: Granted}, statements: relayGrants(opt, role)})
 	}
 	for _, role := range opt.Writers {
-		steps = append(steps, step{Step{Name: "writer", Object: role, State: Granted}, writerGrants(opt, role)})
+		steps = append(steps, step{Step: Step{Name: "writer", Object: role, State: Granted}, statements: writerGrants(opt, role)})
 	}
 	return steps
 }

@@ -48,6 +48,8 @@ type Options struct {
 	// Wider takes a publication that has more than inserts of the outbox tables: a
 	// connector's records are made of updates too.
 	Wider bool
+	// Change takes the place of walpost's own publication; nil: a connector asks for none.
+	Change *PublicationChange
 	// Copy says that the database is a copy, whose relay is an installation of its own,
 	// and Original that it is not: see checkpoint.MarkCopy.
 	Copy, Original bool
@@ -105,6 +107,8 @@ type Result struct {
 type step struct {
 	Step
 	statements []string
+	check      func(context.Context, *pgx.Conn) error // runs after the statements, before they commit; may be nil
+	denied     string                                 // the hint for a missing privilege; empty: the usual one
 }
 
 func (o *Options) check() error {
@@ -262,6 +266,8 @@ func plan(ctx context.Context, conn *pgx.Conn, opt Options, there, known bool) (
 	}
 	s := step{Step: Step{Name: "publication", Object: opt.Publication, State: Unchanged}}
 	switch {
+	case opt.Change != nil && (publication != nil || !there || known):
+		s = connectorStep(opt, publication != nil)
 	case publication != nil && missing != nil:
 		if s.statements, err = addTables(ctx, conn, opt, known); err != nil {
 			return nil, err
@@ -472,7 +478,12 @@ func apply(ctx context.Context, conn *pgx.Conn, steps []step, slotName string, g
 	for _, s := range steps {
 		for _, statement := range s.statements {
 			if _, err := tx.Exec(ctx, statement); err != nil {
-				return rolledBack(fmt.Sprintf("create %s %s", s.Name, s.Object), err)
+				return s.explain(err)
+			}
+		}
+		if s.check != nil {
+			if err := s.check(ctx, conn); err != nil {
+				return err
 			}
 		}
 	}

@@ -26,9 +26,13 @@ select exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespa
 // Payloads are the types that the payload column can have.
 var Payloads = [...]string{"jsonb", "json", "text", "bytea"}
 
-// tableStatements make an outbox table, by the text that applications have too.
+// tableStatements make an outbox table, by the text that applications have too, and close it to anonymous roles.
 func tableStatements(t slot.Table, payload string) ([]string, error) {
-	return outbox.Statements(outbox.SchemaOptions{Parts: outbox.Table, Table: pg.QuoteQualified(t.Schema, t.Name), Payload: payload})
+	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Table, Table: pg.QuoteQualified(t.Schema, t.Name), Payload: payload})
+	if err != nil {
+		return nil, err
+	}
+	return append(statements, revokeOpenRoles(t)), nil
 }
 
 // createGuard makes the function of the append-only guard: what follows the

@@ -66,6 +66,12 @@ create trigger walpost_append_only before update on "public"."outbox_events" for
 create trigger walpost_append_only_truncate before truncate on "public"."outbox_events" for each statement execute function walpost.append_only();
 alter table "public"."outbox_events" enable always trigger walpost_append_only;
 alter table "public"."outbox_events" enable always trigger walpost_append_only_truncate;
+do $revoke$ declare command text; begin for command in
+  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
+    from pg_class, aclexplode(relacl)
+   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+     and oid in (select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid = '"public"."outbox_events"'::regclass union select '"public"."outbox_events"'::regclass)
+loop execute command; end loop; end $revoke$;
 end if; end $walpost$;
 
 do $walpost$ begin if not exists (select where to_regclass('"My-App"."Out.Box"') is not null) then
@@ -101,6 +107,12 @@ create trigger walpost_append_only before update on "My-App"."Out.Box" for each 
 create trigger walpost_append_only_truncate before truncate on "My-App"."Out.Box" for each statement execute function walpost.append_only();
 alter table "My-App"."Out.Box" enable always trigger walpost_append_only;
 alter table "My-App"."Out.Box" enable always trigger walpost_append_only_truncate;
+do $revoke$ declare command text; begin for command in
+  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
+    from pg_class, aclexplode(relacl)
+   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+     and oid in (select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid = '"My-App"."Out.Box"'::regclass union select '"My-App"."Out.Box"'::regclass)
+loop execute command; end loop; end $revoke$;
 end if; end $walpost$;
 
 do $walpost$ begin if not exists (select from pg_publication where pubname = 'Pub-1') then

@@ -1,0 +1,107 @@
+package setup
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Default privileges can open a new outbox to anybody: Supabase grants tables in schema public to the roles of its
+// Data API. init revokes that from a table that it creates. Other roles keep their default privileges, because the
+// application or the relay may depend on them, and init names them.
+
+// openRoles is a condition on a row of aclexplode: the grantee is PUBLIC or a role of Supabase's API clients.
+const openRoles = `(grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))`
+
+// granteeName is the grantee as GRANT and REVOKE take it.
+const granteeName = `case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end`
+
+// revokeOpenRoles returns the statement that closes a new table and its sequence to the open roles.
+func revokeOpenRoles(t slot.Table) string {
+	return executeEach("revoke", "select distinct format('revoke all on table %s from %s', oid::regclass, "+granteeName+")\n"+
+		"    from pg_class, aclexplode(relacl)\n"+
+		"   where grantee <> relowner and "+openRoles+"\n"+
+		"     and oid in ("+identitySequences+regclass(t)+" union select "+regclass(t)+")")
+}
+
+// defaultsSQL lists the roles to which the default privileges of a table's owner grant tables in that schema: whether
+// each is an open role, and whether it has a privilege on the table.
+const defaultsSQL = `
+select distinct ` + granteeName + `, ` + openRoles + `, exists (select from aclexplode(c.relacl) has where has.grantee = a.grantee)
+  from pg_class c join pg_default_acl d on d.defaclrole = c.relowner and d.defaclobjtype = 'r' and d.defaclnamespace in (0, c.relnamespace),
+       aclexplode(d.defaclacl) a
+ where c.oid = to_regclass($1) and grantee <> c.relowner and pg_get_userbyid(grantee) <> all ($2::text[])
+ order by 1`
+
+// exposedSQL lists the open roles that have a privilege on an outbox table, its partitions or walpost's own tables,
+// and these tables.
+const exposedSQL = `
+select coalesce(array_agg(distinct ` + granteeName + `), '{}'), coalesce(array_agg(distinct format('%I.%I', nspname, relname)), '{}')
+  from pg_class c join pg_namespace n on n.oid = relnamespace, aclexplode(relacl)
+ where relkind in ('r', 'p') and grantee <> relowner and ` + openRoles + ` and pg_get_userbyid(grantee) <> all ($2::text[])
+   and (nspname = 'walpost' or c.oid in (select to_regclass(t) from unnest($1::text[]) t union select relid from unnest($1::text[]) t, pg_partition_tree(to_regclass(t))))`
+
+// grantees are the roles that the operator has named, whose privileges need no mention.
+func (o *Options) grantees() []string {
+	return append(append([]string{}, o.Relays...), o.Writers...)
+}
+
+// noteDefaultPrivileges says in the step of a table what has become of the default privileges.
+func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, opt Options, t slot.Table, s *Step) error {
+	rows, err := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), opt.grantees())
+	if err != nil {
+		return err
+	}
+	var revoked, kept, notes []string
+	var role string
+	var open, has bool
+	if _, err := pgx.ForEachRow(rows, []any{&role, &open, &has}, func() error {
+		if open && !has && s.State == Created {
+			revoked = append(revoked, role)
+		} else if !open && has {
+			kept = append(kept, role)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	if s.Note != "" {
+		notes = append(notes, s.Note)
+	}
+	if len(revoked) > 0 {
+		notes = append(notes, "revoked the default privileges of "+strings.Join(revoked, ", ")+" (--grant-writer ROLE lets a role write events)")
+	}
+	if len(kept) > 0 {
+		notes = append(notes, "default privileges give access to "+strings.Join(kept, ", "))
+	}
+	s.Note = strings.Join(notes, "; ")
+	return nil
+}
+
+// exposure warns of tables that an open role can use; nil: there are none.
+func exposure(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Error, error) {
+	var roles, tables []string
+	if err := conn.QueryRow(ctx, exposedSQL, quotedNames(opt.Tables), opt.grantees()).Scan(&roles, &tables); err != nil || len(roles) == 0 {
+		return nil, err
+	}
+	from := " from " + strings.Join(roles, ", ")
+	outboxes := slices.DeleteFunc(slices.Clone(tables), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
+	var where, revokes []string
+	if len(outboxes) > 0 {
+		where, revokes = append(where, strings.Join(outboxes, ", ")), append(revokes, "revoke all on "+strings.Join(outboxes, ", ")+from)
+	}
+	if len(outboxes) < len(tables) {
+		where, revokes = append(where, "the tables of schema walpost"), append(revokes, "revoke all on all tables in schema walpost"+from)
+	}
+	return &slot.Error{
+		Kind: slot.ErrTable,
+		Text: "privileges on " + strings.Join(where, " and ") + " are granted to " + strings.Join(roles, ", ") +
+			": any client with such a role may be able to read events, or write events that reach Kafka",
+		HintText: "unless the application or the relay needs them: " + strings.Join(revokes, "; "),
+	}, nil
+}
