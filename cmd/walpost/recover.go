@@ -136,6 +136,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 			return err
 		}
 	}
+	if f.plan {
+		r.warnOfDeleting(ctx)
+	}
 	if len(r.gaps) == 0 && !r.lacksSlot() {
 		return r.noGap(ctx)
 	}

@@ -119,6 +119,7 @@ type statusView struct {
 	late           time.Time               // all that was committed before is published, and events have waited for long since; zero: none have
 	kafka          string                  // the cluster of the relay that has the slot, as it has noted it
 	older          bool                    // rows from before the slot wait for the operator's decision
+	deleting       []string                // outbox tables whose rows the application deletes
 	topics         *checkpoint.TopicChange // nil: none lately
 	elsewhere      *problem                // the slot's relay publishes to another Kafka cluster than this command asks; nil: it does not, or that is not known
 	unreachable    error                   // PostgreSQL did not answer: this is what the instance knows
@@ -219,6 +220,7 @@ func (a *app) lookAt(ctx context.Context, cfg *pgx.ConnConfig, c *config.Config)
 	if s.older, err = checkpoint.Undecided(ctx, conn, c.Postgres.Slot); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
 	}
+	s.deleting = a.deletingTables(ctx, conn, c)
 	if s.topics != nil && s.at.Sub(s.topics.At) > topicsShown {
 		s.topics = nil
 	}

@@ -35,6 +35,8 @@ type statusReport struct {
 	Standbys    []reportStandby    `json:"standbys"`             // standbys that the DSN names
 	Topics      *reportTopics      `json:"topics_changed"`       // null: not within a week
 	Older       bool               `json:"older_rows_undecided"` // init has found rows from before the slot
+	// Deleting are the tables whose rows the application deletes: a lost slot loses their events.
+	Deleting []string `json:"application_deletes_from,omitempty"`
 }
 
 type reportProblem struct {
@@ -83,7 +85,7 @@ func (a *app) addFlags(list []reportProblem) {
 func (s *statusView) report() statusReport {
 	i := s.info
 	r := statusReport{
-		At: s.at, Source: "postgres", Healthy: true, Problems: []reportProblem{}, Relay: s.live, Older: s.older,
+		At: s.at, Source: "postgres", Healthy: true, Problems: []reportProblem{}, Relay: s.live, Older: s.older, Deleting: s.deleting,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(s.maintenance),
 		WAL:         newReportGuard(&s.wal),
 		Publication: reportPublication{Name: s.cfg.Postgres.Publication, OK: s.publicationErr == nil && s.unreachable == nil, Tables: []string{}},
@@ -181,6 +183,9 @@ func (s *statusView) print(w io.Writer) error {
 	t.Row("publication", s.cfg.Postgres.Publication, state)
 	if s.older {
 		t.Row("older rows", "undecided", "the outbox had rows before the slot was made, and the slot does not bring them")
+	}
+	if len(s.deleting) > 0 {
+		t.Row("outbox", "not kept", lostSlotText(s.deleting))
 	}
 	if c := s.topics; c != nil {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, c.At.Format(time.RFC3339)))

@@ -48,7 +48,8 @@ func newVerifyCommand(a *app) *cobra.Command {
 		Long: `Compare the outbox tables with their topics. Each committed event must be in its topic
 exactly once, with its key and payload, and in order within its aggregate. Headers are
 not compared. verify changes nothing, and exits with 3 if an event is wrong, is not yet
-published or cannot be checked.
+published or cannot be checked. It exits with 2 if the application deletes its rows,
+which leaves nothing to compare.
 
 A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or an age
 (90m).`,
@@ -145,14 +146,21 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 	if err != nil {
 		return err
 	}
-	a.noteSettle(cmd, f)
+	if len(report.Deleting) == 0 {
+		a.noteSettle(cmd, f)
+	}
 	if err := a.printVerified(report, gaps, mendPending(cmd.Context(), cfg, report)); err != nil || isProven(report, gaps) {
 		return err
+	}
+	if isUncomparable(report, gaps) {
+		return cli.SilentExit(cli.Usage)
 	}
 	return cli.SilentExit(cli.Findings)
 }
 
-func isProven(r *verify.Report, gaps []checkpoint.Gap) bool { return len(gaps) == 0 && !r.Wrong() }
+func isProven(r *verify.Report, gaps []checkpoint.Gap) bool {
+	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
+}
 
 // verifyWindow compares one window, and gives the open gaps, too.
 func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
@@ -421,17 +429,24 @@ func windowText(r *verify.Report) string {
 func verified(r *verify.Report, gap bool) string {
 	var b strings.Builder
 	b.WriteString(windowText(r) + " ")
-	other := ""
+	other, events := "", r.Events // the events that an earlier clause has not counted
+	if len(r.Deleting) > 0 {
+		if b.WriteString(uncomparableText(r)); !gap && r.Events == 0 && len(r.Counts) == 0 {
+			return b.String() + "."
+		}
+		b.WriteString("; ")
+		other = "other "
+	}
 	if gap {
 		b.WriteString("it cannot be proven that every committed event is in its topic, because a gap is open; ")
 	}
 	for i := range r.Findings {
 		if f := &r.Findings[i]; f.Why == verify.WhyGone {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without their record were deleted or updated while they were compared; ", thousands(f.Deleted))
-			other = "other "
+			other, events = "other ", events-f.Deleted
 		} else if f.Why == verify.WhyUntimed {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: %s rows without a time have no record, and their topics have removed old records; ", thousands(f.Deleted))
-			other = "other "
+			other, events = "other ", events-f.Deleted
 		} else if f.Kind == verify.Unproven {
 			fmt.Fprintf(&b, "it cannot be proven that every committed event is in its topic: the rows of %s are deleted, from %s to %s, and %s; ", thousands(f.Deleted),
 				f.Time.UTC().Format("2006-01-02 15:04:05"), f.Until.UTC().Format("2006-01-02 15:04:05"), map[verify.Why]string{
@@ -450,14 +465,14 @@ func verified(r *verify.Report, gap bool) string {
 	}
 	late := r.Counts[verify.Late]
 	switch {
-	case gap && r.Events == 0:
+	case events == 0 && (gap || len(r.Deleting) > 0 || r.Counts[verify.Unknown] > 0):
 		b.WriteString("no " + other + "event is known")
 	case gap:
-		fmt.Fprintf(&b, "%s %sevents are known", thousands(r.Events), other)
-	case r.Events == 0:
+		fmt.Fprintf(&b, "%s %sevents are known", thousands(events), other)
+	case events == 0:
 		b.WriteString("no " + other + "event was committed")
 	default:
-		fmt.Fprintf(&b, "%s %sevents were committed", thousands(r.Events), other)
+		fmt.Fprintf(&b, "%s %sevents were committed", thousands(events), other)
 	}
 	switch {
 	case len(parts) > 0:
@@ -465,7 +480,7 @@ func verified(r *verify.Report, gap bool) string {
 			parts = append(parts, thousands(late)+" "+findingText(verify.Late))
 		}
 		b.WriteString("; verify has found: " + strings.Join(parts, ", "))
-	case r.Events > 0:
+	case events > 0:
 		some := "every one"
 		if len(r.Settled) > 0 {
 			some = "with the exceptions that follow, each"
@@ -541,6 +556,7 @@ type reportVerified struct {
 	Replay      *string              `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
 	Gaps        []admin.Gap          `json:"gaps"`   // open gaps: with one, nothing is proven
 	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
+	Deleting    []string             `json:"application_deletes_from,omitempty"` // tables: with one, nothing is proven
 	Text        string               `json:"text"`
 }
 
@@ -630,7 +646,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVerified {
 	out := reportVerified{
 		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
-		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Text: text,
+		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: known(replayFound(r, refill)), Deleting: r.Deleting, Text: text,
 	}
 	if !r.From.IsZero() {
 		out.From = new(r.From.UTC())

@@ -64,7 +64,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	if !first.Before(end) {
 		return cli.UsageError("--daily compares whole days, and none has ended since --from", "name an earlier day, or leave --daily out")
 	}
-	open, mend := 0, "mend the findings"
+	open, uncomparable, mend := 0, 0, "mend the findings"
 	write := func(day time.Time, line dayLine) error {
 		known.add(day, line)
 		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
@@ -113,7 +113,9 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		if failed != nil {
 			return failed
 		}
-		if !line.Proven {
+		if isUncomparable(report, gaps) {
+			uncomparable++
+		} else if !line.Proven {
 			open++
 		}
 	}
@@ -123,6 +125,9 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, plural(open, "day")),
 			HintText: mend + ", and run this again; where nothing mends them, begin behind that day with --from",
 		}
+	}
+	if uncomparable > 0 {
+		return cli.SilentExit(cli.Usage)
 	}
 	cli.PrintNote(a.stderr, "all days from "+days+" are proven; "+f.daily+" has their fingerprints")
 	return nil

@@ -84,3 +84,33 @@ func TestSentenceSaysWhatWasNotCompared(t *testing.T) {
 		}
 	}
 }
+
+// TestSentenceCountsRowsOnce: rows that cannot be proven are not among the other events, of which each is in its topic.
+func TestSentenceCountsRowsOnce(t *testing.T) {
+	t.Parallel()
+	for events, want := range map[int64]string{5: "; no other event was committed.", 7: "; 2 other events were committed; every one is in its topic"} {
+		for _, why := range []verify.Why{verify.WhyUntimed, verify.WhyGone} {
+			r := &verify.Report{Events: events, Counts: map[verify.Kind]int64{verify.Unproven: 5}, Findings: []verify.Finding{{Kind: verify.Unproven, Why: why, Deleted: 5}}}
+			if text := verified(r, false); !strings.Contains(text, want) {
+				t.Errorf("%q is not in: %s", want, text)
+			}
+		}
+	}
+}
+
+// TestUncomparable: deleted rows prove nothing, and are no finding.
+func TestUncomparable(t *testing.T) {
+	t.Parallel()
+	r := &verify.Report{Deleting: []string{"public.box"}, Rowless: 1200}
+	const want = "UTC verify cannot compare the outbox with Kafka, because the application deletes the rows of public.box (records without a row: 1,200)."
+	if text := verified(r, false); !strings.HasSuffix(text, want) || isProven(r, nil) || !isUncomparable(r, nil) {
+		t.Errorf("proven %t, uncomparable %t: %s", isProven(r, nil), isUncomparable(r, nil), text)
+	}
+	if isUncomparable(r, []checkpoint.Gap{{}}) {
+		t.Error("an open gap is a finding")
+	}
+	r.Counts = map[verify.Kind]int64{verify.Doubled: 1}
+	if text := verified(r, false); isUncomparable(r, nil) || !strings.Contains(text, "1 in Kafka more than once") || strings.Contains(text, "committed") {
+		t.Errorf("with a finding: uncomparable %t: %s", isUncomparable(r, nil), text)
+	}
+}

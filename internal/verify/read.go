@@ -87,7 +87,7 @@ func (r *comparison) open(ctx context.Context, i int) (*table, error) {
 		return nil, err
 	}
 	written, err := slot.WrittenAt(ctx, r.Conn, def, r.TimeColumn)
-	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable && (r.Whole || r.Since != "") {
+	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable && (r.Whole || r.Since != "" || r.deletions[i].emptied()) {
 		written, err = "null::timestamptz", nil
 	} else {
 		t.written = written
@@ -213,6 +213,9 @@ func (r *comparison) readRows(ctx context.Context) error {
 		return pg.Describe(err)
 	}
 	if err := r.readLedger(ctx); err != nil {
+		return err
+	}
+	if err := r.readDeletions(ctx); err != nil {
 		return err
 	}
 	err := r.readTables(ctx)

@@ -114,6 +114,10 @@ type Report struct {
 	// Uncompared are records in the window whose rows are deleted, and of another time.
 	Uncompared int64
 	Replayed   int64
+	// Deleting are tables whose rows the application deletes, so that the window cannot be proven. Rowless
+	// counts the records that have no row for that reason, and are no findings.
+	Deleting []string
+	Rowless  int64
 	// Mended are wrong records that are still in the topics, and for which a replay has published a right copy.
 	Mended int64
 	// Apart are tables that share a topic. The order between events of different tables is not compared.

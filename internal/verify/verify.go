@@ -118,6 +118,8 @@ type comparison struct {
 	foreign    []Finding // the first records without an id that are findings
 	foreigners int64     // how many there are
 
+	deletions []deletions // by the tables' numbers; nil with Since
+
 	filled []checkpoint.Filled
 	runs   knownRuns
 	lost   map[lostRecord]bool
@@ -167,7 +169,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 			s.close()
 		}
 	}()
-	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readLost, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.nameDecided, r.balance} {
+	for _, step := range []func(context.Context) error{r.readRows, r.awaitRows, r.readLost, r.readRecords, r.compare, r.compareOrder, r.examine, r.explainDiscarded, r.nameDecided, r.explainDeleting, r.balance} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

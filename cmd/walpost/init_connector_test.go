@@ -1,0 +1,56 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestInitWithAConnector: init reports what it did to the publication, and changes none if it fails. Then the
+// application deletes its rows, as is usual with Debezium.
+func TestInitWithAConnector(t *testing.T) {
+	t.Parallel()
+	dsn, name := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("connector")
+	db := testkit.Connect(t, dsn)
+	const converter = "org.apache.kafka.connect.storage.StringConverter"
+	file := takeoverFile(t, "publication.autocreate.mode", "filtered", "publication.name", "p", "slot.name", name, "table.include.list", "public.outbox.*",
+		"key.converter", converter, "value.converter", converter)
+	walpost := func(args ...string) (code int, output string) {
+		got := execute(t, []string{"WALPOST_DSN=" + dsn, "WALPOST_ADMIN_LISTEN=off"}, append(args, "--debezium", file)...)
+		return got.code, strings.Join(strings.Fields(got.stdout+got.stderr), " ")
+	}
+	const columns = " (id uuid, aggregatetype text, aggregateid text, type text, payload jsonb)"
+	for _, step := range []struct {
+		sql, want string
+		code      int
+		published int
+	}{
+		{"create table outbox" + columns + "; create table child () inherits (outbox)", "inherits from the outbox table", 2, 0},
+		{"drop table child", "created publication p it publishes only inserts, because table public.outbox has no usable replica identity", 0, 1},
+		{"", "unchanged publication p", 0, 1},
+		{"create table outbox2" + columns, `upgraded publication p added "public"."outbox2"`, 0, 2},
+	} {
+		testkit.ExecOn(t, db, step.sql)
+		code, output := walpost("init")
+		var published int
+		must.OK(t, db.QueryRow(t.Context(), "select count(*) from pg_publication_rel").Scan(&published))
+		if code != step.code || published != step.published || !strings.Contains(output, step.want) {
+			t.Fatalf("exit code %d, %d tables published, want %+v:\n%s", code, published, step, output)
+		}
+	}
+
+	const loses = "the application deletes the rows of public.outbox, so a lost slot loses events"
+	if _, output := walpost("status"); strings.Contains(output, "deletes") {
+		t.Errorf("before any delete: %s", output)
+	}
+	testkit.Exec(t, dsn, "insert into outbox (id) values (gen_random_uuid()); delete from outbox")
+	testkit.Await(t, "status to show the deletes", func() bool {
+		_, output := walpost("status")
+		return strings.Contains(output, loses)
+	})
+	if code, output := walpost("recover", "--plan"); code != 0 || !strings.Contains(output, loses) {
+		t.Errorf("recover --plan: exit code %d: %s", code, output)
+	}
+}
