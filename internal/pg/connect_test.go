@@ -169,6 +169,17 @@ func TestPasswordWithASpace(t *testing.T) {
 	}
 }
 
+func TestUnknownParameterIsNamed(t *testing.T) {
+	t.Parallel()
+	const message = `unrecognized configuration parameter "pgbouncer"`
+	cfg, err := ParseDSN("postgres://relay:" + secret + "@" + refuse(t, "42704", message) + "/app?sslmode=disable&pgbouncer=true")
+	must.OK(t, err)
+	_, err = Connect(t.Context(), cfg, "walpost/x/test")
+	if err == nil || !strings.Contains(err.Error(), message) || strings.Contains(err.Error(), "pooler answers") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestConnectUnreachable(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -67,9 +67,8 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 	}
 	tails := userTails(cfg.User)
 	e.HintText = scrub(e.HintText, tails...)
-	names := append(tails, unknown(cfg)...)
-	e.Text = scrub("connect to PostgreSQL at "+addresses(cfg)+": "+scrub(what, names...), cfg.Password)
-	e.Err = &scrubbed{err: err, secrets: append(names, cfg.Password)}
+	e.Text = scrub("connect to PostgreSQL at "+addresses(cfg)+": "+scrub(what, tails...), cfg.Password)
+	e.Err = &scrubbed{err: err, secrets: append(tails, cfg.Password)}
 	return e
 }
 
@@ -82,19 +81,6 @@ func userTails(user string) []string {
 		return nil
 	}
 	return []string{user[i:], strings.ReplaceAll(user[i:], `"`, `""`), user[i:min(len(user), max(longestName, i+1))]}
-}
-
-// unknown are the parameters that the DSN alone has named. One that the server does not know may be
-// the end of a password with a space that was not quoted.
-func unknown(cfg *pgconn.Config) (names []string) {
-	for name := range cfg.RuntimeParams {
-		switch _, ours := pinned[name]; {
-		case ours, name == "application_name", name == "replication", strings.HasSuffix(name, "_timeout"), name == "options", name == "search_path":
-		default:
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 var ownSequence = regexp.MustCompile(`\b(gap|quarantine|operator_log)_id_seq\b`)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -44,9 +45,6 @@ var hostName = regexp.MustCompile(`^(/.*|[\pL\pN._:%-]+)$`)
 // from libpq's PG* variables, the service file and the password file. The
 // error never quotes the DSN.
 func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
-	if strings.HasPrefix(dsn, "jdbc:postgresql://") {
-		return nil, badDSN("it is a JDBC URL: remove jdbc: in front, and put user and password before the host")
-	}
 	if scheme, _, ok := strings.Cut(dsn, "://"); ok && scheme != "postgres" && scheme != "postgresql" && !strings.ContainsAny(scheme, "= ") {
 		return nil, badDSN("it does not begin with postgres://")
 	}
@@ -59,6 +57,7 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 		return nil, badDSN(dsnFault(err))
 	}
 	present(cfg, pair)
+	maskPasswordTail(cfg)
 	for name := range cfg.RuntimeParams {
 		if !parameterName.MatchString(name) {
 			return nil, badDSN("it is neither a URL nor a list of keyword=value")
@@ -86,6 +85,29 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 		cfg.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	return cfg, nil
+}
+
+// passwordTail finds the parameter after an unquoted password.
+var passwordTail = regexp.MustCompile(`password\s*=\s*[^'\s&][^\s&]*[\s&]+([^\s&=]+)\s*=`)
+
+// maskPasswordTail keeps the server from naming that parameter when it refuses the connection: it
+// may be the end of a password with a space. All other parameters are named.
+func maskPasswordTail(cfg *pgx.ConnConfig) {
+	m := passwordTail.FindStringSubmatch(cfg.ConnString())
+	if m == nil {
+		return
+	}
+	if _, sent := cfg.RuntimeParams[m[1]]; !sent {
+		return
+	}
+	keepOpen := cfg.OnPgError
+	cfg.OnPgError = func(conn *pgconn.PgConn, e *pgconn.PgError) bool {
+		if keepOpen(conn, e) && e.Code != pgerrcode.ProtocolViolation {
+			return true
+		}
+		e.Message = scrub(e.Message, m[1])
+		return false
+	}
 }
 
 const fileHint = "put the file where walpost can read it, or correct its path: in the DSN, or in a connector's settings database.ssl*"

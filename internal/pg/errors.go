@@ -143,6 +143,9 @@ func refusedByPooler(err error) bool { return says(err, refusals...) }
 // throughPooler recognises a connection pooler in the place of the server, by
 // what it answers. That is a fault only where no pooler may be.
 func throughPooler(err error) bool {
+	if SQLState(err) == pgerrcode.UndefinedObject {
+		return false // the server itself, naming a parameter such as pgbouncer
+	}
 	return refusedByPooler(err) || says(err, "no more connections allowed (max_client_conn)", "pgbouncer", "pooler")
 }
 
