@@ -48,6 +48,7 @@ type app struct {
 func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error) {
 	cfg, err := config.Load(config.Sources{
 		Flags: cmd.Flags(), Environ: a.environ, ReadFile: a.readFile, Need: need, Foreign: a.foreign,
+		OnFailure: func(w config.Warning) { a.warn(w.Text, w.HintText) },
 	})
 	if err != nil {
 		return nil, err
@@ -58,15 +59,15 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 			return nil, err
 		}
 	}
-	if _, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow}); err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
-	}
 	for _, w := range cfg.Warnings {
 		if !a.warned {
 			a.warn(w.Text, w.HintText)
 		}
 	}
 	a.warned = true
+	if _, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow}); err != nil {
+		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+	}
 	if a.share != "" {
 		cfg = wire.OfShare(cfg, a.share)
 	}

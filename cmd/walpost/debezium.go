@@ -72,7 +72,7 @@ func (a *app) readConnector(cmd *cobra.Command, file string) (*connectorconfig.S
 		// A walpost.yaml that happens to be here, such as a converted one, must not
 		// stand in the way; one that was named must be right.
 		sources.ReadFile = func(path string) ([]byte, error) {
-			if path == config.DefaultFile {
+			if path == config.DefaultFile || path == config.OtherDefaultFile {
 				return nil, fs.ErrNotExist
 			}
 			return a.readFile(path)

@@ -46,7 +46,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 	flags := add.Flags()
 	flags.StringVar(&f.aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
 	flags.StringVar(&f.tenant, "tenant", "", "keep the rows with this value in the column tenant_id or tenant")
-	flags.StringVar(&f.until, "until", "", "date or `time` at which the hold expires; never by default")
+	flags.StringVar(&f.until, "until", "", "date or `time` at which the hold expires, or its duration; never by default")
 	flags.StringVar(&f.reason, "reason", "", "reason, shown by \"walpost hold list\"")
 	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
 	list := &cobra.Command{
@@ -109,8 +109,14 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 		return err
 	}
 	if f.until != "" {
-		at, err := parseTime(f.until, time.Now())
-		if err != nil || !at.After(time.Now()) {
+		at, err := config.ParseTime(f.until, time.Now())
+		if d, notDuration := config.ParseDuration(f.until); err == nil && notDuration == nil {
+			at = time.Now().Add(d)
+		}
+		if err != nil {
+			return cli.UsageError("--until: "+err.Error(), "write 2027-06-30, 2027-06-30T14:00 or a duration such as 90d")
+		}
+		if !at.After(time.Now()) {
 			return cli.UsageError(fmt.Sprintf("--until: %q is not a time to come", f.until), "write 2027-06-30, or 2027-06-30T14:00, in UTC or with a zone")
 		}
 		h.Until = at

@@ -50,6 +50,8 @@ func TestUsageErrors(t *testing.T) {
 		"command, secret":     {[]string{"postgres://u:hunter2@h/d"}, "error: unknown command \"walpost postgres://u:********@h/d\"\nhint: see \"walpost --help\"\n"},
 		"short flag, secret":  {[]string{"-postgres://u:hunter2@h/d"}, "error: unknown shorthand flag: 'p' in -postgres://u:********@h/d\nhint: see \"walpost --help\"\n"},
 		"output":              {[]string{"version", "-o", "xml"}, "error: invalid argument \"xml\" for \"-o, --output\" flag: want table or json\nhint: see \"walpost version --help\"\n"},
+		"duration":            {[]string{"drain", "--dry-run=yes", "--wait=1d", "--wait=1y"}, "error: invalid argument \"1y\" for \"--wait\" flag: \"1y\" is not a duration\nhint: write a number with a unit: 500ms, 10s, 2m, 7d\n"},
+		"no plan, no dry run": {[]string{"version", "--dry-run"}, "error: unknown flag: --dry-run\nhint: see \"walpost version --help\"\n"},
 		"help of nothing":     {[]string{"help", "nosuch"}, "error: no help for \"nosuch\"\nhint: see \"walpost --help\" for the commands\n"},
 		"topic template":      {[]string{"config", "print", "--topic", "x.<kind>"}, "error: topic template \"x.<kind>\": unknown placeholder \"<kind>\"\nhint: placeholders are <aggregate_type>, <event_type>, <table> and <header:NAME>\n"},
 		"everything at once":  {[]string{"config", "validate", "--slot=A"}, "error: postgres.dsn: no PostgreSQL server is named\nhint: set --dsn-file, WALPOST_DSN or --dsn; or libpq's PGHOST or PGSERVICE\nerror: --slot: \"A\" is not a slot name\nhint: use a-z, 0-9 and _, at most 63 of them\nerror: kafka.brokers: at least one broker is required\nhint: set --brokers or WALPOST_BROKERS to host:port\n"},
@@ -85,6 +87,14 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
+func TestUnusedVariableIsNamedBesideAnError(t *testing.T) {
+	t.Parallel()
+	got := execute(t, []string{"WALPOST_DSN=host=/run", "WALPOST_KAFKA_BOOTSTRAP_SERVERS=kafka"}, "config", "validate")
+	if got.code != 2 || !strings.Contains(got.stderr, "did you mean WALPOST_KAFKA_BROKERS?") {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestConfigPrint(t *testing.T) {
 	t.Parallel()
 	env := []string{"WALPOST_DSN=postgres://u:hunter2@h/d"}
@@ -93,7 +103,7 @@ func TestConfigPrint(t *testing.T) {
 		t.Fatalf("got %+v", got)
 	}
 	for _, want := range []string{
-		`postgres.dsn                    ********                       # env WALPOST_DSN`,
+		`postgres.dsn                    postgres://u:********@h/d      # env WALPOST_DSN`,
 		`postgres.slot                   orders                         # testdata/good.yaml:2`,
 		`topics.create                   true                           # flag --topics-create`,
 		`topics.partitions               -1                             # default`,
@@ -113,7 +123,7 @@ func TestConfigPrint(t *testing.T) {
 		}
 	}
 	must.OK(t, json.Unmarshal([]byte(got.stdout), &decoded))
-	if first := decoded.Settings[0]; first.Name != "postgres.dsn" || first.Value != "********" || !first.Secret || decoded.File != "testdata/good.yaml" {
+	if first := decoded.Settings[0]; first.Name != "postgres.dsn" || first.Value != "postgres://u:********@h/d" || !first.Secret || decoded.File != "testdata/good.yaml" {
 		t.Errorf("got %+v of %s", first, decoded.File)
 	}
 }

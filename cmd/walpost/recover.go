@@ -67,7 +67,7 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	}
 	wanted := checkpoint.Wanted{All: f.from == "all"}
 	if f.from != "" && !wanted.All {
-		from, err := parseTime(f.from, time.Now())
+		from, err := config.ParseTime(f.from, time.Now())
 		if err != nil {
 			return cli.UsageError("--from: "+err.Error(), `write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m; or "all"`)
 		}

@@ -102,7 +102,7 @@ func TestReferencePageOfConfiguration(t *testing.T) {
 	fmt.Fprintf(&b, "# Configuration keys\n\n"+
 		"A flag overrides the environment variable, which overrides the key in the configuration file. "+
 		"The file is named by `--%s` or `%s`, and is `./%s` by default. "+
-		"A dot in a key stands for nesting in YAML. Passwords have no flag, because other users of a machine can see command lines.\n\n"+
+		"A dot in a key stands for nesting in YAML. Each key also works as a variable: `kafka.tls.enabled` is `WALPOST_KAFKA_TLS_ENABLED`. Passwords have no flag, because other users of a machine can see command lines.\n\n"+
 		"[Configuration](../configuration.md) explains table mappings and topic templates. `walpost config reference` prints this list.\n",
 		config.FileFlag, config.FileEnv, config.DefaultFile)
 	group := ""

@@ -85,7 +85,7 @@ func (f *replayFlags) selection(now time.Time) (*replay.Selection, error) {
 		if t.text == "" {
 			continue
 		}
-		at, err := parseTime(t.text, now)
+		at, err := config.ParseTime(t.text, now)
 		if err != nil {
 			return nil, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
 		}
@@ -111,23 +111,6 @@ func (f *replayFlags) selection(now time.Time) (*replay.Selection, error) {
 		return nil, cli.UsageError("--from is not before --to", "exchange them")
 	}
 	return s, nil
-}
-
-// timeForms are tried one after the other, in UTC.
-var timeForms = [...]string{
-	time.RFC3339Nano, "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", "2006-01-02",
-}
-
-func parseTime(text string, now time.Time) (time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return now.Add(-ago), nil
-	}
-	for _, form := range timeForms {
-		if t, err := time.Parse(form, text); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("%q is not a time", text)
 }
 
 // replaying is one run of replay.

@@ -75,15 +75,18 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	}
 	root.SetHelpCommand(newHelpCommand(root))
 	addCompletionCommand(root)
-	unsorted(root)
+	finishFlags(root)
 	return root
 }
 
-// unsorted keeps the flags of help texts in the order of the option table.
-func unsorted(cmd *cobra.Command) {
+// finishFlags keeps the flags of help texts in the order of the option table, and lets every
+// command's flags take the forms that settings take.
+func finishFlags(cmd *cobra.Command) {
 	cmd.Flags().SortFlags = false
+	config.AcceptForms(cmd.Flags())
+	config.AcceptForms(cmd.PersistentFlags())
 	for _, c := range cmd.Commands() {
-		unsorted(c)
+		finishFlags(c)
 	}
 }
 
@@ -123,6 +126,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 // flagError makes a usage error of what pflag reports.
 func flagError(cmd *cobra.Command, err error) error {
 	hint := fmt.Sprintf("see %q", cmd.CommandPath()+" --help")
+	if bad, ok := errors.AsType[*config.Error](err); ok {
+		hint = bad.Hint()
+	}
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
 		var names []string
@@ -173,7 +179,7 @@ type choice struct {
 
 func (c *choice) Set(s string) error {
 	for _, v := range c.values {
-		if s == v {
+		if strings.EqualFold(strings.TrimSpace(s), v) {
 			*c.at = v
 			return nil
 		}

@@ -91,7 +91,7 @@ func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
 		if t.text == "" {
 			continue
 		}
-		if *t.into, err = parseTime(t.text, now); err != nil {
+		if *t.into, err = config.ParseTime(t.text, now); err != nil {
 			return from, to, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
 		}
 	}

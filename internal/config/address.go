@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -25,7 +26,21 @@ func (l *loader) checkBrokers() {
 		}
 		return
 	}
+	brokers = splitList(strings.Join(brokers, ",")) // an item can be a variable that holds several
+	l.cfg.Kafka.Brokers = brokers
+	protocol := ""
 	for i, b := range brokers {
+		if scheme, rest, ok := strings.Cut(b, "://"); ok {
+			if scheme = strings.ToUpper(scheme); !slices.Contains(securityProtocols, scheme) {
+				l.failAt(name, "a broker has an unknown prefix before ://", "write host:port, alone or after one of "+strings.Join(securityProtocols, "://, ")+"://")
+				return
+			}
+			if protocol != "" && protocol != scheme {
+				l.failAt(name, "the brokers mix "+protocol+":// and "+scheme+"://", "list the brokers of one listener")
+				return
+			}
+			protocol, b = scheme, rest
+		}
 		address, bad := parseBroker(b)
 		if bad != nil {
 			l.failAt(name, bad.what, bad.hint)
@@ -33,15 +48,35 @@ func (l *loader) checkBrokers() {
 		}
 		brokers[i] = address
 	}
+	if len(brokers) == 0 {
+		l.failAt(name, "the list is empty", "name at least one")
+	} else if protocol != "" {
+		l.applyProtocol(protocol)
+	}
+}
+
+// securityProtocols are the prefixes that Kafka's listeners have.
+var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+
+// applyProtocol turns TLS on if the brokers' prefix asks for it.
+func (l *loader) applyProtocol(protocol string) {
+	const name = "kafka.tls.enabled"
+	k, secure := &l.cfg.Kafka, strings.HasSuffix(protocol, "SSL")
+	switch {
+	case l.bad[name] || k.TLS.Enabled == secure:
+	case l.set(name):
+		l.failAt(name, fmt.Sprintf("%t contradicts %s:// in %s", k.TLS.Enabled, protocol, l.place("kafka.brokers")), "remove one of the two")
+	default:
+		k.TLS.Enabled, l.cfg.origins[name] = secure, l.cfg.origins["kafka.brokers"]
+	}
+	if strings.HasPrefix(protocol, "SASL_") && !l.set("kafka.sasl.mechanism") {
+		l.warn("the brokers are given as "+protocol+"://, but kafka.sasl.mechanism is not set", "set kafka.sasl.mechanism and its credentials")
+	}
 }
 
 // parseBroker gives host:port. What may be a password is not quoted back.
 func parseBroker(text string) (string, *fault) {
-	if scheme, _, ok := strings.Cut(text, "://"); ok {
-		return "", &fault{fmt.Sprintf("a broker has no scheme such as %s://", scheme),
-			brokerHint + "; TLS is kafka.tls.enabled, a login is kafka.sasl"}
-	}
-	if strings.ContainsAny(text, "@/ ") {
+	if strings.ContainsAny(text, "@/ \t\r\n;\"'") {
 		return "", &fault{"a broker is a host and a port, nothing else", brokerHint + "; a login is kafka.sasl"}
 	}
 	if addr, err := netip.ParseAddr(text); err == nil && addr.Is6() {

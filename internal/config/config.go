@@ -54,6 +54,8 @@ type Config struct {
 
 	origins map[string]Origin
 	reread  map[string]func() string
+	// shownDSN is Postgres.DSN with its secrets masked.
+	shownDSN string
 }
 
 // Quarantine is what happens to events that Kafka refuses.

@@ -9,11 +9,13 @@
 //
 //	flag > environment > file > connector's file > default
 //
-// The environment variable of --some-flag is WALPOST_SOME_FLAG. A secret can
-// come from a file in each of the layers (--dsn-file, WALPOST_DSN_FILE,
-// postgres.dsn_file): the file's content, without one trailing newline. An
-// environment variable that is set to nothing counts as not set. Nothing is
-// expanded in values.
+// An option has two environment variables, named after its flag and its key:
+// WALPOST_SLOT and WALPOST_POSTGRES_SLOT. An empty one counts as unset. A secret
+// can come from a file in each of the layers (--dsn-file, WALPOST_DSN_FILE,
+// postgres.dsn_file). ${NAME} is expanded in the values of the YAML file only.
+// An application's connection string is translated to libpq's syntax, so other
+// packages see only that. AcceptForms and ParseTime give the commands' own flags
+// the same forms of values.
 //
 // What is guaranteed: a Config that Load returned has no contradiction in it,
 // every value knows its origin, all faults are found in one go, and neither an

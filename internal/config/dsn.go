@@ -2,14 +2,18 @@ package config
 
 import (
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/walpost/walpost/internal/pg"
 )
 
+const dsnKey = "postgres.dsn"
+
 // checkDSN never quotes the connection string, nor what the driver says about
 // it: in a broken one any part can be the password.
 func (l *loader) checkDSN() {
-	const name = "postgres.dsn"
+	const name = dsnKey
 	if l.bad[name] {
 		return
 	}
@@ -17,6 +21,9 @@ func (l *loader) checkDSN() {
 		if l.needs(NeedPostgres) && l.env["PGHOST"] == "" && l.env["PGSERVICE"] == "" {
 			l.failAt(name, "no PostgreSQL server is named", "set --dsn-file, WALPOST_DSN or --dsn; or libpq's PGHOST or PGSERVICE")
 		}
+		return
+	}
+	if !l.adoptDSN() {
 		return
 	}
 	conn, err := pg.ParseDSN(l.cfg.Postgres.DSN)
@@ -34,4 +41,29 @@ func (l *loader) checkDSN() {
 		l.warn("nobody looks at the certificate of PostgreSQL: whoever is in the network can answer in its place",
 			"set sslmode=verify-full and sslrootcert in the DSN")
 	}
+}
+
+// adoptDSN replaces an application's connection string with libpq's form of it.
+func (l *loader) adoptDSN() bool {
+	dsn, ignored, bad := translateDSN(strings.TrimSpace(l.cfg.Postgres.DSN))
+	if bad != nil {
+		l.failAt(dsnKey, bad.what, bad.hint)
+		return false
+	}
+	l.cfg.Postgres.DSN, l.cfg.shownDSN = dsn, maskDSN(dsn)
+	if read := l.cfg.reread[dsnKey]; read != nil {
+		l.cfg.reread[dsnKey] = func() string {
+			dsn, _, _ := translateDSN(read())
+			return dsn
+		}
+	}
+	if len(ignored) == 0 {
+		return true
+	}
+	hint := "they configure the application's driver; remove them to silence this warning"
+	if slices.ContainsFunc(ignored, func(name string) bool { return strings.HasSuffix(fold(name), "schema") || fold(name) == "searchpath" }) {
+		hint = "walpost takes the outbox's schema from postgres.tables: write schema.table there"
+	}
+	l.warn(l.place(dsnKey)+": ignored parameters: "+strings.Join(ignored, ", "), hint)
+	return true
 }

@@ -48,3 +48,11 @@ type fault struct {
 	what string
 	hint string
 }
+
+// asError returns nil for a nil fault.
+func (f *fault) asError() error {
+	if f == nil {
+		return nil
+	}
+	return &Error{Text: f.what, HintText: f.hint}
+}

@@ -54,8 +54,8 @@ func TestFixtures(t *testing.T) {
 			`raise kafka.max_request_bytes or lower kafka.max_batch_bytes`,
 		},
 		"bool-is-text": {
-			`walpost.yaml:4: topics.create: expected true or false, found text`,
-			`write true or false, without quotes`,
+			`walpost.yaml:4: topics.create: "maybe" is neither true nor false`,
+			`write true or false`,
 		},
 		"broker-ipv6": {
 			`walpost.yaml:2: kafka.brokers: "fe80::1" is an IPv6 address without brackets`,
@@ -70,8 +70,8 @@ func TestFixtures(t *testing.T) {
 			`write host:port, such as kafka-1:9092 or [::1]:9092`,
 		},
 		"broker-scheme": {
-			`walpost.yaml:2: kafka.brokers: a broker has no scheme such as SASL_SSL://`,
-			`write host:port, such as kafka-1:9092 or [::1]:9092; TLS is kafka.tls.enabled, a login is kafka.sasl`,
+			`walpost.yaml:2: kafka.brokers: a broker has an unknown prefix before ://`,
+			`write host:port, alone or after one of PLAINTEXT://, SSL://, SASL_PLAINTEXT://, SASL_SSL://`,
 		},
 		"comments": {
 			`kafka.brokers: at least one broker is required`,
@@ -92,10 +92,6 @@ func TestFixtures(t *testing.T) {
 		"dsn-file-missing": {
 			`walpost.yaml:4: postgres.dsn_file: there is no such file`,
 			`name a file that exists and can be read, not the secret itself`,
-		},
-		"dsn-jdbc": {
-			`walpost.yaml:4: postgres.dsn: the DSN cannot be read: it is a JDBC URL: remove jdbc: in front, and put user and password before the host`,
-			`write it as "postgres://user@host:5432/database?sslmode=verify-full" or "host=… dbname=… user=…"; in a URL, escape : / ? # @ of a password as %3A %2F %3F %23 %40`,
 		},
 		"dsn-keywords-broken": {
 			`walpost.yaml:4: postgres.dsn: the DSN cannot be read: it is neither a URL nor a list of keyword=value`,
@@ -123,15 +119,15 @@ func TestFixtures(t *testing.T) {
 		},
 		"duration-is-number": {
 			`walpost.yaml:4: relay.drain_timeout: expected a duration, found a number`,
-			`write a number with a unit: 500ms, 10s, 2m`,
+			`write a number with a unit: 500ms, 10s, 2m, 7d`,
 		},
 		"duration-negative": {
 			`walpost.yaml:4: relay.drain_timeout: must be more than zero, is -1s`,
-			`write a number with a unit: 500ms, 10s, 2m`,
+			`write a number with a unit: 500ms, 10s, 2m, 7d`,
 		},
 		"duration-unit": {
-			`walpost.yaml:4: relay.drain_timeout: "20 seconds" is not a duration`,
-			`write a number with a unit: 500ms, 10s, 2m`,
+			`walpost.yaml:4: relay.drain_timeout: "20 secnds" is not a duration`,
+			`write a number with a unit: 500ms, 10s, 2m, 7d`,
 		},
 		"empty-brokers": {
 			`walpost.yaml:2: kafka.brokers: the list is empty`,
@@ -153,7 +149,7 @@ func TestFixtures(t *testing.T) {
 			`walpost.yaml:5: kafka.compression: unknown value "brotli"`,
 			`one of none, gzip, snappy, lz4, zstd`,
 			`walpost.yaml:8: relay.drain_timeout: must be more than zero, is 0s`,
-			`write a number with a unit: 500ms, 10s, 2m`,
+			`write a number with a unit: 500ms, 10s, 2m, 7d`,
 			`walpost.yaml:2: postgres.slot: "Orders" is not a slot name`,
 			`use a-z, 0-9 and _, at most 63 of them`,
 		},
@@ -170,8 +166,8 @@ func TestFixtures(t *testing.T) {
 			`add column: name`,
 		},
 		"int-is-text": {
-			`walpost.yaml:5: topics.partitions: expected a whole number, found text`,
-			`write digits only, without quotes`,
+			`walpost.yaml:5: topics.partitions: "many" is not a whole number`,
+			`write digits only`,
 		},
 		"int-out-of-range": {
 			`walpost.yaml:5: topics.partitions: 0 is out of range`,
@@ -185,8 +181,8 @@ func TestFixtures(t *testing.T) {
 			`walpost.yaml:5: postgres.slot: YAML aliases are not supported`,
 			`write the value out, or put it in quotes if it begins with *`,
 		},
-		"list-is-text": {
-			`walpost.yaml:2: kafka.brokers: expected a list, found text`,
+		"list-is-number": {
+			`walpost.yaml:2: kafka.brokers: expected a list, found a number`,
 			`write a list: brokers: [one, two]`,
 		},
 		"merge": {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -28,6 +29,9 @@ type Sources struct {
 	// Foreign reads a connector's configuration, when there is one. What it gives
 	// takes the place of defaults. Its error is an Errors, or an *Error.
 	Foreign func(Debezium) ([]Value, []Warning, error)
+	// OnFailure, if set, receives the warnings that may explain Load's error, such as
+	// a misspelt variable.
+	OnFailure func(Warning)
 }
 
 // Value of an option that comes from a connector's configuration.
@@ -52,6 +56,7 @@ func Load(src Sources) (*Config, error) {
 	l := &loader{src: src, env: environment(src.Environ), cfg: &Config{origins: map[string]Origin{}, reread: map[string]func() string{}}}
 	options := Options()
 	l.readFile(options)
+	l.warnUnusedEnv(options) // before references to variables are expanded
 	for i := range options {
 		if isForeign(&options[i]) {
 			l.option(&options[i])
@@ -63,11 +68,15 @@ func Load(src Sources) (*Config, error) {
 			l.option(&options[i])
 		}
 	}
-	l.warnUnknownEnv(options)
 	// A value that could not be read is not checked further: that would only
 	// repeat the fault in other words.
 	l.check(options)
 	if len(l.errs) > 0 {
+		if src.OnFailure != nil {
+			for _, w := range l.notes {
+				src.OnFailure(w)
+			}
+		}
 		return nil, l.errs
 	}
 	return l.cfg, nil
@@ -86,6 +95,16 @@ type loader struct {
 	bad map[string]bool
 	// foreign are the values of a connector's configuration.
 	foreign map[string]Value
+	// notes are the warnings about how the sources were read.
+	notes []Warning
+}
+
+// note warns that a source may not say what its author meant.
+func (l *loader) note(text, hint string) {
+	if w := (Warning{Text: text, HintText: hint}); !slices.Contains(l.notes, w) {
+		l.notes = append(l.notes, w)
+		l.warn(text, hint)
+	}
 }
 
 // isForeign says that an option tells where another configuration is.
@@ -138,17 +157,6 @@ func (l *loader) fromForeign(o *Option, at any) bool {
 	return ok
 }
 
-func environment(list []string) map[string]string {
-	env := make(map[string]string, len(list))
-	for _, pair := range list {
-		// An empty variable is what "X: ${X:-}" in a compose file leaves: not set.
-		if name, value, ok := strings.Cut(pair, "="); ok && value != "" {
-			env[name] = value
-		}
-	}
-	return env
-}
-
 func (l *loader) fail(what, hint string) {
 	l.errs = append(l.errs, &Error{Text: what, HintText: hint})
 }
@@ -181,11 +189,20 @@ func (l *loader) readFile(options []Option) {
 	if texts, ok := l.flag(FileFlag); ok {
 		path, origin = texts[0], "--"+FileFlag
 	}
+	path = bare(path)
 	given := path != ""
 	if !given {
 		path = DefaultFile
 	}
 	data, err := l.src.ReadFile(path)
+	if !given {
+		switch other, otherErr := l.src.ReadFile(OtherDefaultFile); {
+		case errors.Is(err, fs.ErrNotExist):
+			path, data, err = OtherDefaultFile, other, otherErr
+		case otherErr == nil:
+			l.note(OtherDefaultFile+" is not read, because "+DefaultFile+" exists too", "keep one of them")
+		}
+	}
 	switch {
 	case err == nil:
 		l.cfg.File = path
@@ -229,6 +246,7 @@ func (l *loader) flag(name string) ([]string, bool) {
 // option takes the value from the first layer that has one.
 func (l *loader) option(o *Option) {
 	at := o.at(l.cfg)
+	l.checkEnvNames(o)
 	layers := []func(*Option, any) bool{l.fromFlag, l.fromEnv, l.fromFile, l.fromForeign}
 	for _, from := range layers {
 		if from(o, at) {
@@ -254,28 +272,14 @@ func (l *loader) fromFlag(o *Option, at any) bool {
 	case direct && byFile:
 		l.both(o, "--"+o.Flag, "--"+o.fileFlag())
 	case byFile:
-		l.secret(o, at, paths[0], "flag --"+o.fileFlag(), "--"+o.fileFlag())
+		l.secret(o, at, bare(paths[0]), "flag --"+o.fileFlag(), "--"+o.fileFlag())
 	case direct:
 		l.cfg.origins[o.Name] = Origin{Text: "flag --" + o.Flag, place: "--" + o.Flag}
-		l.parse(o, at, strings.Join(texts, ","))
-	}
-	return direct || byFile
-}
-
-func (l *loader) fromEnv(o *Option, at any) bool {
-	text, direct := l.env[o.Env()]
-	path, byFile := "", false
-	if o.Secret {
-		path, byFile = l.env[o.fileEnv()]
-	}
-	switch {
-	case direct && byFile:
-		l.both(o, o.Env(), o.fileEnv())
-	case byFile:
-		l.secret(o, at, path, "env "+o.fileEnv(), o.fileEnv())
-	case direct:
-		l.cfg.origins[o.Name] = Origin{Text: "env " + o.Env(), place: o.Env()}
-		l.parse(o, at, text)
+		values := make([]string, len(texts))
+		for i, text := range texts {
+			values[i] = l.meant(o, text, "--"+o.Flag)
+		}
+		l.parse(o, at, strings.Join(values, ","))
 	}
 	return direct || byFile
 }
@@ -289,6 +293,7 @@ func (l *loader) fromFile(o *Option, at any) bool {
 		if byFile, ok := l.file.values[o.fileName()]; ok {
 			where := fmt.Sprintf("%s:%d", l.file.path, byFile.line)
 			var path string
+			l.expand(o, o.fileName(), byFile.node)
 			switch {
 			case direct:
 				l.both(o, fmt.Sprintf("%s:%d: %s", l.file.path, set.line, o.Name), fmt.Sprintf("%s on line %d", o.fileName(), byFile.line))
@@ -304,6 +309,7 @@ func (l *loader) fromFile(o *Option, at any) bool {
 	}
 	where := fmt.Sprintf("%s:%d", l.file.path, set.line)
 	l.cfg.origins[o.Name] = Origin{Text: where, place: where + ": " + o.Name}
+	l.expand(o, o.Name, set.node)
 	l.file.value(o.Name, at, set.node)
 	l.takeFileErrors(o)
 	return true
@@ -318,6 +324,13 @@ func (l *loader) takeFileErrors(o *Option) {
 }
 
 func (l *loader) parse(o *Option, at any, text string) {
+	if isFlow(o.Kind(), text) {
+		if errs := parseFlow(l.place(o.Name), o.Name, at, text); len(errs) > 0 {
+			l.errs = append(l.errs, errs...)
+			l.spoil(o.Name)
+		}
+		return
+	}
 	if o.repeats() && len(splitList(text)) == 0 {
 		l.failAt(o.Name, "the list is empty", "name at least one")
 		return
@@ -332,13 +345,15 @@ func (l *loader) both(o *Option, one, other string) {
 	l.spoil(o.Name)
 }
 
-// secret reads a value from a file. One newline at the end is not part of it:
-// editors and "echo" put it there.
+// secret reads a value from a file.
 func (l *loader) secret(o *Option, at any, path, origin, place string) {
 	l.cfg.origins[o.Name] = Origin{Text: "file " + path + " (" + origin + ")", place: place}
 	read := func() (string, error) {
 		data, err := l.src.ReadFile(path)
-		return strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r"), err
+		if !o.literal() {
+			return bare(decode(data)), err
+		}
+		return clean(decode(data)), err
 	}
 	text, err := read()
 	if err != nil {
@@ -357,31 +372,7 @@ func (l *loader) secret(o *Option, at any, path, origin, place string) {
 		l.failAt(o.Name, path+" is empty", "write the value into the file")
 		return
 	}
-	if bad := parseText(at, text); bad != nil {
+	if bad := parseText(at, l.meant(o, text, place)); bad != nil {
 		l.failAt(o.Name, "the file's content is not valid", bad.hint)
-	}
-}
-
-// warnUnknownEnv finds misspelt variables. It only warns: Kubernetes gives
-// every pod variables named after services, and one may be called walpost.
-func (l *loader) warnUnknownEnv(options []Option) {
-	const prefix = "WALPOST_"
-	known := []string{strings.TrimPrefix(FileEnv, prefix)}
-	for i := range options {
-		o := &options[i]
-		known = append(known, strings.TrimPrefix(o.Env(), prefix))
-		if o.Secret {
-			known = append(known, strings.TrimPrefix(o.fileEnv(), prefix))
-		}
-	}
-	for _, pair := range l.src.Environ {
-		name, _, _ := strings.Cut(pair, "=")
-		rest, ours := strings.CutPrefix(name, prefix)
-		if !ours {
-			continue
-		}
-		if near, ok := Closest(rest, known); ok && near != rest {
-			l.warn("environment variable "+name+" is not used", "did you mean "+prefix+near+"?")
-		}
 	}
 }

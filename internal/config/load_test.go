@@ -189,9 +189,9 @@ func TestPrecedenceAndOrigins(t *testing.T) {
 			world{args: []string{"--dsn-file=/run/dsn"}, environ: []string{"WALPOST_DSN=host=env"}},
 			"postgres.dsn", dsn, "host=secret password=hunter2", "file /run/dsn (flag --dsn-file)",
 		},
-		"one newline is trimmed": {
+		"empty lines are trimmed": {
 			world{environ: []string{"WALPOST_DSN_FILE=/run/lines"}},
-			"postgres.dsn", dsn, "host=secret\n", "file /run/lines (env WALPOST_DSN_FILE)",
+			"postgres.dsn", dsn, "host=secret", "file /run/lines (env WALPOST_DSN_FILE)",
 		},
 		"secret by a flag": {
 			world{args: []string{"--dsn=host=flag"}}, "postgres.dsn", dsn, "host=flag", "flag --dsn",
@@ -270,7 +270,7 @@ func TestFaultsOutsideTheFile(t *testing.T) {
 	}{
 		"flag": {
 			world{args: []string{"--status-interval", "soon"}},
-			[]string{`--status-interval: "soon" is not a duration`, "write a number with a unit: 500ms, 10s, 2m"},
+			[]string{`--status-interval: "soon" is not a duration`, "write a number with a unit: 500ms, 10s, 2m, 7d"},
 		},
 		"environment": {
 			world{environ: []string{"WALPOST_KAFKA_TLS=maybe"}},

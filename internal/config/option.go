@@ -36,7 +36,7 @@ type Option struct {
 	at func(c *Config) any
 }
 
-// Env is the name of the environment variable.
+// Env is the name of the environment variable that the help shows. envNames has both names.
 func (o *Option) Env() string {
 	return "WALPOST_" + strings.ToUpper(strings.ReplaceAll(o.Flag, "-", "_"))
 }
@@ -71,6 +71,16 @@ func (o *Option) repeats() bool {
 	default:
 		return false
 	}
+}
+
+// enumValue returns the allowed value that text spells, or else text.
+func (o *Option) enumValue(text string) string {
+	for _, v := range o.Enum {
+		if strings.EqualFold(v, text) || v == "warn" && strings.EqualFold(text, "warning") {
+			return v
+		}
+	}
+	return text
 }
 
 // file names of a secret's companion, which holds the path of a file.

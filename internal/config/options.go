@@ -18,7 +18,10 @@ const (
 	FileFlag    = "config"
 	FileEnv     = "WALPOST_CONFIG"
 	DefaultFile = "walpost.yaml"
-	fileHelp    = "configuration file; by default ./" + DefaultFile + ", if it exists"
+	fileHelp    = "configuration file; by default ./" + DefaultFile + " or ./" + OtherDefaultFile
+
+	// OtherDefaultFile is read if DefaultFile does not exist.
+	OtherDefaultFile = "walpost.yml"
 )
 
 // Options is the table, in the order in which options are shown.

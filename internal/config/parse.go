@@ -1,6 +1,7 @@
 package config
 
 import (
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
@@ -8,10 +9,7 @@ import (
 
 func quote(s string) string { return strconv.Quote(s) }
 
-const (
-	durationHint = "write a number with a unit: 500ms, 10s, 2m"
-	pairsHint    = "write name=value, such as min.insync.replicas=2"
-)
+const pairsHint = "write name=value, such as min.insync.replicas=2"
 
 // parseText puts a value from a flag, the environment or the table of defaults
 // in its place.
@@ -21,11 +19,7 @@ func parseText(at any, text string) *fault {
 	case *string:
 		*p = text
 	case *bool:
-		v, err := strconv.ParseBool(text)
-		if err != nil {
-			return &fault{quote(text) + " is neither true nor false", "write true or false"}
-		}
-		*p = v
+		*p, bad = parseBool(text)
 	case *int:
 		v, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
@@ -38,6 +32,9 @@ func parseText(at any, text string) *fault {
 		*p, bad = parseDuration(text)
 	case *[]string:
 		*p = splitList(text)
+		for i, item := range *p {
+			(*p)[i] = bare(item)
+		}
 	case *map[string]string:
 		*p, bad = parsePairs(text)
 	case *[]Table:
@@ -53,12 +50,25 @@ func parseText(at any, text string) *fault {
 	return bad
 }
 
-func parseDuration(text string) (time.Duration, *fault) {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, &fault{quote(text) + " is not a duration", durationHint}
+func parseBool(text string) (bool, *fault) {
+	switch strings.ToLower(text) {
+	case "true", "t", "yes", "y", "on", "1":
+		return true, nil
+	case "false", "f", "no", "n", "off", "0":
+		return false, nil
 	}
-	return d, nil
+	return false, &fault{quote(text) + " is neither true nor false", "write true or false"}
+}
+
+// scale multiplies a decimal number, rounding down. It reports whether the result fits.
+func scale(number string, by int64) (int64, bool) {
+	r, ok := new(big.Rat).SetString(number)
+	if !ok {
+		return 0, false
+	}
+	r.Mul(r, big.NewRat(by, 1))
+	n := new(big.Int).Quo(r.Num(), r.Denom())
+	return n.Int64(), n.IsInt64()
 }
 
 // splitList cuts at commas outside double quotes and drops what is empty.
@@ -101,16 +111,4 @@ func parsePairs(text string) (map[string]string, *fault) {
 		return nil, nil
 	}
 	return pairs, nil
-}
-
-// formatDuration is Duration.String without the zeroes at its end: 1m, not 1m0s.
-func formatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
 }

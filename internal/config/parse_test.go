@@ -25,6 +25,10 @@ func TestSize(t *testing.T) {
 		{"64KiB", 64 << 10, "64KiB"},
 		{"10kB", 10000, "10kB"},
 		{"1024MiB", 1 << 30, "1GiB"},
+		{"50Gi", 50 << 30, "50GiB"},
+		{"1.5GiB", 1536 << 20, "1536MiB"},
+		{"1TB", 1e12, "1TB"},
+		{"2Ti", 2 << 40, "2TiB"},
 	}
 	for _, test := range tests {
 		got, bad := parseSize(test.text)
@@ -35,7 +39,7 @@ func TestSize(t *testing.T) {
 			t.Errorf("%q: printed as %s, want %s", test.text, got, test.back)
 		}
 	}
-	for _, text := range []string{"", "MB", "-1", "1.5MB", "1MBB", "9223372036854775807GiB", "99999999999999999999", "1 2"} {
+	for _, text := range []string{"", "MB", "-1", "1.5", "1,5MB", "50G", "1MBB", "9223372036854775807GiB", "99999999999999999999", "1 2"} {
 		if got, bad := parseSize(text); bad == nil {
 			t.Errorf("parseSize(%q): got %d, want a fault", text, int64(got))
 		}
@@ -129,7 +133,7 @@ func TestDSNFaultsNeverQuote(t *testing.T) {
 		"host=db target_session_attrs=hunter2",
 		"hunter2",
 		"hunter2://db",
-		"jdbc:postgresql://db/shop?password=hunter2",
+		"jdbc:mysql://db/shop?password=hunter2",
 	} {
 		_, err := Load(Sources{
 			Environ:  []string{"WALPOST_DSN=" + dsn},

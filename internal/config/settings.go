@@ -32,6 +32,9 @@ func (c *Config) Settings() []Setting {
 		if o.Secret && s.Value != "" || strings.Contains(s.text, "PRIVATE KEY-----") {
 			s.Value, s.text = Masked, Masked
 		}
+		if o.Name == dsnKey && c.shownDSN != "" {
+			s.Value, s.text = show(&c.shownDSN)
+		}
 		settings[i] = s
 	}
 	return settings

@@ -1,7 +1,8 @@
 package config
 
 import (
-	"math"
+	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -17,6 +18,7 @@ type unit struct {
 // units in the order in which a size is printed: the first that divides it.
 func units() []unit {
 	return []unit{
+		{"TiB", 1 << 40}, {"TB", 1e12},
 		{"GiB", 1 << 30}, {"GB", 1e9},
 		{"MiB", 1 << 20}, {"MB", 1e6},
 		{"KiB", 1 << 10}, {"kB", 1e3},
@@ -35,26 +37,33 @@ func (s Size) String() string {
 
 const sizeHint = "write a number of bytes, or one with a unit: 1000000, 16MB, 32MiB"
 
+var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$`)
+
 func parseSize(text string) (Size, *fault) {
-	digits, suffix := strings.TrimSpace(text), ""
-	if i := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' }); i >= 0 {
-		digits, suffix = digits[:i], strings.TrimSpace(digits[i:])
-	}
 	bad := &fault{quote(text) + " is not a size", sizeHint}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
+	m := sizeForm.FindStringSubmatch(strings.TrimSpace(text))
+	if m == nil {
 		return 0, bad
 	}
-	if suffix == "" || strings.EqualFold(suffix, "B") {
-		return Size(n), nil
-	}
-	for _, u := range units() {
-		if strings.EqualFold(suffix, u.name) {
-			if n > math.MaxInt64/u.bytes {
-				return 0, bad
-			}
-			return Size(n * u.bytes), nil
+	number, suffix := m[1], strings.ToUpper(m[2])
+	if len(suffix) == 1 && strings.Contains("KMGT", suffix) {
+		return 0, &fault{
+			fmt.Sprintf("%q is ambiguous: it can mean %s%sB (powers of 1000) or %[2]s%[3]siB (powers of 1024)", text, number, suffix),
+			"write one of the two",
 		}
 	}
-	return 0, bad
+	var bytes int64
+	if (suffix == "" || suffix == "B") && !strings.Contains(number, ".") {
+		bytes = 1
+	}
+	for _, u := range units() {
+		if strings.EqualFold(suffix, u.name) || strings.EqualFold(suffix+"B", u.name) { // Kubernetes writes Gi
+			bytes = u.bytes
+		}
+	}
+	n, ok := scale(number, bytes)
+	if bytes == 0 || !ok {
+		return 0, bad
+	}
+	return Size(n), nil
 }

@@ -65,11 +65,8 @@ func (l *loader) checkEnum(o *Option, p *string) {
 	if len(o.Enum) == 0 || *p == "" && o.Default == "" {
 		return
 	}
-	for _, v := range o.Enum {
-		if strings.EqualFold(v, *p) {
-			*p = v
-			return
-		}
+	if *p = o.enumValue(*p); slices.Contains(o.Enum, *p) {
+		return
 	}
 	hint := "one of " + strings.Join(o.Enum, ", ")
 	if near, ok := Closest(*p, o.Enum); ok {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -32,6 +33,7 @@ func (f *file) fail(line int, what, hint string) {
 // option or of a section. It does not look at values yet.
 func parseFile(path string, data []byte, options []Option) *file {
 	f := &file{path: path, values: map[string]entry{}}
+	data = []byte(reference.ReplaceAllStringFunc(decode(data), hideBraces.Replace))
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var document, more yaml.Node
 	err := decoder.Decode(&document)
@@ -49,6 +51,7 @@ func parseFile(path string, data []byte, options []Option) *file {
 		f.syntax(err, data)
 		return f
 	}
+	walk(&document, func(n *yaml.Node) { n.Value = showBraces.Replace(n.Value) })
 	f.section("", document.Content[0], options)
 	return f
 }
@@ -86,6 +89,10 @@ func (f *file) section(prefix string, n *yaml.Node, options []Option) {
 		}
 		switch kind {
 		case isOption:
+			// kafka.tls.enabled can be written with dots or nested.
+			if first, ok := f.values[name]; ok && !sameNode(first.node, value) {
+				f.fail(key.Line, fmt.Sprintf("key %q is given twice, first on line %d", name, first.line), "keep one of them")
+			}
 			f.values[name] = entry{key.Line, value}
 		case isSection:
 			f.section(name+".", value, options)
@@ -93,6 +100,32 @@ func (f *file) section(prefix string, n *yaml.Node, options []Option) {
 			f.unknown(prefix, key, value, options)
 		}
 	})
+}
+
+func sameNode(a, b *yaml.Node) bool {
+	return a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameNode)
+}
+
+// flowList matches the start of a list in brackets. [::1]:9092 and [a-z]* are items.
+var flowList = regexp.MustCompile(`^\[\s*["']|^\[\s*[\w.-]+(:\d+\s*[,\]]|\s*, )`)
+
+// isFlow reports whether a flag or variable holds a list or a map as JSON or one-line YAML.
+func isFlow(kind Kind, text string) bool {
+	return kind == List && flowList.MatchString(text) && strings.HasSuffix(text, "]") ||
+		kind == Tables && strings.HasPrefix(text, "[") || kind == Pairs && strings.HasPrefix(text, "{")
+}
+
+// parseFlow reads such a text as if it were the key's value in the file.
+func parseFlow(place, name string, at any, text string) Errors {
+	f := &file{path: place}
+	var document yaml.Node
+	// Without a key in front, the parser would ignore what follows the closing bracket.
+	if err := yaml.Unmarshal([]byte("key: "+text), &document); err != nil {
+		f.syntax(err, []byte(text))
+	} else {
+		f.value(name, at, document.Content[0].Content[1])
+	}
+	return f.errs
 }
 
 type keyKind int

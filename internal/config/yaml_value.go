@@ -22,9 +22,9 @@ func (f *file) value(name string, at any, n *yaml.Node) {
 	case *[]Table:
 		*p = f.tables(name, n)
 	case *bool:
-		f.scalar(name, "true or false", "write true or false, without quotes", at, n, "!!bool")
+		f.scalar(name, "true or false", "write true or false", at, n, "!!bool", "!!str", "!!int")
 	case *int:
-		f.scalar(name, "a whole number", "write digits only, without quotes", at, n, "!!int")
+		f.scalar(name, "a whole number", "write digits only", at, n, "!!int", "!!str")
 	case *Size:
 		f.scalar(name, "a size", sizeHint, at, n, "!!int", "!!str")
 	case *time.Duration:
@@ -39,7 +39,7 @@ func (f *file) scalar(name, expected, hint string, at any, n *yaml.Node, tags ..
 			if n.ShortTag() != tag {
 				continue
 			}
-			if bad := parseText(at, n.Value); bad != nil {
+			if bad := parseText(at, bare(n.Value)); bad != nil {
 				f.fail(n.Line, name+": "+bad.what, bad.hint)
 			}
 			return
@@ -53,11 +53,18 @@ func (f *file) text(name string, n *yaml.Node, at *string) bool {
 		f.fail(n.Line, fmt.Sprintf("%s: expected text, found %s", name, found(n)), quoteHint)
 		return false
 	}
-	*at = n.Value
+	*at = clean(n.Value)
 	return true
 }
 
 func (f *file) list(name, hint string, n *yaml.Node, each func(name string, item *yaml.Node)) {
+	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" { // a comma list, as in a flag
+		items := splitList(n.Value)
+		n = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+		for _, item := range items {
+			n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: item, Line: n.Line})
+		}
+	}
 	if n.Kind != yaml.SequenceNode {
 		f.fail(n.Line, fmt.Sprintf("%s: expected a list, found %s", name, found(n)), hint)
 		return
@@ -85,6 +92,13 @@ func (f *file) texts(name string, n *yaml.Node) []string {
 
 // pairs takes any scalar as a value: retention.ms is written as a number.
 func (f *file) pairs(name string, n *yaml.Node) map[string]string {
+	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "=") { // as in a flag
+		pairs, bad := parsePairs(n.Value)
+		if bad != nil {
+			f.fail(n.Line, name+": "+bad.what, bad.hint)
+		}
+		return pairs
+	}
 	pairs := map[string]string{}
 	f.mapping(name, n, func(key, value *yaml.Node) {
 		if value.Kind != yaml.ScalarNode || value.ShortTag() == "!!null" {

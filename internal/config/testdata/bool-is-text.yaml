@@ -1,4 +1,4 @@
 kafka:
   brokers: [kafka:9092]
 topics:
-  create: "yes"
+  create: maybe

@@ -1,2 +1,2 @@
 kafka:
-  brokers: ["SASL_SSL://kafka:9092"]
+  brokers: ["https://kafka:9092"]

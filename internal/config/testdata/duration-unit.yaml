@@ -1,4 +1,4 @@
 kafka:
   brokers: [kafka:9092]
 relay:
-  drain_timeout: 20 seconds
+  drain_timeout: 20 secnds

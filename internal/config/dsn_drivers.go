@@ -1,0 +1,197 @@
+package config
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// libpqNames maps the names that drivers use for a connection parameter, folded, to libpq's.
+var libpqNames = map[string]string{
+	"host": "host", "server": "host", "port": "port",
+	"dbname": "dbname", "database": "dbname", "db": "dbname",
+	"user": "user", "username": "user", "userid": "user", "uid": "user",
+	"password": "password", "pwd": "password", "psw": "password", "passfile": "passfile",
+	"sslmode": "sslmode", "sslrootcert": "sslrootcert", "rootcertificate": "sslrootcert",
+	"sslcert": "sslcert", "sslcertificate": "sslcert", "sslkey": "sslkey", "sslpassword": "sslpassword",
+	"sslnegotiation": "sslnegotiation", "channelbinding": "channel_binding", "requireauth": "require_auth",
+	"connecttimeout": "connect_timeout", "applicationname": "application_name", "options": "options",
+	"targetsessionattrs": "target_session_attrs", "service": "service",
+	// translateTLS resolves these.
+	"ssl": "ssl", "sslaccept": "sslaccept", "sslidentity": "sslidentity", "sslfactory": "sslfactory",
+	"trustservercertificate": "trustservercertificate",
+}
+
+// libpqValues does the same for the values that drivers spell differently.
+var libpqValues = map[string]string{
+	"verifyca": "verify-ca", "verifyfull": "verify-full", "noverify": "require", "scramsha256": "scram-sha-256",
+}
+
+var (
+	// clientOnly matches parameters of ORMs, pools and drivers that neither pgx nor the server knows.
+	clientOnly = regexp.MustCompile(`(?i)^(schema|current_?schema|search path|pgbouncer|supa|pool(ing|_\w+)?|connection_limit|` +
+		`(socket_|command_|checkout_|query_)?timeout|max_overflow|max_(idle_)?connection_lifetime|` +
+		`(prepared_)?statement_cache_size|prepared_statements|prepare_threshold|binary_parameters|async_fallback|` +
+		`charset|encoding|reconnect|stringtype|uselibpqcompat|x-[\w-]+|keepalives(_\w+)?|fallback_application_name|` +
+		`load_balance_hosts|sslcompression|gssencmode)$`)
+	// camelCase is how JDBC names its parameters. The server has only three such names.
+	camelCase       = regexp.MustCompile(`^[A-Za-z]*[a-z][A-Z][A-Za-z]*$`)
+	serverCamelCase = []string{"datestyle", "timezone", "intervalstyle"}
+	// protective matches folded names that choose how a connection is secured or where it leads.
+	protective = regexp.MustCompile(`ssl|tls|cert|gss|krb|kerberos|auth|encrypt|integratedsecurity|socketfactory|datasource|initialcatalog`)
+	harmless   = regexp.MustCompile(`timeout$|compression$`)
+	notAsked   = []string{"", "false", "0", "no", "off", "disable", "allow", "prefer"}
+)
+
+var separators = strings.NewReplacer(" ", "", "_", "", "-", "")
+
+// fold makes "SSL Mode", sslMode and sslmode the same.
+func fold(name string) string { return separators.Replace(strings.ToLower(name)) }
+
+func libpqName(key string) string { return libpqNames[fold(key)] }
+
+// severalWords matches names such as "Maximum Pool Size", prepareThreshold and search_path.
+var severalWords = regexp.MustCompile(`^[A-Za-z][a-z]+([ _.][A-Za-z][a-z]+|[A-Z][a-z]+)+$`)
+
+// mayBeSecret reports whether the pair is more likely the end of a password than a parameter.
+func (p dsnParam) mayBeSecret() bool {
+	return p.afterPassword && libpqName(p.key) == "" && !clientOnly.MatchString(p.key) && !severalWords.MatchString(p.key)
+}
+
+// translateDSN rewrites an application's connection string in libpq's syntax, and returns the names
+// of the parameters that it dropped. What it cannot take apart is left for pg.ParseDSN to refuse.
+func translateDSN(text string) (dsn string, ignored []string, bad *fault) {
+	npgsql, split := isNpgsql(text), splitDSN
+	if npgsql {
+		split = splitNpgsql
+	}
+	c, ok := split(text)
+	switch {
+	case !ok && npgsql:
+		return "", nil, &fault{"the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes"}
+	case !ok && strings.HasPrefix(text, "jdbc:postgresql://"):
+		return "", nil, &fault{"the JDBC URL has a % that begins no escape", "write % as %25"}
+	case !ok:
+		return text, nil, nil
+	}
+	if ignored, bad = c.translateNames(); bad != nil {
+		return "", nil, bad
+	}
+	if bad = c.translateTLS(); bad != nil {
+		return "", nil, bad
+	}
+	if npgsql {
+		if host, _ := c.get("host"); host == "" {
+			return "", nil, &fault{"the DSN looks like Npgsql's Host=…;Port=…, but has no Host", "add Host=, or write a postgres:// URL"}
+		}
+		c.makeURL()
+	}
+	return c.String(), ignored, nil
+}
+
+// translateNames renames the parameters that libpq has too, and drops those that only configure a client.
+func (c *connString) translateNames() (ignored []string, bad *fault) {
+	all := c.params
+	c.params = nil
+	written := map[string]string{} // libpq's name to the name in the DSN
+	for _, p := range all {
+		name, folded := libpqName(p.key), fold(p.key)
+		if name == "" {
+			if !c.foreign && !clientOnly.MatchString(p.key) && (!camelCase.MatchString(p.key) || slices.Contains(serverCamelCase, folded)) {
+				c.params = append(c.params, p) // a setting of the server
+				continue
+			}
+			shown := p.key
+			if p.mayBeSecret() {
+				shown = "the one after the password"
+			}
+			if protective.MatchString(folded) && !harmless.MatchString(folded) && !slices.Contains(notAsked, strings.ToLower(p.value)) {
+				return nil, &fault{"the DSN has a parameter that walpost can neither honor nor safely ignore: " + shown,
+					"remove it; TLS is set with sslmode, sslrootcert, sslcert and sslkey"}
+			}
+			ignored = append(ignored, shown)
+			continue
+		}
+		value := p.value
+		if slices.Contains([]string{"ssl", "sslmode", "sslnegotiation", "channel_binding", "require_auth"}, name) {
+			value = cmp.Or(libpqValues[fold(value)], strings.ToLower(value))
+		}
+		if earlier, ok := c.get(name); ok && earlier != value && written[name] != p.key && (c.foreign || name != "dbname") {
+			return nil, &fault{written[name] + " and " + p.key + " name the same parameter of the DSN and have different values", "keep one of them"}
+		}
+		written[name] = p.key
+		if name != p.key || value != p.value {
+			p = dsnParam{key: name, value: value}
+		}
+		c.params = append(c.params, p)
+	}
+	return ignored, nil
+}
+
+// sslModes are in order of strength.
+var sslModes = []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
+
+// translateTLS expresses other drivers' TLS parameters in libpq's. The result checks at least what
+// the application's driver checks.
+func (c *connString) translateTLS() *fault {
+	mode, hasMode := c.get("sslmode")
+	least := ""
+	atLeast := func(m string) {
+		if slices.Index(sslModes, m) > slices.Index(sslModes, least) {
+			least = m
+		}
+	}
+	factory, _ := c.take("sslfactory")
+	trust, _ := c.take("trustservercertificate")
+	trusting := strings.HasSuffix(factory, ".NonValidatingFactory") || strings.EqualFold(trust, "true")
+	switch ssl, has := c.get("ssl"); {
+	case !has || ssl == "true" && !c.foreign && c.base != "": // libpq reads this in a URL as sslmode=require
+	case slices.Contains(sslModes, ssl): // asyncpg
+		c.take("ssl")
+		atLeast(ssl)
+	default:
+		c.take("ssl")
+		on, bad := parseBool(cmp.Or(ssl, "true"))
+		switch {
+		case bad != nil:
+			return &fault{"ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full"}
+		case on && (trusting || hasMode):
+			atLeast("require")
+		case on:
+			atLeast("verify-full")
+		}
+	}
+	switch {
+	case strings.HasSuffix(factory, ".DefaultJavaSSLFactory") && mode == "require":
+		atLeast("verify-ca")
+	case factory != "" && !standardFactory.MatchString(factory):
+		return &fault{"sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert"}
+	case strings.EqualFold(trust, "false") && mode == "require":
+		atLeast("verify-full")
+	}
+
+	accept, prisma := c.take("sslaccept")
+	if prisma && accept != "accept_invalid_certs" && mode != "disable" {
+		atLeast("verify-full")
+	}
+	identity, hasIdentity := c.take("sslidentity")
+	cert, hasCert := c.get("sslcert")
+	if _, hasKey := c.get("sslkey"); hasCert && !hasKey {
+		if prisma || hasIdentity { // Prisma's sslcert is the certificate authority
+			c.take("sslcert")
+			c.set("sslrootcert", cert)
+		} else if c.foreign { // one PKCS #12 or PEM file has both
+			c.set("sslkey", cert)
+		}
+	}
+	if hasIdentity {
+		c.set("sslkey", identity)
+	}
+	if rank := slices.Index(sslModes, mode); slices.Index(sslModes, least) > rank && (rank >= 0 || !hasMode) {
+		c.set("sslmode", least)
+	}
+	return nil
+}
+
+var standardFactory = regexp.MustCompile(`^org\.postgresql\.ssl\.(jdbc4\.)?(NonValidating|DefaultJavaSSL|LibPQ)Factory$`)
