@@ -68,6 +68,8 @@ func translateDSN(text string) (dsn string, ignored []string, bad *fault) {
 	}
 	c, ok := split(text)
 	switch {
+	case urlScheme.MatchString(text) && strings.ContainsAny(text, "\r\n"):
+		return "", nil, &fault{"the DSN has more than one line", "write the URL alone, on one line"}
 	case !ok && npgsql:
 		return "", nil, &fault{"the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes"}
 	case !ok && strings.HasPrefix(text, "jdbc:postgresql://"):

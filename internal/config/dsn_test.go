@@ -72,6 +72,7 @@ func TestApplicationDSNsThatAreRefused(t *testing.T) {
 		"Host=db;Password=a;hunter2":                              "not key=value",
 		"Host=db;Integrated Security=true":                        "Integrated Security",
 		"Host=db;Check Certificate Revocation=true":               "Check Certificate Revocation",
+		"postgres://db/shop\rWALPOST_SLOT=a":                      "more than one line",
 		"Host=db;Server=other":                                    "Host and Server",
 		"Host=db;SSL Mode=hunter2":                                "sslmode is none of",
 		"jdbc:postgresql:///shop?socketFactory=com.example.Cloud": "socketFactory",

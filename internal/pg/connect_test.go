@@ -90,7 +90,7 @@ func TestConnectSaysWhatToDo(t *testing.T) {
 		"parameter": {
 			code: "42704", message: `unrecognized configuration parameter "foo"`,
 			text: `unrecognized configuration parameter "foo" (SQLSTATE 42704)`,
-			hint: "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'",
+			hint: "take the parameter that the server does not know out of --dsn; a password with a space needs single quotes there",
 		},
 		"PgBouncer": {
 			code: "08P01", message: "unsupported startup parameter: replication",

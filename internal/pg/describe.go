@@ -127,7 +127,7 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 		hint = "the server stopped or an administrator ended the connection; it can be opened again once the server is up"
 	case pgerrcode.UndefinedObject, pgerrcode.InvalidParameterValue:
 		if strings.Contains(pe.Message, "parameter") {
-			hint = "take the parameter that the server does not know out of --dsn; a password with a space needs quotes there: password='a b'"
+			hint = "take the parameter that the server does not know out of --dsn; a password with a space needs single quotes there"
 		}
 	}
 	return what, hint
