@@ -11,6 +11,9 @@ import (
 // reference matches ${NAME} and ${NAME:-default}. No other $ has a meaning, so passwords need no escapes.
 var reference = regexp.MustCompile(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}`)
 
+// otherReference matches the forms of other programs, such as ${env:NAME} and ${NAME:default}.
+var otherReference = regexp.MustCompile(`\$\{[^{}]+\}`)
+
 // YAML ends a plain value at a brace inside [...] or {...}. While the file is parsed, two
 // private-use characters stand in for the braces of references, so that [${BROKER}] is valid.
 var (
@@ -38,6 +41,9 @@ func (l *loader) expand(o *Option, name string, n *yaml.Node) {
 		}
 	}
 	place, whole := fmt.Sprintf("%s:%d: %s", l.file.path, n.Line, name), n.Value
+	if otherReference.MatchString(reference.ReplaceAllString(whole, "")) {
+		l.note(place+": a ${…} has a form that walpost does not expand, so the text stays as it is", "write ${NAME} or ${NAME:-default}")
+	}
 	n.Value = reference.ReplaceAllStringFunc(whole, func(text string) string {
 		m := reference.FindStringSubmatch(text)
 		value, set := l.env[m[1]]

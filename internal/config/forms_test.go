@@ -183,6 +183,7 @@ func TestSettingsAsTyped(t *testing.T) {
 		{inFile("kafka.client_id: ${POD}"), "kafka.client_id", "${POD}", "walpost.yaml:1: kafka.client_id: environment variable POD is not set"},
 		{inFile("kafka.client_id: ${POD} # ${OTHER}", "WALPOST_KAFKA_CLIENT_ID=a"), "kafka.client_id", "a", ""},
 		{inFile("kafka.brokers: [${B}, c]", "B=a:1,b:2"), "kafka.brokers", "a:1, b:2, c:9092", ""},
+		{inFile("kafka.client_id: ${env:POD}", "POD=4"), "kafka.client_id", "${env:POD}", "does not expand"},
 		{inFile("quarantine.max_events: ${N}", "N=5"), "quarantine.max_events", "5", ""},
 		{inFile("debezium.properties:\n  r: a.${routedByValue}", "routedByValue=x"), "debezium.properties", "r=a.${routedByValue}", ""},
 		{inFile(`quarantine: {max_events: "5"}`), "quarantine.max_events", "5", ""},
