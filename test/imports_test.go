@@ -43,6 +43,7 @@ var mayImport = map[string][]string{
 	"internal/responsecheck": {},
 	"internal/drill":         {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/retry", "internal/setup", "internal/judge"},
 	"internal/judge":         {},
+	"internal/health":        {},
 	"internal/cli":           {},
 	"internal/logging":       {},
 	"internal/retry":         {},

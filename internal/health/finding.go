@@ -1,0 +1,38 @@
+// Package health turns facts about PostgreSQL, the relay and Kafka into findings. Its functions are pure.
+// "walpost status", /readyz, the status page and "walpost check" all show these findings, so they agree.
+package health
+
+// Severity orders findings.
+type Severity string
+
+// The severities, from the mildest.
+const (
+	Pass Severity = "pass" // checked, and as it should be
+	Warn Severity = "warn" // events flow, but something needs attention
+	Fail Severity = "fail" // events do not flow, or may be missing
+)
+
+// Part is where a finding's cause lies.
+type Part string
+
+// The parts that are each checked by themselves.
+const (
+	Postgres Part = "postgres"
+	Relay    Part = "relay"
+	Kafka    Part = "kafka"
+	Registry Part = "registry"
+)
+
+// Finding is one result of a check.
+type Finding struct {
+	// Code is a stable word for programs. A reason of /readyz is the code of its finding.
+	Code     string   `json:"code"`
+	Severity Severity `json:"severity"`
+	Part     Part     `json:"part"`
+	// Text is one sentence with the cause or the value seen.
+	Text string `json:"text"`
+	// Next is the one command or step that resolves it, if there is any.
+	Next string `json:"next,omitempty"`
+	// Role is who can take that step, such as "table owner".
+	Role string `json:"role,omitempty"`
+}
