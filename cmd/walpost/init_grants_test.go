@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +30,7 @@ func TestInitGrants(t *testing.T) {
 		t.Skip("needs servers: run without -short")
 	}
 	t.Parallel()
-	server, err := pgserver.Start(t.Context(), pgserver.Options{Major: pgserver.Newest, FsyncOff: true, Log: t.Logf})
+	server, err := pgserver.Start(t.Context(), pgserver.Options{Major: max(pgserver.Default, slices.Max(testkit.Majors(t))), FsyncOff: true, Log: t.Logf})
 	must.OK(t, err)
 	t.Cleanup(func() { _ = server.Close() })
 	const relay, writer = `Re'lay "$walpost$" %s`, "app; --\n\\"

@@ -11,7 +11,7 @@
 //     (host:port, separated by commas); shared servers only
 //   - the machine: installed PostgreSQL binaries of the wanted major version
 //   - conda-forge, where there is micromamba: PostgreSQL
-//   - Maven artifacts: PostgreSQL 14 to 18, Kafka
+//   - Maven artifacts: PostgreSQL 14 to 19, Kafka
 //   - containers, where a Docker engine answers; shared servers only
 //
 // A server that cannot be had fails the test and says what to do. With -short
@@ -21,7 +21,8 @@
 // machine together do not overload it. Package tier keeps a test out of the default run.
 //
 // Other variables: WALPOST_TEST_PG chooses the major versions that Majors
-// returns ("14,16" or "all"); WALPOST_TEST_KAFKA an older Kafka ("2.8" or "3.9");
+// returns ("14,16" or "all"), and "19" also moves the tests that ask for 18 there;
+// WALPOST_TEST_KAFKA an older Kafka ("2.8" or "3.9");
 // WALPOST_TEST_DOCKER the folder with Docker's programs; WALPOST_TEST_CACHE is the folder of unpacked
 // binaries; WALPOST_TEST_LOG is a file to which the servers that were used are
 // appended, because go test shows no output of packages that pass.

@@ -31,7 +31,7 @@ func TestParseMajors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]int{
 		"":       {18},
-		"all":    {14, 15, 16, 17, 18},
+		"all":    {14, 15, 16, 17, 18, 19},
 		"16, 18": {16, 18},
 		"13":     nil,
 		"x":      nil,

@@ -30,7 +30,7 @@ type PG struct {
 	major  int
 }
 
-// Majors returns the major versions that a matrix test runs on: the newest,
+// Majors returns the major versions that a matrix test runs on: the default,
 // or what WALPOST_TEST_PG says.
 func Majors(t testing.TB) []int {
 	t.Helper()
@@ -39,20 +39,22 @@ func Majors(t testing.TB) []int {
 	return majors
 }
 
-// orDefault replaces 0 with the highest of Majors, so that no result depends on what is installed.
+// orDefault replaces 0 with the highest of Majors, so that no result depends on what is installed. A newer version
+// than the default also replaces the default where a test names it, so that one variable moves all tests there.
 func orDefault(t testing.TB, major int) int {
 	t.Helper()
-	if major != 0 {
-		return major
+	highest := slices.Max(Majors(t))
+	if major == 0 || major == pgserver.Default && highest > major && !slices.Contains(Majors(t), major) {
+		return highest
 	}
-	return slices.Max(Majors(t))
+	return major
 }
 
 func parseMajors(text string) ([]int, error) {
 	all := pgserver.Majors()
 	switch text {
 	case "":
-		return []int{pgserver.Newest}, nil
+		return []int{pgserver.Default}, nil
 	case "all":
 		return all, nil
 	}

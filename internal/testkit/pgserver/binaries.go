@@ -23,12 +23,17 @@ var artifacts = map[int]string{
 	16: "16.14.0",
 	17: "17.10.0",
 	18: "18.4.0",
+	19: "19.0.0",
 }
 
-const Newest = 18
+// Default is the major version that tests use unless they ask for another.
+const Default = 18
+
+// newestOnConda is the newest major version that conda-forge has. Asking for a newer one would cost seconds at each start.
+const newestOnConda = 18
 
 // Majors returns the major versions that can be started, oldest first.
-func Majors() []int { return []int{14, 15, 16, 17, Newest} }
+func Majors() []int { return []int{14, 15, 16, 17, 18, 19} }
 
 // Binaries is an unpacked or installed PostgreSQL.
 type Binaries struct {
@@ -66,7 +71,7 @@ func Find(ctx context.Context, major int, log func(string, ...any)) (Binaries, e
 		return found, nil
 	}
 	if major == 0 {
-		major = Newest
+		major = Default
 	}
 	return fetched(ctx, user, major, strconv.Itoa(major), artifacts[major], log)
 }
@@ -86,9 +91,12 @@ func findRelease(ctx context.Context, release string, log func(string, ...any)) 
 }
 
 func fetched(ctx context.Context, user proc.User, major int, release, artifact string, log func(string, ...any)) (Binaries, error) {
-	found, err := fromConda(ctx, user, release, log)
-	if err == nil {
-		return found, nil
+	var err error
+	if major <= newestOnConda {
+		var found Binaries
+		if found, err = fromConda(ctx, user, release, log); err == nil {
+			return found, nil
+		}
 	}
 	found, mavenErr := fromMaven(ctx, user, artifact, log)
 	if mavenErr != nil {
@@ -115,7 +123,7 @@ func fromConda(ctx context.Context, user proc.User, release string, log func(str
 // fromMaven fetches a server without client programs.
 func fromMaven(ctx context.Context, user proc.User, version string, log func(string, ...any)) (Binaries, error) {
 	if version == "" {
-		return Binaries{}, errors.New("artifacts are known for 14 to 18 only")
+		return Binaries{}, errors.New("artifacts are known for 14 to 19 only")
 	}
 	cache, err := fetch.Open(user, log)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // Options says what server to start.
 type Options struct {
 	// Major is the major version; 0 takes the newest installed one, and if none
-	// is installed the newest that there is.
+	// is installed, Default.
 	Major int
 	// Release is a certain minor release, such as "17.4"; it is fetched. Empty: Major decides.
 	Release string

@@ -34,7 +34,7 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		s, err := pgserver.Start(ctx, pgserver.Options{Major: cmp.Or(major, pgserver.Newest), FsyncOff: true, Log: say})
+		s, err := pgserver.Start(ctx, pgserver.Options{Major: cmp.Or(major, pgserver.Default), FsyncOff: true, Log: say})
 		if err != nil {
 			return err
 		}
