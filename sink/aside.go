@@ -77,6 +77,7 @@ func (k *Kafka) setTopicsAside() {
 				k.setAside(l.topic, l.hold)
 			}
 		case l.hold.Class == Poison || l.noPartition || l.state == sending:
+		case l.hold.IsThrottled(): // the service slows everything down, and no partition is at fault
 		case l.topic.countDoubted: // for some seconds; then its records may belong to other partitions
 		case k.late(l.hold, full), k.atFault(l) && k.waited(l.hold), k.inTheWay() && k.lasts(l) && (k.atFault(l) || k.anotherIsBetter(l)):
 			k.setLaneAside(l)

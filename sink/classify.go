@@ -104,7 +104,7 @@ var codes = map[int16]verdict{
 	72:  {class: Passing, reason: "LISTENER_NOT_FOUND", refresh: true, hint: "give the broker that leads the partition a listener of the name that this one has"},
 	74:  {class: Passing, reason: "FENCED_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
 	75:  {class: Passing, reason: "UNKNOWN_LEADER_EPOCH", refresh: true, hint: "nothing: the leader has changed"},
-	76:  {class: Permanent, reason: UnsupportedCompression, hint: "set kafka.compression to one that the topic accepts"},
+	76:  {class: Permanent, reason: UnsupportedCompression, hint: "set kafka.compression to one that the topic accepts, such as none or gzip"},
 	77:  {class: Passing, reason: "STALE_BROKER_EPOCH", refresh: true, hint: "nothing: a broker is starting"},
 	78:  {class: Passing, reason: NoEnd, hint: "nothing, unless it lasts: then start the brokers that follow the partition, or lower min.insync.replicas of the topic to the number of replicas that are left"}, // a new leader does not know how far its followers are
 	80:  {class: Passing, reason: "PREFERRED_LEADER_NOT_AVAILABLE", refresh: true, hint: "start the broker that leads the partition"},

@@ -33,6 +33,9 @@ type Options struct {
 	MaxBatchBytes int
 	// MaxRequestBytes bounds the batches of one request. Default 1,000,000.
 	MaxRequestBytes int
+	// RefuseOversize makes MaxRequestBytes hold for a single record, too: a larger one is refused
+	// as RequestTooLarge without being sent. Otherwise it goes alone, and the broker decides.
+	RefuseOversize bool
 	// RequestTimeout bounds one request on this side; a broker whose answers come later
 	// is given more. For the replicas of a batch it waits four fifths of it. Default 10 s.
 	RequestTimeout time.Duration

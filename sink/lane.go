@@ -37,7 +37,7 @@ type lane struct {
 	noPartition   bool    // no such partition
 	aside         bool    // what waited was set aside, and the partition has taken nothing since
 	needsNewEpoch bool    // a batch that may have been stored was set aside: the next one needs a new epoch
-	endOffset     int64   // the offset after our last batch
+	endOffset     int64   // the offset after our last batch, or a lower one above zero
 	written       written // the newest batch
 	looked        written // the newest that was there at the last look, or the first since; see lookFor
 	shared        bool    // others write here, too
@@ -78,8 +78,8 @@ type broker struct {
 	clock           clock
 	closed          int  // repeated requests that it has ended with their connection; see hasRead
 	closedBytes     int  // the size of the last of these
-	hidesWidest     bool // it has answered the last question for widest, and did not tell it
-	widest          int  // batches that it takes; 0: not known
+	closesLarge     bool // it answered small probes and not large ones, but showed no exact limit
+	limit           int  // the size of the largest request that it reads; 0: not known
 	doubtful        bool // a connection has ended, and another broker may have the address now
 }
 
@@ -185,23 +185,28 @@ func (k *Kafka) retryLoop(ctx context.Context) error {
 	}
 }
 
+// unknownOffset is the offset of a batch that the broker has, without saying where.
+const unknownOffset = -1
+
 // onBatchAcked takes an acked batch off the lane. The mutex is held.
 func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	p := Partition{l.topic.name, l.partition}
+	// Without an offset, the checkpoint stays before the batch. A successor then reads more, and misses nothing.
+	end, known := k.registered[p]
 	if offset >= 0 {
-		end, known := k.registered[p]
 		if offset < end {
 			k.noteLost(p, offset)
 		}
 		l.shared = l.shared || known && offset > end
-		k.registered[p] = offset + int64(b.n)
+		end = offset + int64(b.n)
+		k.registered[p] = end
 		k.wrote(l, offset)
 	}
-	k.noteAcked(l, offset+int64(b.n), b.newest)
+	k.noteAcked(l, end, b.newest)
 	if len(k.unfenced) > 0 {
 		delete(k.unfenced, p) // our batch has shut out older ones
 	}
-	l.endOffset = offset + int64(b.n)
+	l.endOffset = max(end, int64(b.n))
 	if l.aside {
 		l.aside, l.topic.partitionsBack = false, true
 	}
@@ -303,7 +308,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 		}
 	}
 	k.holdLane(l, v, detail)
-	if l.aside && v.class != Poison && k.setLaneAside(l) {
+	if l.aside && v.class != Poison && !l.hold.IsThrottled() && k.setLaneAside(l) {
 		l.state = idle
 		return
 	}

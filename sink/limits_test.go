@@ -153,14 +153,8 @@ func TestNarrowBroker(t *testing.T) {
 				must.OK(t, r.trySend(r.ctx, "t", int32(i%3), "k", strings.Repeat("x", 500)))
 			}
 			r.start(t)
-			if told {
-				r.drained(t)
-				r.check(t, "t")
-				return
-			}
-			if h := r.holdOf(t, "t", 0, closedOn.reason); !strings.Contains(h.Err.(*DeliveryError).Hint(), "socket.request.max.bytes") || !strings.Contains(h.Err.(*DeliveryError).Hint(), "one of about") {
-				t.Errorf("hint %q", h.Err.(*DeliveryError).Hint())
-			}
+			r.drained(t)
+			r.check(t, "t")
 		})
 	}
 }

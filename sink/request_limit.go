@@ -10,22 +10,24 @@ import (
 	"syscall"
 
 	"github.com/segmentio/kafka-go"
+	"go.uber.org/zap"
 )
 
-// A broker reads no request that is larger than its socket.request.max.bytes: it closes
-// the connection. That looks like any other lost connection, so it is asked for the
-// setting when it closes some in a row, whatever their size. Only a batch that it certainly did not read is cut.
+// A broker closes the connection on a request that is larger than its limit, which looks like any other lost
+// connection. After several in a row the sink asks for socket.request.max.bytes, and if that does not explain
+// them, it measures the limit. Only a batch that the broker certainly did not read is split or refused.
 
 var (
-	tooWide  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise socket.request.max.bytes of the brokers, or make the event smaller at its source"}
+	tooWide  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise socket.request.max.bytes of the brokers if the service allows that, or make the event smaller at its source"}
+	overMax  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise kafka.max_request_bytes, or make the event smaller at its source"}
 	closedOn = verdict{class: Passing, reason: "connection_closed", maybeStored: true, refresh: true,
 		hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
 )
 
-// most is n, or less where the broker takes less in a request.
+// most is n, or less where the broker takes less in a request. A tenth of its limit is left for errors of the estimate.
 func (b *broker) most(n int) int {
-	if b.widest > 0 {
-		return min(n, b.widest)
+	if b.limit > 0 {
+		return min(n, b.limit-b.limit/10)
 	}
 	return n
 }
@@ -34,66 +36,121 @@ func (b *broker) most(n int) int {
 // larger, it had another reason for that, such as an expired login.
 func (b *broker) hasRead(size int) {
 	if size >= b.closedBytes {
-		b.closed, b.hidesWidest = 0, false
+		b.closed, b.closesLarge = 0, false
 	}
+	if size > b.limit {
+		b.limit = 0 // it was raised
+	}
+}
+
+// topicBytes is what a topic and one of its partitions add to a Produce request, without the record set.
+func topicBytes(topic string) int { return 2 + len(topic) + 4 + 4 }
+
+// requestBytes is the exact size of a Produce request, versions 3 to 8, with one record set.
+func (k *Kafka) requestBytes(topic string, recordSet int) int {
+	const header, body = 2 + 2 + 4 + 2, 2 + 2 + 4 + 4
+	return header + len(k.opt.ClientID) + body + topicBytes(topic) + recordSet
+}
+
+// alone is the size that the request would have with only its i-th batch.
+func (s *sender) alone(i int) int {
+	return s.kafka.requestBytes(s.lanes[i].topic.name, s.batches[i].to-s.batches[i].from)
+}
+
+// refuseOversize refuses a record that exceeds MaxRequestBytes after compression. take gives such a record
+// a request of its own.
+func (s *sender) refuseOversize() (refused bool) {
+	k := s.kafka
+	if !k.opt.RefuseOversize || len(s.lanes) > 1 || s.batches[0].n > 1 || s.alone(0) <= k.opt.MaxRequestBytes {
+		return false
+	}
+	detail := fmt.Sprintf("the event needs a request of %d bytes, and kafka.max_request_bytes is %d", s.alone(0), k.opt.MaxRequestBytes)
+	s.trim()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.onBatchFailed(s.lanes[0], &s.batches[0], overMax, detail, -1)
+	return true
 }
 
 func closedByBroker(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// classifyUnanswered says what a request without an answer means, and how large a batch can be that the
-// broker reads; zero: not known.
-func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v verdict, widest int) {
+// classifyUnanswered says what a request without an answer means. size is that of its record sets. limit is the broker's
+// limit if that was established just now, and else zero: an older one may have been raised since.
+func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v verdict, limit int) {
 	k, b := s.kafka, s.broker
 	v = classify(err)
 	if !closedByBroker(err) {
 		return v, 0
 	}
+	topic := s.lanes[0].topic.name
+	request := k.requestBytes(topic, size)
+	for _, t := range s.lanes[1:] {
+		request += topicBytes(t.topic.name) // at most
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.attempts > 0 || l.aside }) {
-		return v, b.widest // a broker also closes connections that were idle
-	}
-	b.closedBytes = size
-	if b.closed++; b.closed%quietFailures == 0 {
-		k.mu.Unlock()
-		limit, err := k.widestRequest(ctx, b.id)
-		k.mu.Lock()
-		b.hidesWidest = errors.Is(err, errLimitUntold)
-		if err == nil {
-			b.widest = limit - limit/10 // the rest is for names of topics, and what else is in a request
+	known := b.limit
+	if known == 0 || request <= known {
+		if !slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.attempts > 0 || l.aside }) {
+			return v, 0 // a broker also closes connections that were idle
+		}
+		b.closedBytes = size
+		if b.closed++; b.closed%quietFailures != 0 {
+			return b.closedVerdict(v, size), 0
 		}
 	}
-	if b.widest == 0 && b.hidesWidest {
+	k.mu.Unlock()
+	limit, closesLarge := s.findLimit(ctx, topic, request, known)
+	k.mu.Lock()
+	b.closesLarge = closesLarge && limit == 0
+	if limit > 0 && limit != b.limit {
+		k.log.Warn("a broker closes the connection on large requests", zap.Int32("broker", b.id), zap.Int("max_request_bytes", limit))
+	}
+	if limit > 0 || request > known {
+		b.limit = limit
+	}
+	return b.closedVerdict(v, size), limit
+}
+
+// closedVerdict blames the size where that seems to matter, although no limit was found. The mutex is held.
+func (b *broker) closedVerdict(v verdict, size int) verdict {
+	if b.closesLarge {
 		v = closedOn
 		v.hint = fmt.Sprintf("broker %d answers other requests, and closes the connection on one of about %d bytes: %s", b.id, size, v.hint)
 	}
-	return v, b.widest
+	return v
 }
 
-// errLimitUntold says that the broker has answered, and has not given its limit.
-var errLimitUntold = errors.New("the broker does not tell its socket.request.max.bytes")
+// findLimit returns the broker's limit if that is below the size of a request on which it closed the
+// connection, and else zero. known is the limit that was found before, if any.
+func (s *sender) findLimit(ctx context.Context, topic string, request, known int) (limit int, closesLarge bool) {
+	if told := s.kafka.configuredLimit(ctx, s.broker.id); told > 0 && told < request {
+		return told, true
+	}
+	return measureLimit(func(size int) outcome { return s.probe(ctx, topic, size) }, request, known)
+}
 
-// widestRequest asks a broker for its setting.
-func (k *Kafka) widestRequest(ctx context.Context, id int32) (limit int, err error) {
+// configuredLimit asks a broker for its setting; zero: it does not tell.
+func (k *Kafka) configuredLimit(ctx context.Context, id int32) int {
 	const setting = "socket.request.max.bytes"
 	var response *kafka.DescribeConfigsResponse
-	err = k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+	err := k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
 		response, err = k.client.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
 			ResourceType: kafka.ResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{setting},
 		}}})
 		return err
 	})
 	if err != nil {
-		return 0, err
+		return 0
 	}
 	for _, r := range response.Resources {
 		for _, e := range r.ConfigEntries {
-			if e.ConfigName == setting {
-				return strconv.Atoi(e.ConfigValue)
+			if limit, err := strconv.Atoi(e.ConfigValue); err == nil && e.ConfigName == setting {
+				return limit
 			}
 		}
 	}
-	return 0, errLimitUntold
+	return 0
 }

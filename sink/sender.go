@@ -178,7 +178,7 @@ func (l *lane) estimate(maxBatch int) int {
 		m, _ := c.next()
 		n = max(n, int(m.size)) // a record that is larger than a batch goes all the same
 	}
-	return n + batchHeader
+	return n + 4 + batchHeader + topicBytes(l.topic.name)
 }
 
 // produce sends one request with a batch of each lane and settles them. Only a
@@ -187,6 +187,9 @@ func (s *sender) produce(ctx context.Context) error {
 	k := s.kafka
 	if err := s.encode(); err != nil {
 		return err
+	}
+	if s.refuseOversize() {
+		return nil
 	}
 	for _, l := range s.lanes {
 		if l.attempts > 0 && l.hold != nil {
@@ -218,9 +221,7 @@ func (s *sender) produce(ctx context.Context) error {
 		}
 	}
 	took := time.Since(start)
-	if s.enc.trim(2*k.opt.MaxRequestBytes + maxKept) {
-		s.req, s.readers = nil, nil // they refer to the buffer that was given back
-	}
+	s.trim()
 	if err == nil {
 		if _, ok := resp.(*produce.Response); !ok {
 			return fmt.Errorf("produce: unexpected answer %T", resp)
@@ -231,9 +232,9 @@ func (s *sender) produce(ctx context.Context) error {
 	s.acks = s.acks[:0]
 	var fatal error
 	var v verdict
-	var widest int
+	var limit int
 	if err != nil {
-		v, widest = s.classifyUnanswered(ctx, err, size)
+		v, limit = s.classifyUnanswered(ctx, err, size)
 	}
 	k.mu.Lock()
 	if err != nil {
@@ -241,8 +242,8 @@ func (s *sender) produce(ctx context.Context) error {
 		k.askMetadata()
 		for i, l := range s.lanes {
 			b := &s.batches[i]
-			if widest > 0 && b.to-b.from > widest {
-				k.onBatchFailed(l, b, tooWide, fmt.Sprintf("the broker takes no request of %d bytes", b.to-b.from), -1)
+			if limit > 0 && s.alone(i) > limit {
+				k.onBatchFailed(l, b, tooWide, fmt.Sprintf("the broker takes no request of %d bytes: its limit is %d", s.alone(i), limit), -1)
 				continue
 			}
 			k.onBatchFailed(l, b, v, errorText(err), -1)
@@ -262,6 +263,13 @@ func (s *sender) produce(ctx context.Context) error {
 		k.opt.Acked(s.acks)
 	}
 	return fatal
+}
+
+// trim gives back the memory that a huge record has taken.
+func (s *sender) trim() {
+	if s.enc.trim(2*s.kafka.opt.MaxRequestBytes + maxKept) {
+		s.req, s.readers = nil, nil // they refer to the buffer that was given back
+	}
 }
 
 // encode builds the batches. It reads only records that were queued before this sender
@@ -380,9 +388,14 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			k.observer.BatchAcked(l.topic.name, b.n, b.body)
 			s.acks = append(s.acks, b.runs...)
 			k.onBatchAcked(l, b, p.BaseOffset)
+		case kafka.Error(p.ErrorCode) == kafka.DuplicateSequenceNumber && l.explainsDuplicate():
+			k.observer.BrokerDuplicate()
+			k.observer.BatchAcked(l.topic.name, b.n, b.body)
+			s.acks = append(s.acks, b.runs...)
+			k.onBatchAcked(l, b, unknownOffset)
 		default:
 			code := kafka.Error(p.ErrorCode)
-			v := classify(code)
+			v, text := k.classifyProduce(l, code)
 			detail := p.ErrorMessage
 			bad := -1
 			for _, r := range p.RecordErrors {
@@ -394,7 +407,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 				}
 			}
 			if detail == "" {
-				detail = errorText(code)
+				detail = text
 			}
 			if v.class == Fenced && k.renewed(l) {
 				v = renewedEpoch

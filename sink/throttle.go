@@ -28,6 +28,11 @@ func (k *Kafka) throttle(b *broker, rest time.Duration) {
 // Throttled is the Reason of a Hold that is a quota's.
 const Throttled = "THROTTLED"
 
+// IsThrottled reports whether the hold is due to a quota or to a service's throttling.
+func (h *Hold) IsThrottled() bool {
+	return h.Reason == Throttled || h.Class == Passing && h.Reason == produceThrottled.reason
+}
+
 func (b *broker) quota() Hold {
 	v := throttled
 	return Hold{

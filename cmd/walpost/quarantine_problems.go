@@ -104,7 +104,7 @@ var meanings = map[string]string{
 	sink.TopicMissing:       "the topic does not exist",
 	sink.MessageTooLarge:    "they are larger than the topic allows",
 	sink.RecordListTooLarge: "they are larger than a segment of the topic",
-	sink.RequestTooLarge:    "they are larger than a broker reads",
+	sink.RequestTooLarge:    "they are larger than a broker reads, or than kafka.max_request_bytes",
 	sink.InvalidTimestamp:   "their time is outside of what the topic allows",
 	sink.InvalidRecord:      "a compacted topic refuses events without a key",
 	sink.TopicDenied:        "walpost's principal may not write the topic",
@@ -165,7 +165,7 @@ func mend(r checkpoint.QuarantineReason) string {
 	case sink.RecordListTooLarge:
 		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + other // Kafka's default
 	case sink.RequestTooLarge:
-		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers, and restart them", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
+		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them (raise kafka.max_request_bytes, too, if it is set)", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
 	case sink.InvalidTimestamp:
 		side := "before"
 		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {

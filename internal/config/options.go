@@ -107,7 +107,7 @@ func Options() []Option {
 		},
 		{
 			Name: "kafka.max_request_bytes", Flag: "kafka-max-request-bytes", Group: groupKafka, Default: "1MB",
-			Help: "maximum size of a produce request; if unset, at least kafka.max_batch_bytes",
+			Help: "maximum size of a produce request; if set, larger events are quarantined; if unset, at least kafka.max_batch_bytes, and a larger event is sent alone",
 			at:   func(c *Config) any { return &c.Kafka.MaxRequestBytes },
 		},
 		{

@@ -47,6 +47,12 @@ func (c *Config) Reread(name string) func() string { return c.reread[name] }
 // Origin says where the value of the named option came from.
 func (c *Config) Origin(name string) string { return c.origins[name].Text }
 
+// IsSet reports whether the named option was given, and is not at its default.
+func (c *Config) IsSet(name string) bool {
+	origin := c.Origin(name)
+	return origin != "" && origin != fromDefault
+}
+
 // show gives a value for JSON and for people. A list is never null in JSON.
 func show(at any) (value any, text string) {
 	switch p := at.(type) {

@@ -413,7 +413,7 @@ func holdReason(h *sink.Hold) string {
 		return "quarantine"
 	case h.Reason == sink.NotRegistered:
 		return postgresRefuses
-	case h.Reason == sink.Throttled:
+	case h.IsThrottled():
 		return "kafka_throttled"
 	case h.Class == sink.Passing:
 		return "kafka_unreachable"

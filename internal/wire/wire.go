@@ -423,6 +423,7 @@ func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error))
 		LimitBytes:      int64(cfg.Relay.InFlightBytes),
 		MaxBatchBytes:   int(cfg.Kafka.MaxBatchBytes),
 		MaxRequestBytes: int(cfg.Kafka.MaxRequestBytes),
+		RefuseOversize:  cfg.IsSet("kafka.max_request_bytes"),
 		RequestTimeout:  cfg.Kafka.RequestTimeout,
 		Topics: sink.TopicPolicy{
 			Create: cfg.Topics.Create, Most: cfg.Topics.CreateLimit, Partitions: cfg.Topics.Partitions,
