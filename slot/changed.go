@@ -23,6 +23,7 @@ const changedHint = `rows inserted in between may be missing from the stream: "w
 //     published from its first row. The catalog keeps no record of when a dropped or renamed table left.
 //   - Two schemas swap names and back, and the other table is dropped or the schema's privileges change, too.
 //   - An unpublished table has the outbox's name only while no relay runs.
+//   - Between two checks a table enters and leaves the EXCEPT clause of a publication of all tables.
 func (p *Published) Changed(now *Published) error {
 	if len(p.Tables) == 0 && len(now.Tables) == 0 {
 		return nil // logical messages come whatever it publishes
@@ -114,6 +115,9 @@ func (p *Published) difference(now *Published) *Error {
 	for _, t := range now.Tables {
 		if slices.Contains(p.Dropped, t.Table) && !t.Always && !t.Unwritten {
 			return changed(ErrTable, "another table has taken the place of %s", t.Table)
+		}
+		if now.AllTables && slices.Contains(p.Unpublished, Unpublished{t.Table, t.OID}) { // EXCEPT leaves no trace in the catalog
+			return changed(ErrPublication, "publication %q excluded table %s for a while", p.Name, t.Table)
 		}
 	}
 	return nil

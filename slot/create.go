@@ -44,7 +44,7 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 			Text:     "the server is a standby, and PostgreSQL " + name + " does not decode there",
 			HintText: "take target_session_attrs out of --dsn, and name the primary there; a standby decodes from 16 on",
 		})
-	case level != "logical":
+	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
 		return 0, withWay(&Error{
 			Kind:     ErrServer,
 			Text:     "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 
@@ -14,6 +15,14 @@ func TestCheckServer(t *testing.T) {
 	t.Parallel()
 	onServers(t, map[string]string{"wal_level": "replica"}, func(t *testing.T, srv *pgserver.Server) {
 		conn := database(t, srv, "app")
+		if srv.Major() >= 19 {
+			_, err := Create(t.Context(), conn, CreateOptions{Name: "orders"})
+			must.OK(t, err)
+			if level := value[string](t, conn, "show effective_wal_level"); level != "logical" {
+				t.Errorf("effective_wal_level = %s with a slot", level)
+			}
+			return
+		}
 		want := "error: wal_level is \"replica\", and logical replication needs \"logical\"\n" +
 			"hint: alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it"
 		_, err := CheckServer(t.Context(), conn)

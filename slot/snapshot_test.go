@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -134,7 +135,7 @@ func TestSnapshot(t *testing.T) {
 		}
 		must.OK(t, s.MakeSlot(t.Context()))
 		s.Close(t.Context())
-		if at := value[string](t, conn, "select confirmed_flush_lsn::text from pg_replication_slots where slot_name = 's'"); at != s.Start().String() || at != s.History().LSN.String() {
+		if at := value[pglogrepl.LSN](t, conn, "select confirmed_flush_lsn::text from pg_replication_slots where slot_name = 's'"); at != s.Start() || at != s.History().LSN {
 			t.Errorf("the slot begins at %s, the snapshot is of %s", at, s.History().LSN)
 		}
 		if srv.Major() >= 17 && !value[bool](t, conn, "select failover from pg_replication_slots where slot_name = 's'") {

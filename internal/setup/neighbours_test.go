@@ -50,7 +50,7 @@ func TestQuarantineOfACursor(t *testing.T) {
 				t.Errorf("%q does not say: %s", note, step.note)
 			}
 			var owner string
-			if err := conn.QueryRow(t.Context(), "select slot || ' ' || commit_lsn from walpost.quarantine").Scan(&owner); err != nil || owner != step.owner {
+			if err := conn.QueryRow(t.Context(), "select slot || ' ' || regexp_replace(commit_lsn::text, '/0+(.)', '/\\1') from walpost.quarantine").Scan(&owner); err != nil || owner != step.owner {
 				t.Errorf("the event is in quarantine of %s, %v; want %s", owner, err, step.owner)
 			}
 		}

@@ -39,6 +39,7 @@ func SQL(opt Options) (string, error) {
 		line("-- its tables, who also needs the right to create in the database.")
 	}
 	line("-- wal_level must be logical: alter system set wal_level = logical, and restart.")
+	line("-- From PostgreSQL 19 on, replica is enough.")
 	line("-- It upgrades the tables of an earlier version, and may run again.")
 	line("")
 	line("-- Functions that others have made in schema public are not called.")

@@ -163,10 +163,10 @@ func TestRunFailsAfterAChange(t *testing.T) {
 func TestRunWithoutLogicalWAL(t *testing.T) {
 	t.Parallel()
 	// The role may not replicate either; what is named is wal_level.
-	onServers(t, map[string]string{"wal_level": "replica"}, func(t *testing.T, s setup) {
+	onServers(t, map[string]string{"wal_level": "minimal", "max_wal_senders": "0"}, func(t *testing.T, s setup) {
 		s.database(t, "app", "create role app login")
 		_, err := Run(t.Context(), s.config(t, "app", "app"), options("orders"))
-		want := "error: wal_level is \"replica\", and logical replication needs \"logical\"\n" +
+		want := "error: wal_level is \"minimal\", and logical replication needs \"logical\"\n" +
 			"hint: alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it"
 		if got := twoLines(err); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

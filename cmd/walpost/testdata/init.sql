@@ -1,6 +1,7 @@
 -- What walpost needs. Run it in the database of the outbox, as the owner of
 -- its tables, who also needs the right to create in the database.
 -- wal_level must be logical: alter system set wal_level = logical, and restart.
+-- From PostgreSQL 19 on, replica is enough.
 -- It upgrades the tables of an earlier version, and may run again.
 
 -- Functions that others have made in schema public are not called.

@@ -146,11 +146,17 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 	if err != nil {
 		return found, err
 	}
+	excepted, err := slot.Excepted(ctx, conn, spec.PublicationName)
+	if err != nil {
+		return found, err
+	}
 	var others, misses []string
 	var left []slot.Table // outbox tables that the router's predicate leaves out
 	for _, c := range all {
 		switch {
 		case !s.Captured(c.Table) || within != nil && !within[c.Table]:
+		case missing(c, spec) != "" && slices.ContainsFunc(excepted, func(t slot.Unpublished) bool { return t.Table == c.Table }):
+			// Debezium sees none of its changes. An excluded outbox stays selected, so that the publication is refused.
 		case c.partition && len(s.tableInclude) == 0:
 			// Its rows come under its own name or its root's; the root is in the list.
 		case s.Fate(c.Table) == router.Raw, s.Fate(c.Table) == router.Dropped && spec.Router.TransactionTopic != "":
