@@ -33,7 +33,10 @@ func Begin(ctx context.Context, conn *pgx.Conn, slot, systemID string, create fu
 	if err != nil {
 		return 0, err
 	}
-	_, err = run(ctx, conn, permitted(begin, refusesWALFile(ctx, conn)), slot, systemID, oldest, lsn.String())
+	_, err = pg.Inquire(ctx, conn, permitted(begin, refusesWALFile(ctx, conn)), func(sql string) error {
+		_, err := run(ctx, conn, sql, slot, systemID, oldest, lsn.String())
+		return err
+	})
 	if err == nil {
 		_, err = run(ctx, conn, sameDatabase, slot)
 	}

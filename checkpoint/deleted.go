@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // The server counts the rows that are deleted from a table. walpost.checkpoint has the
@@ -70,7 +72,7 @@ type Deletions struct {
 	Rows    int64
 	Cleaned int64 // by walpost itself
 	// In names the life of the server's statistics: numbers of two lives cannot be compared. It is
-	// empty where the server does not count.
+	// empty where the server does not count, or refuses a part of its statistics.
 	In string
 	// Parts are the partitions of the tables, as a checkpoint keeps them.
 	Parts string
@@ -148,9 +150,13 @@ func (s *Store) keepDeletesOfGaps(ctx context.Context, conn *pgx.Conn) error {
 func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint32) (d Deletions, err error) {
 	var end string
 	count := func(how string) error {
-		return optional(ctx, conn, func() error {
-			return conn.QueryRow(ctx, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running, &d.Silent)
+		complete, err := pg.Inquire(ctx, conn, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), func(sql string) error {
+			return conn.QueryRow(ctx, sql, s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running, &d.Silent)
 		})
+		if !complete { // the count proves nothing, and no transaction is known to have ended
+			d.In, d.All, d.Running = "", false, []string{prepared}
+		}
+		return err
 	}
 	err = count(ownDeleted)
 	if errors.Is(noStore(err), ErrNoStore) { // without the new table, or the right to read it

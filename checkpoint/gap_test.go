@@ -456,6 +456,31 @@ func TestTimelineRefused(t *testing.T) {
 	}
 }
 
+// TestI9StatisticsRefused: the slot's beginning is noted whichever part of its statistics the server refuses, and
+// the count of deleted rows is no proof then.
+func TestI9StatisticsRefused(t *testing.T) {
+	t.Parallel()
+	server := testkit.Postgres(t, 0)
+	dsn, role := server.NewDB(t), testkit.Unique("relay")
+	testkit.Exec(t, dsn, append([]string{"create schema walpost", "create role " + role + " login password 'x'"}, append(checkpoint.Statements(), checkpoint.Grants(role)...)...)...)
+	defer testkit.Exec(t, dsn, "drop owned by "+role, "drop role "+role)
+	relay := server.DSNAs(testkit.Connect(t, dsn).Config().Database, role, "x")
+	for _, object := range []string{"pg_stat_archiver", "pg_stat_database", "pg_stat_activity", "pg_prepared_xacts", "pg_db_role_setting", "function pg_stat_get_tuples_deleted"} {
+		testkit.Exec(t, dsn, "revoke all on "+object+" from public")
+		name := strings.TrimPrefix(object, "function ")
+		_, err := checkpoint.Begin(t.Context(), testkit.Connect(t, relay), name, "7000", func() (pglogrepl.LSN, error) { return 0x100, nil })
+		must.OK(t, err)
+		s := newStore(t, relay, name)
+		if c, err := s.Load(t.Context()); err != nil || c == nil || c.Began != 0x100 {
+			t.Errorf("%s: where the slot begins: %+v, %v", name, c, err)
+		}
+		if d, err := s.Deleted(t.Context(), nil); err != nil || d.In != "" || d.All || d.Ended(nil) {
+			t.Errorf("%s: counted %+v, %v", name, d, err)
+		}
+		testkit.Exec(t, dsn, "grant all on "+object+" to public")
+	}
+}
+
 // TestPartitionsOfOtherTables: a gap is of one table alone. That another one has lost a partition since does not keep it
 // open.
 func TestPartitionsOfOtherTables(t *testing.T) {

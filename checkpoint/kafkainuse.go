@@ -2,9 +2,12 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // kafkaInUse leaves a checkpoint out that was saved before the relay that has the slot now was started.
@@ -19,11 +22,11 @@ select c.kafka_cluster from walpost.checkpoint c
 func KafkaInUse(ctx context.Context, db Executor, slot string) (string, error) {
 	rows, err := db.Query(ctx, kafkaInUse, slot)
 	if err != nil {
-		return "", noStore(err)
+		return "", noSessions(err)
 	}
 	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil || len(ids) == 0 {
-		return "", noStore(err)
+		return "", noSessions(err)
 	}
 	return ids[0], nil
 }
@@ -46,5 +49,13 @@ func Late(ctx context.Context, db Executor, slot string) (since time.Time, began
 	if err == nil {
 		_, err = pgx.ForEachRow(rows, []any{&since, &began}, func() error { return nil })
 	}
-	return since, began, noStore(err)
+	return since, began, noSessions(err)
+}
+
+// noSessions is noStore for a query that finds nothing if the server refuses to show its sessions.
+func noSessions(err error) error {
+	if err = noStore(err); pg.IsRefusal(err) && !errors.Is(err, ErrNoStore) {
+		return nil
+	}
+	return err
 }

@@ -287,8 +287,8 @@ const (
 // noOperator is true unless an operator has the lock. Any role that may connect to the database can take a lock of
 // that name. One that may not change the events does not count: else he could keep all of them in quarantine.
 const noOperator = `(pg_try_advisory_xact_lock(` + lockOf + `) or not exists (
-      select from pg_locks l join pg_stat_activity a on a.pid = l.pid
-       where ` + pg.AdvisoryLock + ` = ` + lockOf + ` and has_table_privilege(a.usesysid, 'walpost.quarantine', 'update')))`
+      select from pg_locks l left join pg_stat_activity a on a.pid = l.pid
+       where ` + pg.AdvisoryLock + ` = ` + lockOf + ` and l.pid is not null and has_table_privilege(a.usesysid, 'walpost.quarantine', 'update') is not false))`
 
 // sameKey needs a key as its parameter.
 const sameKey = `coalesce(sha256(key), '') = coalesce(sha256($3::bytea), '')`
@@ -415,7 +415,7 @@ func (s *Store) release(ctx context.Context, conn *pgx.Conn, groups []Group, lim
 	}
 	for rounds := 0; ; {
 		var ids []int64
-		err = conn.QueryRow(ctx, sql, args...).Scan(&ids, &all)
+		err = pg.InquireRow(ctx, conn, sql, args...).Scan(&ids, &all)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows):
 			return nil, false, true, s.ours(ctx, conn)

@@ -78,11 +78,11 @@ const hiddenSQL = `
 select count(*) filter (where relname = 'quarantine') > 0, count(*) filter (where relname <> 'quarantine') > 0
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
  where nspname = 'walpost' and relname in ('quarantine', 'checkpoint_offset', 'gap')
-   and case when pg_stat_get_tuples_inserted(c.oid) > 0 then pg_stat_get_live_tuples(c.oid) > 0 else pg_relation_size(c.oid) > 0 end`
+   and case when pg_stat_get_tuples_inserted(c.oid) > 0 then pg_stat_get_live_tuples(c.oid) > 0 else pg_relation_size(c.oid) > 0 end is not false`
 
 // ReadHidden looks which of walpost's tables have rows.
 func ReadHidden(ctx context.Context, conn *pgx.Conn) (h Hidden, err error) {
-	err = conn.QueryRow(ctx, hiddenSQL).Scan(&h.Quarantine, &h.History)
+	err = pg.InquireRow(ctx, conn, hiddenSQL).Scan(&h.Quarantine, &h.History)
 	return h, err
 }
 

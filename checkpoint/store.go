@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -168,8 +167,8 @@ const walFile = `pg_walfile_name(pg_current_wal_insert_lsn())`
 
 // refusesWALFile says that the server is such a one.
 func refusesWALFile(ctx context.Context, conn *pgx.Conn) bool {
-	_, err := conn.Exec(ctx, "select "+walFile)
-	return slices.Contains([]string{pgerrcode.InsufficientPrivilege, pgerrcode.UndefinedFunction, pgerrcode.FeatureNotSupported}, pg.SQLState(err))
+	answers, err := pg.Answers(ctx, conn, "select case when not pg_is_in_recovery() then "+walFile+" end")
+	return err == nil && !answers
 }
 
 // permitted is a statement that the server takes: where it refuses walFile, that is null.
@@ -262,8 +261,8 @@ select set_config(name, 'lz4', false) from pg_settings where name = 'default_toa
 // pg_read_all_stats a role does not see that. Then the relay may be one where the setting has a *.
 const syncCommit = `
 select set_config('synchronous_commit', case when exists (
-  select from pg_stat_replication r join pg_replication_slots s on s.active_pid = r.pid
-   where s.slot_name = $1 and coalesce(r.sync_state in ('sync', 'quorum'), current_setting('synchronous_standby_names') like '%*%')) then 'local' else 'on' end, false)`
+  select from pg_replication_slots s left join pg_stat_replication r on s.active_pid = r.pid
+   where s.slot_name = $1 and s.active and coalesce(r.sync_state in ('sync', 'quorum'), current_setting('synchronous_standby_names') like '%*%')) then 'local' else 'on' end, false)`
 
 // syncPatience bounds the wait for a standby, which may end while a commit waits for it. The row is there
 // then, and the next attempt looks again who the standbys are.
@@ -277,7 +276,7 @@ func (s *Store) withSyncCommit(ctx context.Context, conn *pgx.Conn, f func(conte
 	}
 	ctx, cancel := context.WithTimeout(pg.OnWait(ctx, s.heldBack), syncPatience)
 	defer cancel()
-	if _, err := conn.Exec(ctx, syncCommit, s.slot); err != nil {
+	if err := pg.InquireRow(ctx, conn, syncCommit, s.slot).Scan(nil); err != nil {
 		return err
 	}
 	if err := f(ctx); err != nil {
@@ -380,21 +379,7 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (c *Chec
 
 // optional runs f, whose error may be tolerated: a transaction that conn is in goes on after it.
 func optional(ctx context.Context, conn *pgx.Conn, f func() error) error {
-	if conn.PgConn().TxStatus() == 'I' {
-		return f()
-	}
-	if _, err := conn.Exec(ctx, "savepoint optional"); err != nil {
-		return err
-	}
-	err := f()
-	if err != nil {
-		_, _ = conn.Exec(ctx, "rollback to savepoint optional")
-	}
-	// Else what follows is written by a subtransaction. Its id is not that of written_by: the checkpoint would seem to be from a dump.
-	if _, failed := conn.Exec(ctx, "release savepoint optional"); err == nil {
-		return failed
-	}
-	return err
+	return pg.Savepoint(ctx, conn, f)
 }
 
 func (s *Store) load(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -39,7 +38,7 @@ type Found struct {
 	// Unused says that the slot was never read from, and that the server's statistics
 	// would know if it had been since that time.
 	Unused func(since time.Time) (bool, error)
-	// Started says that the server was started since that time. Only then its files can be others. Nil: it was not.
+	// Started says that the server was started since that time, or may have been. Only then its files can be others. Nil: it was not.
 	Started func(since time.Time) (bool, error)
 }
 
@@ -59,8 +58,7 @@ func FoundOn(ctx context.Context, conn *pgx.Conn, info *Info, timeline int32) Fo
 }
 
 func started(ctx context.Context, conn *pgx.Conn, since time.Time) (is bool, err error) {
-	err = conn.QueryRow(ctx, `select pg_postmaster_start_time() > $1`, since).Scan(&is)
-	if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege { // then it cannot be told
+	if err = pg.InquireRow(ctx, conn, `select coalesce(pg_postmaster_start_time() > $1, true)`, since).Scan(&is); err != nil {
 		return false, describe("ask when the server was started", err)
 	}
 	return is, nil
@@ -94,12 +92,16 @@ select coalesce((select total_txns = 0 and stats_reset is null from pg_stat_repl
 const usedSQL = `
 select coalesce((select total_txns > 0 from pg_stat_replication_slots where slot_name = $1), false), current_setting('server_version_num')::int`
 
-// Used says that transactions were read from a slot since the server has begun to count.
+// Used says that transactions were read from a slot since the server has begun to count, or that it does not tell.
 func Used(ctx context.Context, conn *pgx.Conn, name string) (is bool, err error) {
 	for range 2 {
 		var version int
-		if err = conn.QueryRow(ctx, usedSQL, name).Scan(&is, &version); err != nil {
+		complete, err := pg.Inquire(ctx, conn, usedSQL, func(sql string) error { return conn.QueryRow(ctx, sql, name).Scan(&is, &version) })
+		if err != nil {
 			return false, describe("read the slot's statistics", err)
+		}
+		if !complete {
+			return true, nil
 		}
 		if !is || version >= 150000 {
 			break
@@ -116,11 +118,7 @@ const counterAge = 600 * time.Millisecond
 
 func unused(ctx context.Context, conn *pgx.Conn, info *Info, since time.Time) (is bool, err error) {
 	for range 2 {
-		err = conn.QueryRow(ctx, unusedSQL, info.Name, since).Scan(&is)
-		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-			return false, nil // it cannot be told
-		}
-		if err != nil {
+		if err = pg.InquireRow(ctx, conn, unusedSQL, info.Name, since).Scan(&is); err != nil {
 			return false, describe("read the slot's statistics", err)
 		}
 		if is || info.ServerVersion >= 150000 {

@@ -42,9 +42,11 @@ func Lagging(ctx context.Context, standby *pgx.Conn) *pg.Error {
 	}
 }
 
+const pausedSQL = `select coalesce(pg_is_wal_replay_paused(), false)`
+
 // paused is false where the standby does not tell.
 func paused(ctx context.Context, standby *pgx.Conn) (is bool) {
-	return standby.QueryRow(ctx, "select pg_is_wal_replay_paused()").Scan(&is) == nil && is
+	return pg.InquireRow(ctx, standby, pausedSQL).Scan(&is) == nil && is
 }
 
 // Follow notes how far the primary is that a standby follows: the lag is counted from there.
@@ -95,7 +97,7 @@ func (m *Monitor) follow(ctx context.Context, conn *pgx.Conn, info *Info) error 
 		return nil
 	}
 	s := &Standstill{Since: since, Address: conn.PgConn().Conn().RemoteAddr().String(), At: info.CurrentLSN, Primary: primary}
-	if err := conn.QueryRow(ctx, "select pg_is_wal_replay_paused()").Scan(&s.Paused); err != nil {
+	if err := pg.InquireRow(ctx, conn, pausedSQL).Scan(&s.Paused); err != nil {
 		return describe("look at the replay", err)
 	}
 	info.Standstill = s

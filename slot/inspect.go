@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -25,7 +24,7 @@ select current_setting('server_version_num')::int,
        pg_snapshot_xmin(pg_current_snapshot())::text, pg_snapshot_xmax(pg_current_snapshot())::text,
        (select case when setting::bigint >= 0 then setting::bigint * 1048576 end
           from pg_settings where name = 'max_slot_wal_keep_size'),
-       (select case when current_setting('archive_mode') <> 'off'
+       (select case when current_setting('archive_mode') <> 'off' and archived_count is not null
                     then last_failed_time is not null and (last_archived_time is null or last_failed_time > last_archived_time) end
           from pg_stat_archiver),
        (select setting::bigint * 1048576 from pg_settings where name = 'wal_keep_size'),
@@ -63,7 +62,7 @@ const otherSlotsSQL = `
 select slot_name, greatest(pg_wal_lsn_diff($2::pg_lsn, restart_lsn), 0)::bigint
   from pg_replication_slots where slot_name <> $1 and restart_lsn is not null order by restart_lsn limit 1`
 
-const systemIDSQL = `select system_identifier::text from pg_control_system()`
+const systemIDSQL = `select coalesce(system_identifier::text, '') from pg_control_system()`
 
 // Every transaction with an xid, in any database, holds back the point from
 // which a slot must be able to decode again. One that waits for a synchronous standby is not named: to end it
@@ -85,7 +84,7 @@ const pinnerAge = 10 * time.Second
 func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 	info := &Info{Name: name}
 	var current string
-	err := conn.QueryRow(ctx, serverSQL).Scan(&info.ServerVersion, &info.InRecovery, &current,
+	err := pg.InquireRow(ctx, conn, serverSQL).Scan(&info.ServerVersion, &info.InRecovery, &current,
 		&info.ServerTime, &info.OldestXID, &info.NextXID, &info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.IdleTimeout)
 	if err != nil {
 		return nil, describe("look at the server", err)
@@ -100,13 +99,12 @@ func Inspect(ctx context.Context, conn *pgx.Conn, name string) (*Info, error) {
 		return nil, describe("look at the other slots", err)
 	}
 	if info.ArchiverFailed != nil && *info.ArchiverFailed {
-		if err := conn.QueryRow(ctx, unarchivedSQL, current).Scan(&info.UnarchivedBytes); err != nil && !errors.Is(err, pgx.ErrNoRows) {
+		if err := pg.InquireRow(ctx, conn, unarchivedSQL, current).Scan(&info.UnarchivedBytes); err != nil && !errors.Is(err, pgx.ErrNoRows) {
 			return nil, describe("look at the archiver", err)
 		}
 	}
-	// Every role may call the function, unless an administrator has revoked that.
-	// The replication connection tells the same.
-	if err := conn.QueryRow(ctx, systemIDSQL).Scan(&info.SystemID); err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+	// If the server refuses this, the replication connection tells the same.
+	if err := pg.InquireRow(ctx, conn, systemIDSQL).Scan(&info.SystemID); err != nil {
 		return nil, describe("read the system identifier", err)
 	}
 	if err := info.FindOpenTransaction(ctx, conn); err != nil {
@@ -132,7 +130,7 @@ func inspectSlot(ctx context.Context, conn *pgx.Conn, info *Info) error {
 		query = slotSQL17
 	}
 	var plugin, database, application, address, restart, confirmed, status, cause *string
-	err := conn.QueryRow(ctx, query, info.Name).Scan(&plugin, &info.SlotType, &database, &info.Temporary, &info.TwoPhase,
+	err := pg.InquireRow(ctx, conn, query, info.Name).Scan(&plugin, &info.SlotType, &database, &info.Temporary, &info.TwoPhase,
 		&info.Active, &info.ActivePID, &application, &address, &info.HolderEnding, &info.SyncStandby, &restart, &confirmed, &status, &info.SafeWALBytes,
 		&cause, &info.Failover, &info.Synced)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -174,7 +172,7 @@ func distance(lsn *string, current pglogrepl.LSN) (*pglogrepl.LSN, *int64, error
 func oldestTransaction(ctx context.Context, conn *pgx.Conn, least time.Duration) (*Pinner, error) {
 	var p Pinner
 	var seconds float64
-	err := conn.QueryRow(ctx, pinnerSQL).Scan(&p.PID, &p.Application, &seconds, &p.Prepared, &p.Database)
+	err := pg.InquireRow(ctx, conn, pinnerSQL).Scan(&p.PID, &p.Application, &seconds, &p.Prepared, &p.Database)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -195,7 +193,7 @@ const unagedSQL = `select pid, coalesce(application_name, ''), coalesce(datname,
 // oldestUnaged is nil when there is no such transaction.
 func oldestUnaged(ctx context.Context, conn *pgx.Conn) (*Pinner, error) {
 	var p Pinner
-	if err := conn.QueryRow(ctx, unagedSQL).Scan(&p.PID, &p.Application, &p.Database); errors.Is(err, pgx.ErrNoRows) {
+	if err := pg.InquireRow(ctx, conn, unagedSQL).Scan(&p.PID, &p.Application, &p.Database); errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

@@ -409,7 +409,7 @@ const writtenLSN = `(case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
 func now(ctx context.Context, conn *pgx.Conn) (end pglogrepl.LSN, next uint64, err error) {
 	var text string
 	const sql = `select ` + writtenLSN + `, x::text::bigint + age(x::xid) from pg_snapshot_xmax(pg_current_snapshot()) x`
-	if err = conn.QueryRow(ctx, sql).Scan(&text, &next); err == nil {
+	if err = pg.InquireRow(ctx, conn, sql).Scan(&text, &next); err == nil {
 		end, err = pglogrepl.ParseLSN(text)
 	}
 	if err != nil {

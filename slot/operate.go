@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -57,7 +58,20 @@ select min(pid), application_name, coalesce(host(min(client_addr)), '') from pg_
 
 // Users are the relays of a slot that are connected to this server.
 func Users(ctx context.Context, conn *pgx.Conn, name string) ([]User, error) {
-	rows, err := conn.Query(ctx, usersSQL, name)
+	return users(ctx, conn, usersSQL, name)
+}
+
+// KnownUsers is Users for a caller that can go on without the answer. It returns none if the server does not show its sessions.
+func KnownUsers(ctx context.Context, conn *pgx.Conn, name string) (list []User, err error) {
+	_, err = pg.Inquire(ctx, conn, usersSQL, func(sql string) (err error) {
+		list, err = users(ctx, conn, sql, name)
+		return err
+	})
+	return list, err
+}
+
+func users(ctx context.Context, conn *pgx.Conn, sql, name string) ([]User, error) {
+	rows, err := conn.Query(ctx, sql, name)
 	if err != nil {
 		return nil, describe("look who uses slot "+quote(name), err)
 	}
@@ -78,6 +92,14 @@ const pageHeader = 40
 // that position of the WAL, also one that did not wait for its commit to be flushed. On a
 // standby the id is empty.
 func Ended(ctx context.Context, conn *pgx.Conn) (at pglogrepl.LSN, xid string, err error) {
+	return EndedWithin(ctx, conn, FlushWait)
+}
+
+// FlushWait is how long Ended waits for the server to flush its WAL, which usually takes less than a second.
+const FlushWait = 15 * time.Second
+
+// EndedWithin is Ended with another limit for that wait.
+func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pglogrepl.LSN, xid string, err error) {
 	var lsn string
 	read := func(sql string, more ...any) error {
 		if err := conn.QueryRow(ctx, sql).Scan(append(more, &lsn)...); err != nil {
@@ -88,13 +110,21 @@ func Ended(ctx context.Context, conn *pgx.Conn) (at pglogrepl.LSN, xid string, e
 	}
 	err = read(insertedSQL, &xid)
 	if pg.SQLState(err) == pgerrcode.ObjectNotInPrerequisiteState { // recovery is in progress
-		if err = read(`select coalesce(pg_last_wal_replay_lsn(), '0/0')::text`); err == nil {
+		if read(`select coalesce(pg_last_wal_replay_lsn(), '0/0')::text where pg_is_in_recovery()`) == nil {
 			return at, "", nil
 		}
 	}
-	for inserted := at; err == nil; {
+	for inserted, began := at, time.Now(); err == nil; {
 		if err = read(`select pg_current_wal_flush_lsn()::text`); err != nil || at+pageHeader >= inserted {
 			break
+		}
+		if time.Since(began) > wait {
+			return 0, "", &pg.Error{
+				Err:  context.DeadlineExceeded,
+				Text: fmt.Sprintf("the server has flushed its WAL up to %s, and not up to its insert position %s, after %s", at, inserted, wait),
+				HintText: "check the server's storage, and try again. If this lasts, the service reports an insert position that walpost cannot use: " +
+					"select pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn()",
+			}
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):

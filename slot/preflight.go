@@ -49,10 +49,10 @@ func preflight(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Info, e
 // Our own last session may still be there for a moment. The server shortens long names. Every role that can
 // connect may take such a lock: it counts only for one that may write the checkpoint.
 const snapshotSQL = `
-select a.pid, a.application_name from pg_locks l join pg_stat_activity a using (pid)
+select l.pid, coalesce(a.application_name, '') from pg_locks l left join pg_stat_activity a using (pid)
  where ` + pg.AdvisoryLock + ` = ` + snapshotLock + `
    and not ` + ofAStranger + `
-   and not starts_with($2, a.application_name) limit 1`
+   and l.pid is not null and starts_with($2, a.application_name) is not true limit 1`
 
 // ofAStranger is true for a session a whose role may not write the checkpoint.
 const ofAStranger = `exists (select from pg_class c where c.relnamespace = (select oid from pg_namespace where nspname = 'walpost')
@@ -82,7 +82,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 func checkSnapshot(ctx context.Context, conn *pgx.Conn, opt StreamOptions) error {
 	var pid int32
 	var application string
-	err := conn.QueryRow(ctx, snapshotSQL, opt.Slot, opt.Application).Scan(&pid, &application)
+	err := pg.InquireRow(ctx, conn, snapshotSQL, opt.Slot, opt.Application).Scan(&pid, &application)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil

@@ -351,6 +351,9 @@ func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, ve
 	if err != nil {
 		return nil, describe("look up publication "+quote(p.Name), err)
 	}
+	if p.AllTables && len(members) > 0 {
+		return nil, p.excepts(ctx, conn, def, members[0].Rel)
+	}
 	in := p.AllTables
 	for _, m := range members {
 		if m.HasFilter {
@@ -531,7 +534,7 @@ func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Pu
 			return err
 		}
 		t.Always = t.Always && len(t.Suspect) == 0
-		err = conn.QueryRow(ctx, unwrittenSQL, int64(t.OID)).Scan(&t.Unwritten)
+		err = pg.InquireRow(ctx, conn, unwrittenSQL, int64(t.OID)).Scan(&t.Unwritten)
 		if pg.IsLocked(err) {
 			return nil // it counts as written, and the others go on
 		}
@@ -539,7 +542,7 @@ func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Pu
 	}
 	var readable bool
 	var made, entry int64
-	err := conn.QueryRow(ctx, madeSQL, int64(t.OID), int64(t.Membership)).Scan(&t.Always, &t.Unwritten, &readable, &made, &entry)
+	err := pg.InquireRow(ctx, conn, madeSQL, int64(t.OID), int64(t.Membership)).Scan(&t.Always, &t.Unwritten, &readable, &made, &entry)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil // dropped meanwhile
 	}
@@ -555,7 +558,12 @@ func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Pu
 	} else if err != nil {
 		return err
 	}
-	return conn.QueryRow(ctx, fmt.Sprintf(firstRowsSQL, t.quoted()), int64(t.OID), made, entry).Scan(&t.Always)
+	// Inquire gets the statement without the table's name, which may contain anything.
+	complete, err := pg.Inquire(ctx, conn, firstRowsSQL, func(sql string) error {
+		return conn.QueryRow(ctx, fmt.Sprintf(sql, t.quoted()), int64(t.OID), made, entry).Scan(&t.Always)
+	})
+	t.Always = t.Always && complete
+	return err
 }
 
 // The view lists what is published in the end, all tables and schemas included.

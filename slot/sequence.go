@@ -24,7 +24,7 @@ select name, coalesce(case when has_sequence_privilege(name, 'usage, select') th
 // failover to a standby that lacked the end of the WAL, or a restore, a sequence gives the same
 // values once more.
 func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (name string, last int64, err error) {
-	err = conn.QueryRow(ctx, sequenceSQL, int64(def.OID), column).Scan(&name, &last)
+	err = pg.InquireRow(ctx, conn, sequenceSQL, int64(def.OID), column).Scan(&name, &last)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return "", 0, nil
 	}

@@ -43,8 +43,10 @@ func (s *Snapshot) lookNumbers(ctx context.Context) (err error) {
 	s.numbers = make(map[uint32]numbers)
 	for _, def := range s.opt.Tables {
 		var n numbers
-		err := conn.QueryRow(ctx, numbersSQL, int64(def.OID)).Scan(&n.column, &n.sequence, &n.first, &n.last)
-		if errors.Is(err, pgx.ErrNoRows) {
+		complete, err := pg.Inquire(ctx, conn, numbersSQL, func(sql string) error {
+			return conn.QueryRow(ctx, sql, int64(def.OID)).Scan(&n.column, &n.sequence, &n.first, &n.last)
+		})
+		if errors.Is(err, pgx.ErrNoRows) || err == nil && !complete {
 			continue
 		}
 		if err != nil {
@@ -52,7 +54,7 @@ func (s *Snapshot) lookNumbers(ctx context.Context) (err error) {
 		}
 		s.numbers[def.OID] = n
 	}
-	if err := conn.QueryRow(ctx, restartedSQL).Scan(&s.restarted); err != nil {
+	if err := pg.InquireRow(ctx, conn, restartedSQL).Scan(&s.restarted); err != nil {
 		return describe("ask when the server was started", err)
 	}
 	if conn == s.conn {

@@ -48,8 +48,8 @@ const nearSQL = ` where age(xmin) <= age($1::text::xid) and age(xmin) >= age($1:
 // still knows; there are no holes between the rows, and the table is in its first file. Rows are missing in between also after an insert
 // that failed; then the answer is no, too.
 const untouchedSQL = `
-select pg_stat_get_tuples_deleted($1::bigint::oid) = 0 and pg_relation_filenode($1::bigint::oid) = $1::bigint::oid
-       and (select coalesce(sum(rows) = sum(last) and count(*) = max(block) + 1, pg_relation_size($1::bigint::oid) = 0)
+select coalesce(pg_stat_get_tuples_deleted($1::bigint::oid) = 0, false) and pg_relation_filenode($1::bigint::oid) = $1::bigint::oid
+       and (select coalesce(sum(rows) = sum(last) and count(*) = max(block) + 1, pg_relation_size($1::bigint::oid) = 0, false)
               from (select (ctid::text::point)[0] as block, count(*) as rows, max((ctid::text::point)[1]) as last from `
 
 var wholeSQL = "select " + pg.NeverTruncated("$1::bigint::oid")
@@ -140,7 +140,9 @@ func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, s
 		k.All = k.Older // nothing was published from it lately
 	}
 	if err == nil && !k.Sampled && !k.All && !def.Partitioned {
-		err = s.conn.QueryRow(ctx, untouchedSQL+def.from()+" group by 1) b)", int64(def.OID)).Scan(&k.All)
+		_, err = pg.Inquire(ctx, s.conn, untouchedSQL, func(sql string) error {
+			return s.conn.QueryRow(ctx, sql+def.from()+" group by 1) b)", int64(def.OID)).Scan(&k.All)
+		})
 		k.Counted = k.All
 	}
 	if err == nil && !def.Partitioned {

@@ -127,7 +127,11 @@ type keys struct {
 }
 
 func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err error) {
-	if err := conn.QueryRow(ctx, orderSQL, int64(def.OID)).Scan(&k.growing, &k.started, &k.written, &k.tracked); err != nil {
+	err = conn.QueryRow(ctx, orderSQL, int64(def.OID)).Scan(&k.growing, &k.started, &k.written, &k.tracked)
+	if err == nil && k.tracked {
+		k.tracked, err = pg.Answers(ctx, conn, "select pg_xact_commit_timestamp('2'::xid)") // the id of frozen rows
+	}
+	if err != nil {
 		return k, describe("look up the order of "+def.String(), err)
 	}
 	return k, nil

@@ -276,7 +276,7 @@ select active_pid, confirmed_flush_lsn::text,
 func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	var active *int32
 	var confirmed, current string
-	if err := side.QueryRow(ctx, recheckSQL, s.opt.Slot).Scan(&active, &confirmed, &current); err != nil {
+	if err := pg.InquireRow(ctx, side, recheckSQL, s.opt.Slot).Scan(&active, &confirmed, &current); err != nil {
 		return describe("read the slot's position", err)
 	}
 	if err := s.checkWalSender(active); err != nil {

@@ -77,13 +77,14 @@ func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
 
 // drained waits until the slot has confirmed everything up to now.
 func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, error) {
-	end, _, err := slot.Ended(ctx, r.checkpointConn) // a standby may lack the newest events
+	began := time.Now()
+	end, _, err := slot.EndedWithin(ctx, r.checkpointConn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
 	if err != nil {
 		return "", setupExit(err)
 	}
 	p := cli.NewProgress(r.app.stderr, func(n int64) string { return size(&n) })
 	defer p.End()
-	for began, asked := time.Now(), time.Now(); ; {
+	for asked := time.Now(); ; {
 		info, err := slot.Inspect(ctx, r.conn, r.info.Name)
 		if err == nil {
 			err = slot.CheckSlot(info, r.conn.Config().Database)

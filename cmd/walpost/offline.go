@@ -60,7 +60,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 	if err != nil {
 		return nil, setupExit(err)
 	}
-	users, err := slot.Users(ctx, conn, cfg.Postgres.Slot)
+	users, err := slot.KnownUsers(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
 		return nil, setupExit(err)
 	}

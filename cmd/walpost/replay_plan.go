@@ -417,7 +417,7 @@ func (r *replaying) relayWrites(topic string) bool {
 
 // relayRuns says whether a relay is connected, or has the cursor.
 func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
-	users, err := slot.Users(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
+	users, err := slot.KnownUsers(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
 	if err != nil {
 		return false, setupExit(err)
 	}

@@ -168,7 +168,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	if r.info, err = slot.Inspect(ctx, r.conn, r.info.Name); err != nil {
 		return setupExit(err)
 	}
-	users, err := slot.Users(ctx, r.conn, r.info.Name)
+	users, err := slot.KnownUsers(ctx, r.conn, r.info.Name)
 	if err != nil {
 		return setupExit(err)
 	}

@@ -83,14 +83,14 @@ func (p *Plan) Release(ctx context.Context, v *Verdict) error {
 const (
 	releaseLock     = `hashtextextended('walpost release ' || $1::text, 0)`
 	releaseFirstSQL = `select pg_try_advisory_lock(` + releaseLock + `) or not exists (
-  select from pg_locks l join pg_stat_activity a on a.pid = l.pid
+  select from pg_locks l left join pg_stat_activity a on a.pid = l.pid
    where ` + pg.AdvisoryLock + ` = ` + releaseLock + `
-     and (a.usename = session_user or has_table_privilege(a.usesysid, 'walpost.checkpoint', 'update')))`
+     and l.pid is not null and (a.usename = session_user or has_table_privilege(a.usesysid, 'walpost.checkpoint', 'update')) is not false)`
 )
 
 // GoesFirst decides between two instances that want to release a slot. The lock lasts as long as the connection.
 func GoesFirst(ctx context.Context, own *pgx.Conn, name string) (first bool, err error) {
-	if err := own.QueryRow(ctx, releaseFirstSQL, name).Scan(&first); err != nil {
+	if err := pg.InquireRow(ctx, own, releaseFirstSQL, name).Scan(&first); err != nil {
 		return false, pg.Describe(err)
 	}
 	return first, nil

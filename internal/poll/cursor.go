@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -68,7 +67,7 @@ const serverSQL = pg.ServerSQL
 
 var errAnotherServer = fmt.Errorf("the address leads to another server now, or the server was restarted: %w", slot.ErrClosed)
 
-const systemIDSQL = `select system_identifier::text from pg_control_system()`
+const systemIDSQL = `select coalesce(system_identifier::text, 'unknown') from pg_control_system()`
 
 const findSQL = `
 select outbox, mark_column, system_identifier, database_oid = (select oid from pg_database where datname = current_database()), owner, isfinite(lease_until), done_at, ` + strangeSQL + `
@@ -97,12 +96,9 @@ select ` + serverSQL + `, epoch, case when epoch = 0 and $2 then $3 else done_sn
        position, window_end::text[], window_at, window_seq, window_position, mark_column, marks
   from walpost.poll_cursor where source = $1`
 
-// SystemID names the database cluster. Where the role may not ask, it is unknown.
+// SystemID names the database cluster. Where the server refuses to say, it is unknown.
 func SystemID(ctx context.Context, conn *pgx.Conn) (id string, err error) {
-	err = conn.QueryRow(ctx, systemIDSQL).Scan(&id)
-	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-		return "unknown", nil
-	}
+	err = pg.InquireRow(ctx, conn, systemIDSQL).Scan(&id)
 	return id, err
 }
 

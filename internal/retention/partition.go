@@ -79,7 +79,7 @@ func (w *walk) drop(ctx context.Context) (dropped bool, err error) {
 			return err
 		}
 		var counted int64
-		if err := tx.QueryRow(ctx, "select pg_stat_get_tuples_deleted($1::regclass)", l.quoted()).Scan(&counted); err != nil {
+		if err := pg.InquireRow(ctx, tx.Conn(), "select coalesce(pg_stat_get_tuples_deleted($1::regclass), 0)", l.quoted()).Scan(&counted); err != nil {
 			return err
 		}
 		w.ledger.dropped(gone.Rows, counted)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -42,7 +43,7 @@ func planCheckpoint(ctx context.Context, conn *pgx.Conn, guarded bool) (step, er
 			s.State, s.statements = Upgraded, []string{migration, checkpoint.Renumber()}
 			return s, nil
 		}
-		if err := conn.QueryRow(ctx, "select "+checkpoint.NumbersBehind()).Scan(&behind); err != nil {
+		if err := pg.InquireRow(ctx, conn, "select "+checkpoint.NumbersBehind()).Scan(&behind); err != nil {
 			return s, failed("look at the numbers of the checkpoint tables", err)
 		}
 		if behind {

@@ -178,7 +178,7 @@ func (w *wiring) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 		// Without the checkpoint tables we do not know our own slot. One that was
 		// streamed from was made by a relay that had come to the stream.
 		var used bool
-		err := conn.QueryRow(ctx, "select exists (select from pg_stat_replication_slots where slot_name = $1 and total_txns > 0)", name).Scan(&used)
+		err := pg.InquireRow(ctx, conn, "select exists (select from pg_stat_replication_slots where slot_name = $1 and total_txns > 0)", name).Scan(&used)
 		if err != nil {
 			return 0, pg.Describe(err)
 		}

@@ -134,7 +134,7 @@ func (w *wiring) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnCo
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	var walEnd pglogrepl.LSN
-	if err := conn.QueryRow(limited, "select case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end::text").Scan(&walEnd); err != nil {
+	if err := pg.InquireRow(limited, conn, "select case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end::text").Scan(&walEnd); err != nil {
 		return gap, pg.Describe(err)
 	}
 	server := fmt.Sprintf("the old primary at %s (timeline %d)", old.Address, old.Timeline)

@@ -250,7 +250,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slo
 const smallSize = 1 << 30
 
 const smallSQL = `
-select coalesce(sum(pg_table_size(p.relid)), 0) <= $2 and coalesce(bool_and(has_table_privilege(t.oid::oid, 'select')), false)
+select coalesce(sum(pg_table_size(p.relid)) <= $2, false) and coalesce(bool_and(has_table_privilege(t.oid::oid, 'select')), false)
   from unnest($1::bigint[]) as t (oid)
  cross join lateral (select t.oid::oid::regclass as relid union select relid from pg_partition_tree(t.oid::oid::regclass)) p`
 
@@ -308,7 +308,7 @@ func (w *wiring) small(ctx context.Context) (small bool, err error) {
 	for i, def := range tables {
 		oids[i] = int64(def.OID)
 	}
-	if err := conn.QueryRow(ctx, smallSQL, oids, smallSize).Scan(&small); err != nil {
+	if err := pg.InquireRow(ctx, conn, smallSQL, oids, smallSize).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
 	if !small {

@@ -297,7 +297,7 @@ func (p *Plan) lookAtHolder(ctx context.Context, conn *pgx.Conn, opt *Options) e
 		return nil
 	}
 	var may bool
-	err := conn.QueryRow(ctx, maySignalSQL, *p.Slot.ActivePID).Scan(&may)
+	err := pg.InquireRow(ctx, conn, maySignalSQL, *p.Slot.ActivePID).Scan(&may)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil // it has just gone

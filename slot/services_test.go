@@ -1,0 +1,113 @@
+package slot
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+)
+
+// TestRefusedInformation: the server refuses every function and view that is only informative. Work
+// goes on, and nothing that is unknown counts as proof.
+func TestRefusedInformation(t *testing.T) {
+	t.Parallel()
+	onServers(t, map[string]string{"track_commit_timestamp": "on"}, func(t *testing.T, srv *pgserver.Server) {
+		ctx, admin := t.Context(), database(t, srv, "app")
+		exec(t, admin, "create role relay login replication",
+			"begin; create table out (id text, n bigint generated always as identity); create publication p for table out; commit",
+			"create table unnumbered (id text)", "insert into out values ('a'), ('b')", "grant select on out, out_n_seq, unnumbered to relay",
+			`revoke execute on function pg_last_xact_replay_timestamp, pg_last_wal_replay_lsn, pg_postmaster_start_time, pg_is_wal_replay_paused, pg_control_system,
+			   pg_relation_size(regclass), pg_stat_get_tuples_inserted, pg_stat_get_tuples_deleted, pg_sequence_last_value, pg_xact_commit_timestamp from public`,
+			"revoke select on pg_stat_archiver, pg_stat_bgwriter, pg_stat_replication_slots, pg_stat_replication, pg_stat_activity, pg_prepared_xacts from public")
+		dsn := srv.DSNAs("app", "relay", "")
+		conn := connect(t, dsn)
+		_, err := Create(ctx, conn, CreateOptions{Name: "orders"})
+		must.OK(t, err)
+		info, err := Inspect(ctx, conn, "orders")
+		if err != nil || !info.Exists || info.CurrentLSN == 0 || info.SystemID != "" {
+			t.Fatalf("Inspect() = %+v, %v", info, err)
+		}
+		published, err := CheckPublication(ctx, conn, "p", []Table{{"public", "out"}})
+		if err != nil || published.Tables[0].Always || published.Tables[0].Unwritten {
+			t.Errorf("CheckPublication() = %+v, %v", published, err)
+		}
+		found := FoundOn(ctx, conn, info, 1)
+		if is, err := found.Unused(time.Now()); err != nil || is {
+			t.Errorf("Unused() = %t, %v", is, err)
+		}
+		if is, err := found.Started(time.Now()); err != nil || !is {
+			t.Errorf("Started() = %t, %v", is, err)
+		}
+		if is, err := Used(ctx, conn, "orders"); err != nil || !is {
+			t.Errorf("Used() = %t, %v", is, err)
+		}
+		if list, err := KnownUsers(ctx, conn, "orders"); err != nil || len(list) > 0 {
+			t.Errorf("KnownUsers() = %v, %v", list, err)
+		}
+		s, err := snapshotOf(t, dsn, nil, "out", "unnumbered")
+		must.OK(t, err)
+		if kept, err := s.Kept(ctx, s.opt.Tables[0], nil, false); err != nil || kept.All {
+			t.Errorf("Kept() = %+v, %v", kept, err)
+		}
+		if err := s.Holes(ctx, s.opt.Tables[0], nil, true); !errors.Is(err, ErrTable) {
+			t.Errorf("Holes() = %v, want a doubt", err)
+		}
+		if rows := append(s.rows(t, 0), s.rows(t, 1)...); !slices.Equal(rows, []string{"a", "b"}) {
+			t.Errorf("the snapshot has %q", rows)
+		}
+
+		// A service whose insert position is far from what it flushes.
+		exec(t, admin, "alter function pg_catalog.pg_current_wal_insert_lsn rename to renamed",
+			"create function pg_catalog.pg_current_wal_insert_lsn() returns pg_lsn language sql as $$ select 'B0234/7C794C04'::pg_lsn $$")
+		if _, _, err := EndedWithin(ctx, conn, time.Millisecond); err == nil || !pg.IsPassing(err) || !strings.Contains(err.Error(), "B0234/7C794C04") {
+			t.Errorf("EndedWithin() = %v", err)
+		}
+	})
+}
+
+// TestExcepted: a publication of all tables that excludes an outbox is refused. The hint fixes
+// that, keeps the other exclusions, and leaves a trace.
+func TestExcepted(t *testing.T) {
+	t.Parallel()
+	if slices.Max(testkit.Majors(t)) < 19 {
+		t.Skip("EXCEPT needs PostgreSQL 19: set WALPOST_TEST_PG=19")
+	}
+	ctx, conn := t.Context(), connect(t, testkit.Postgres(t, 19).NewDB(t))
+	exec(t, conn, "create table events (id int)", `create table "Other" (id int)`, "create table parts (id int) partition by range (id)",
+		"create table parts_1 partition of parts for values from (0) to (10)", `create publication p for all tables except (table "Other")`)
+	for table, entry := range map[string]string{"events": "events", "parts": "parts", "parts_1": "parts"} {
+		tables := []Table{{"public", table}}
+		before, err := CheckPublication(ctx, conn, "p", tables)
+		must.OK(t, err)
+		exclude := `alter publication p set all tables except (table "Other", ` + entry + ")"
+		exec(t, conn, exclude)
+		_, err = CheckPublication(ctx, conn, "p", tables)
+		e, ok := errors.AsType[*Error](err)
+		if !ok || !errors.Is(err, ErrPublication) || !strings.Contains(e.Text, "EXCEPT") {
+			t.Fatalf("%s: %s", table, twoLines(err))
+		}
+
+		exec(t, conn, `alter publication p set all tables except (table "Other")`)
+		after, err := CheckPublication(ctx, conn, "p", tables)
+		must.OK(t, err)
+		seen := *before
+		seen.Unpublished = []Unpublished{*e.Unpublished}
+		if after.ChangedSince(seen.Mark()) == nil {
+			t.Errorf("%s: no change after a relay has seen the exclusion", table)
+		}
+
+		fix, _, _ := strings.Cut(e.Hint(), "; rows written")
+		exec(t, conn, exclude, fix)
+		after, err = CheckPublication(ctx, conn, "p", tables)
+		must.OK(t, err)
+		if left, err := Excepted(ctx, conn, "p"); err != nil || len(left) != 1 || left[0].Name != "Other" || before.Changed(after) == nil {
+			t.Errorf("%s: after %s: excluded %v, change %v, error %v", table, fix, left, before.Changed(after), err)
+		}
+	}
+}
