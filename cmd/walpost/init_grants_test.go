@@ -33,7 +33,10 @@ func TestInitGrants(t *testing.T) {
 	server, err := pgserver.Start(t.Context(), pgserver.Options{Major: max(pgserver.Default, slices.Max(testkit.Majors(t))), FsyncOff: true, Log: t.Logf})
 	must.OK(t, err)
 	t.Cleanup(func() { _ = server.Close() })
-	const relay, writer = `Re'lay "$walpost$" %s`, "app; --\n\\"
+	relay, writer := `Re'lay "$walpost$" %s`, "app; --\n\\"
+	if server.Major() >= 19 { // it allows no line break in a role's name
+		writer = strings.ReplaceAll(writer, "\n", " ")
+	}
 	testkit.Exec(t, server.DSN("postgres"), "create role owner login replication", "create role "+pg.QuoteIdent(relay), "create role "+pg.QuoteIdent(writer))
 	const (
 		checkpoint = "checkpoint delete,insert,select,update"

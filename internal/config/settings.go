@@ -47,7 +47,7 @@ func (c *Config) Reread(name string) func() string { return c.reread[name] }
 // Origin says where the value of the named option came from.
 func (c *Config) Origin(name string) string { return c.origins[name].Text }
 
-// IsSet reports whether the named option was given, and is not at its default.
+// IsSet reports whether the named option was given explicitly.
 func (c *Config) IsSet(name string) bool {
 	origin := c.Origin(name)
 	return origin != "" && origin != fromDefault

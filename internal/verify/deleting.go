@@ -34,7 +34,7 @@ func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables 
 	list, names := make([]deletions, len(tables)), make([]string, len(tables))
 	for i, t := range tables {
 		list[i].table, names[i] = t, t.String()
-		if err := conn.QueryRow(ctx, deletionsSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&list[i].deleted, &list[i].live); err != nil {
+		if err := pg.InquireRow(ctx, conn, deletionsSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&list[i].deleted, &list[i].live); err != nil {
 			return nil, err
 		}
 	}
