@@ -10,6 +10,7 @@ import (
 // the transaction that is open. It is not safe for concurrent use.
 type Decoder struct {
 	relations map[uint32]*Relation
+	domains   map[uint32]uint32 // base types, by the domain's OID
 	tx        Transaction
 	open      bool // between Begin and Commit
 	ordinal   uint32
@@ -25,13 +26,14 @@ type Decoder struct {
 
 // New returns a decoder for the start of a replication stream.
 func New() *Decoder {
-	return &Decoder{relations: make(map[uint32]*Relation)}
+	return &Decoder{relations: make(map[uint32]*Relation), domains: make(map[uint32]uint32)}
 }
 
 // Reset forgets relations, transaction and error. On a new connection the server
 // begins with a whole transaction and describes every relation again.
 func (d *Decoder) Reset() {
 	clear(d.relations)
+	clear(d.domains)
 	d.tx, d.open, d.ordinal, d.failed = Transaction{}, false, 0, nil
 	d.change = Change{}
 }

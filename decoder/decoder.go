@@ -55,6 +55,9 @@ type Column struct {
 	Key     bool   // part of the replica identity
 	TypeOID uint32 // pg_type.oid
 	TypeMod int32  // pg_attribute.atttypmod
+	// BaseOID is the type below a domain, and zero for other types. The decoder knows it for domains over bytea,
+	// bigint, oid, the JSON and character types, date and the timestamps.
+	BaseOID uint32
 }
 
 // ValueKind says how a column value arrived.

@@ -42,6 +42,7 @@ func (d *Decoder) relation(c *Change, r *reader) {
 			TypeOID: r.uint32("a column's type"),
 			TypeMod: int32(r.uint32("a column's type modifier")),
 		}
+		rel.Columns[i].BaseOID = d.domains[rel.Columns[i].TypeOID]
 		if r.ok() && flags > 1 {
 			r.fail(at, "unknown column flags 0x%02x", flags)
 		}
@@ -67,12 +68,23 @@ func (rel *Relation) equal(o *Relation) bool {
 		rel.Identity == o.Identity && slices.Equal(rel.Columns, o.Columns)
 }
 
-// typ reads the description of a type that is not built in. Values come as
-// text, so nothing is kept of it.
+// baseTypes are the built-in types that Column.BaseOID reports (pg_type.dat).
+var baseTypes = map[string]uint32{
+	"bytea": 17, "int8": 20, "text": 25, "oid": 26, "json": 114, "bpchar": 1042, "varchar": 1043,
+	"date": 1082, "timestamp": 1114, "timestamptz": 1184, "jsonb": 3802,
+}
+
+// typ reads the description of a type that is not built in, which precedes each relation that uses it. For a domain,
+// pgoutput sends the domain's OID with the name of its base type. An empty schema is pg_catalog.
 func (d *Decoder) typ(c *Change, r *reader) {
-	r.uint32("the type's OID")
-	r.text0("the schema's name")
-	r.text0("the type's name")
+	oid := r.uint32("the type's OID")
+	namespace := r.text0("the schema's name")
+	name := r.text0("the type's name")
+	if base, known := baseTypes[string(name)]; known && len(namespace) == 0 {
+		d.domains[oid] = base
+	} else {
+		delete(d.domains, oid)
+	}
 	c.Kind = KindType
 }
 

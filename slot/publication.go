@@ -289,7 +289,7 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if t.Columns == nil {
 		return nil
 	}
-	def, err := lookUp(ctx, conn, t.Table)
+	def, err := lookUpIn(ctx, conn, t.Table, p.Name)
 	if err != nil || def == nil {
 		return err
 	}
@@ -316,7 +316,7 @@ func publishAnew(publication string, t Table) string {
 }
 
 func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, version int, fits func(*Definition) error) (*PublishedTable, error) {
-	def, err := lookUp(ctx, conn, t)
+	def, err := lookUpIn(ctx, conn, t, p.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -60,6 +61,8 @@ type Column struct {
 	//
 	// Deprecated: Query pg_attribute.attnotnull.
 	NotNull bool
+
+	BaseOID uint32 // the type below a domain; zero for other types
 }
 
 // Definition is what the catalogue says of a table.
@@ -69,7 +72,7 @@ type Definition struct {
 	Partitioned bool
 	Persistent  bool // neither unlogged nor temporary
 	Columns     []Column
-	Generated   []Column // generated columns, which are not published
+	Generated   []Column // generated columns that no publication includes; the others are among Columns
 	// Select is a query that gives the rows of a snapshot in its own order, in place
 	// of the whole table. Empty: there is none.
 	Select string
@@ -93,13 +96,18 @@ select c.oid, c.relkind::text, c.relpersistence::text
  where n.nspname = $1 and c.relname = $2`
 
 const columnsSQL = `
-select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull, attgenerated <> ''
+select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
+       coalesce((with recursive below (base, depth) as (
+                   select typbasetype, 1 from pg_type where oid = atttypid and typtype = 'd'
+                   union all select typbasetype, depth + 1 from below join pg_type on oid = base and typtype = 'd')
+                 select base from below order by depth desc limit 1), 0::oid),
+       attgenerated <> ''
   from pg_attribute
  where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
  order by attnum`
 
 // FindTable looks a table up; nil means that there is none. Generated columns
-// are apart, because they are not published. A command gets no table whose rows it should not read: see pg.MayRead.
+// are apart, unless a publication includes them. A command gets no table whose rows it should not read: see pg.MayRead.
 func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 	def, err := lookUp(ctx, conn, t)
 	if err != nil || def == nil {
@@ -113,6 +121,11 @@ func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error
 
 // lookUp is FindTable for a caller that reads no rows.
 func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
+	return lookUpIn(ctx, conn, t, "")
+}
+
+// lookUpIn is lookUp with the generated columns that this publication includes; an empty name means any publication.
+func lookUpIn(ctx context.Context, conn *pgx.Conn, t Table, publication string) (*Definition, error) {
 	def := &Definition{Table: t}
 	var kind, persistence string
 	err := conn.QueryRow(ctx, tableSQL, t.Schema, t.Name).Scan(&def.OID, &kind, &persistence)
@@ -142,8 +155,14 @@ func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 	if err != nil {
 		return nil, describe("look up table "+t.String(), err)
 	}
+	var published []string
+	if slices.ContainsFunc(columns, func(c column) bool { return c.Generated }) {
+		if published, err = publishedColumns(ctx, conn, def.OID, publication); err != nil {
+			return nil, describe("look up table "+t.String(), err)
+		}
+	}
 	for _, c := range columns {
-		if c.Generated {
+		if c.Generated && !slices.Contains(published, c.Name) {
 			def.Generated = append(def.Generated, c.Column)
 		} else {
 			def.Columns = append(def.Columns, c.Column)

@@ -179,7 +179,10 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 	s.outbox, outbox.writes = outbox, !opt.Unmoved
 	s.page.oid, s.page.table, s.page.patience = def.OID, opt.Table, opt.Lease/2
 	s.page.number, outbox.most = outbox.number, min(opt.LongMessage, longRow)
-	if err := s.reader.QueryRow(ctx, columnsSQL, int64(def.OID), outbox.payload).Scan(&s.page.generated, &outbox.wide, &outbox.printed, &outbox.payloadAt); err != nil {
+	for _, c := range def.Generated {
+		s.page.generated = append(s.page.generated, c.Name)
+	}
+	if err := s.reader.QueryRow(ctx, columnsSQL, int64(def.OID), outbox.payload).Scan(&outbox.wide, &outbox.printed, &outbox.payloadAt); err != nil {
 		return nil, pg.Describe(err)
 	}
 	if s.cursor.conn, err = pg.Connect(ctx, opt.Config, opt.Application); err != nil {
@@ -211,9 +214,9 @@ func Open(ctx context.Context, opt Options) (_ *Stream, err error) {
 	return s, nil
 }
 
-// columnsSQL gives generated columns, those whose values can be large, and of these all but text, JSON as text, bytes and numbers.
+// columnsSQL gives the columns whose values can be large, and of these all but text, JSON as text, bytes and numbers.
 // Last comes the place of column $2.
-const columnsSQL = `select coalesce(array_agg(attname::text) filter (where attgenerated <> ''), '{}'), coalesce(array_agg(attname::text) filter (where attlen = -1), '{}'),
+const columnsSQL = `select coalesce(array_agg(attname::text) filter (where attlen = -1), '{}'),
        coalesce(array_agg(attname::text) filter (where attlen = -1 and typcategory not in ('S', 'N') and atttypid not in ('json'::regtype, 'xml'::regtype, 'bytea'::regtype)), '{}'),
        coalesce(min(attnum) filter (where attname = $2::text), 0)::smallint
   from pg_attribute join pg_type t on t.oid = atttypid where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped`

@@ -299,7 +299,7 @@ func RelationOf(table *slot.Definition) *decoder.Relation {
 		rel.Namespace, rel.Name = table.Was.Schema, table.Was.Name
 	}
 	for _, c := range table.Columns {
-		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod})
+		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod, BaseOID: c.BaseOID})
 	}
 	return rel
 }

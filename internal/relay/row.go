@@ -64,6 +64,7 @@ type keptColumn struct {
 	Name   string  `json:"name"`
 	Type   uint32  `json:"type"`
 	Mod    int32   `json:"mod"`
+	Base   uint32  `json:"base,omitempty"`   // the type below a domain
 	Text   *string `json:"text"`             // null is NULL
 	Base64 []byte  `json:"base64,omitempty"` // in its place when it is no UTF-8
 	// LeftOut says that the value is long: it is in walpost.quarantine_part.
@@ -134,7 +135,7 @@ func describeRow(c *decoder.Change, sum []byte) ([]byte, bool) {
 	case c.Kind == decoder.KindInsert && len(c.New) == len(c.Relation.Columns):
 		r.Schema, r.Table, r.OID = c.Relation.Namespace, c.Relation.Name, c.Relation.OID
 		for i, column := range c.Relation.Columns {
-			out := keptColumn{Name: column.Name, Type: column.TypeOID, Mod: column.TypeMod}
+			out := keptColumn{Name: column.Name, Type: column.TypeOID, Mod: column.TypeMod, Base: column.BaseOID}
 			switch v := c.New[i]; {
 			case v.Kind == decoder.Null:
 			case v.Kind == decoder.Unchanged && c.Long > 0:
@@ -169,6 +170,9 @@ func withoutPosition(text []byte) []byte {
 		return text
 	}
 	r.LSN, r.Commit, r.Committed, r.XID, r.Ordinal, r.Long = 0, 0, time.Time{}, 0, 0, 0
+	for i := range r.Columns {
+		r.Columns[i].Base = 0 // the catalog knows more base types than the stream, and older entries have none
+	}
 	if plain, err := json.Marshal(r); err == nil {
 		return plain
 	}
@@ -194,7 +198,7 @@ func ChangeOf(text []byte) (*decoder.Change, error) {
 	}
 	c.Relation = &decoder.Relation{OID: r.OID, Namespace: r.Schema, Name: r.Table}
 	for _, column := range r.Columns {
-		c.Relation.Columns = append(c.Relation.Columns, decoder.Column{Name: column.Name, TypeOID: column.Type, TypeMod: column.Mod})
+		c.Relation.Columns = append(c.Relation.Columns, decoder.Column{Name: column.Name, TypeOID: column.Type, TypeMod: column.Mod, BaseOID: column.Base})
 		v := decoder.Value{Kind: decoder.Text, Data: column.Base64}
 		switch {
 		case column.LeftOut:
