@@ -93,7 +93,16 @@ type Unpublished struct {
 
 // Unpublished gives that much of an event.
 func (q *Quarantined) Unpublished() Unpublished {
-	return Unpublished{ID: q.ID, Digest: q.Digest, Key: NameOf(q.Topic, q.Key), NoTable: q.Table == "" && !q.Row, At: Position{q.Commit, q.Ordinal}}
+	return Unpublished{ID: q.ID, Digest: q.Digest, Key: orderedBy(q.Topic, q.Partition, q.Key), NoTable: q.Table == "" && !q.Row, At: Position{q.Commit, q.Ordinal}}
+}
+
+// orderedBy names the key whose order an event has to keep. A partition below -1 marks a record without key and order,
+// which gets the name of the events without a topic.
+func orderedBy(topic string, partition int32, key []byte) KeyName {
+	if partition < -1 {
+		return NameOf("", nil)
+	}
+	return NameOf(topic, key)
 }
 
 // KeyName tells the keys of all topics apart, and takes little memory.
@@ -122,7 +131,7 @@ const discardedSQL = `select source_table, event_id, id from walpost.quarantine
  where slot = $1 and state = 'discarded' and resolved_by is not null and event_id <> '' and not is_row and (value is not null or value_sha256 is not null) order by id`
 
 // openSQL knows a row that makes a record by now, and was refused as that, by its attempts alone.
-const openSQL = `select id, digest, topic, key, is_row or resolved_by is not null or attempts > 1,
+const openSQL = `select id, digest, topic, partition, key, is_row or resolved_by is not null or attempts > 1,
        ` + ofNoTable + `, pg_lsn_send(commit_lsn), ordinal from walpost.quarantine
  where slot = $1 and (event_id <> '' or is_row) and not ` + releasing + ` and ` + openStates + ` order by id`
 
@@ -192,9 +201,10 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 			return err
 		}
 		var open Unpublished
+		var partition int32
 		var commit []byte // to parse the text of very many would delay a start
-		if _, err = pgx.ForEachRow(rows, []any{&open.ID, &open.Digest, &topic, &key, &open.Remade, &open.NoTable, &commit, &ordinal}, func() error {
-			open.Key, open.At = NameOf(topic, key), Position{pglogrepl.LSN(binary.BigEndian.Uint64(commit)), uint32(ordinal)}
+		if _, err = pgx.ForEachRow(rows, []any{&open.ID, &open.Digest, &topic, &partition, &key, &open.Remade, &open.NoTable, &commit, &ordinal}, func() error {
+			open.Key, open.At = orderedBy(topic, partition, key), Position{pglogrepl.LSN(binary.BigEndian.Uint64(commit)), uint32(ordinal)}
 			q.Open = append(q.Open, open)
 			return nil
 		}); err != nil {

@@ -150,26 +150,26 @@ func (q *quarantine) name(topic string, key []byte, all bool) uint64 {
 const longKey = 64
 
 // find says whether a record belongs to a group that is in quarantine, and to which.
-func (q *quarantine) find(topic string, key []byte) (scope Scope, r *release, held bool) {
+func (q *quarantine) find(rec *Record) (scope Scope, r *release, held bool) {
 	if len(q.groups) == 0 {
 		return "", nil, false
 	}
-	if r, held = q.groups[q.name(topic, key, false)]; held {
+	if r, held = q.groups[q.name(rec.Topic, rec.Key, false)]; held && !isSpread(rec.Partition) {
 		return Behind, r, true
 	}
-	r, held = q.groups[q.name(topic, nil, true)]
+	r, held = q.groups[q.name(rec.Topic, nil, true)]
 	return Topic, r, held
 }
 
 func (q *quarantine) holds(r *Record) bool {
-	_, _, held := q.find(r.Topic, r.Key)
+	_, _, held := q.find(r)
 	return held
 }
 
 // divert takes a record of a group that is in quarantine, and charges its memory. It is
 // false for others. The mutex is held.
 func (k *Kafka) divert(r *Record) bool {
-	scope, rel, held := k.quarantine.find(r.Topic, r.Key)
+	scope, rel, held := k.quarantine.find(r)
 	if !held {
 		return false
 	}
@@ -231,8 +231,12 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 	m, body := c.next()
 	key := slices.Clone(bodyKey(body))
 	name := q.name(l.topic.name, key, false)
-	alone := m.tag.Source == Unasked
-	if !alone && !q.releases(m.tag) && !q.countRefusal(name, m.tag.Commit, v.reason) {
+	unasked, counted := m.tag.Source == Unasked, name
+	if isSpread(m.partition) { // each counts as an aggregate of its own
+		counted += uint64(-m.partition)
+	}
+	alone := unasked || isSpread(m.partition)
+	if !unasked && !q.releases(m.tag) && !q.countRefusal(counted, m.tag.Commit, v.reason) {
 		return false
 	}
 	if l.maybeStored > 0 {

@@ -194,7 +194,7 @@ type queue struct {
 // meta of a queued record.
 type meta struct {
 	size      uint32 // of the body
-	partition int32  // as submitted: ByKey or a number
+	partition int32  // as submitted: ByKey, a result of Spread, or a number
 	millis    int64
 	tag       Tag
 	dated     bool // see Record

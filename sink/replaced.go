@@ -32,11 +32,9 @@ func (t *tail) noteReplaced(r *Record) {
 		return
 	}
 	found := Replaced{Record: r.clone()}
+	found.EventID = EventID(found.Headers)
 	for _, h := range found.Headers {
-		switch h.Name {
-		case idHeader:
-			found.EventID = h.Value
-		case ReplacedHeader:
+		if h.Name == ReplacedHeader {
 			found.Was = append(found.Was, h.Value)
 		}
 	}

@@ -34,7 +34,7 @@ type Header struct {
 // every slice as soon as Submit has returned.
 type Record struct {
 	Topic     string
-	Partition int32 // ByKey, or a fixed partition
+	Partition int32 // ByKey, a result of Spread, or a fixed partition
 	Key       []byte
 	Value     []byte // nil is a tombstone
 	Headers   []Header

@@ -131,7 +131,7 @@ func printable(r *Record) any {
 		Value       *string   `json:"value"`
 		ValueBase64 []byte    `json:"value_base64,omitempty"`
 	}{Topic: r.Topic, Timestamp: r.Time.UTC().Truncate(time.Millisecond), Headers: []header{}}
-	if r.Partition != ByKey {
+	if r.Partition >= 0 {
 		line.Partition = &r.Partition
 	}
 	line.Key, line.KeyBase64 = text(r.Key)

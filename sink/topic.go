@@ -50,10 +50,7 @@ type topic struct {
 
 // lane of a record. A partition that does not exist gets a lane that is held.
 func (t *topic) lane(partition int32, key []byte) *lane {
-	if partition == ByKey {
-		return t.lanes[partitionOf(key, len(t.lanes))]
-	}
-	if partition >= 0 && int(partition) < len(t.lanes) {
+	if partition = Resolve(partition, key, len(t.lanes)); int(partition) < len(t.lanes) {
 		return t.lanes[partition]
 	}
 	l := t.missingPartitions[partition]

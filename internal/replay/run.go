@@ -123,7 +123,7 @@ func (r *Run) publish(ctx context.Context, rec *sink.Record) error {
 		r.next = r.next.Add(time.Duration(float64(time.Second) / r.Rate))
 	}
 	if r.ToTopic != "" {
-		rec.Topic, rec.Partition = r.ToTopic, sink.ByKey
+		rec.Topic, rec.Partition = r.ToTopic, min(rec.Partition, sink.ByKey) // records without a key stay spread
 	}
 	rec.Headers = append(rec.Headers, sink.Header{Name: sink.ReplayHeader, Value: []byte(r.Name)})
 	rec.Time, rec.Dated, rec.Tag = time.Now(), false, sink.Tag{}

@@ -69,7 +69,12 @@ func (s *Selection) rows(plan route.Plan) (slot.Selection, error) {
 	}
 	c := found.Columns()
 	for _, a := range s.Aggregates {
-		values := map[string]string{c.AggregateType: a.Type}
+		values := map[string]string{}
+		if c.AggregateType != "" {
+			values[c.AggregateType] = a.Type
+		} else if a.ID == "" {
+			return rows, errors.New("the table has no column with the aggregate's type")
+		}
 		if a.ID != "" {
 			if c.AggregateID == "" {
 				return rows, errors.New("the table has no column with the aggregate's id")

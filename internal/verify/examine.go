@@ -269,8 +269,8 @@ func (r *comparison) settleMissing(ctx context.Context, list []Finding) error {
 		return err
 	}
 	for _, f := range list {
-		if first := r.spans[sink.Partition{Topic: f.Topic}]; first != nil && f.Partition == sink.ByKey {
-			f.Partition = sink.PartitionOf([]byte(f.Key), first.Count)
+		if first := r.spans[sink.Partition{Topic: f.Topic}]; first != nil && f.Partition < 0 {
+			f.Partition = sink.Resolve(f.Partition, []byte(f.Key), first.Count)
 		}
 		expired, err := r.expired(&f)
 		switch {

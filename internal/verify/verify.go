@@ -222,7 +222,7 @@ func (r *comparison) idOf(rec *sink.Record) []byte {
 	if r.EventID != nil {
 		return r.EventID(rec)
 	}
-	return header(rec.Headers, "id")
+	return sink.EventID(rec.Headers)
 }
 
 func header(headers []sink.Header, name string) []byte {
