@@ -23,6 +23,7 @@ var mayImport = map[string][]string{
 	"sink":                   {"internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
 	"sink/sinktest":          {"sink"},
 	"internal/event":         {"decoder"},
+	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/pg"},
 	"internal/route":         {"decoder", "internal/event", "sink"},
 	"internal/relay":         {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg", "internal/shell"},
 	"internal/replay":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
@@ -57,6 +58,7 @@ var mayImport = map[string][]string{
 		"decoder", "checkpoint",
 		"slot", "sink", "internal/relay", "internal/event", "internal/route", "internal/pg",
 		"internal/config", "internal/metrics", "internal/socket", "internal/admin", "internal/guard", "internal/retention", "internal/verify", "internal/poll", "internal/shell",
+		"internal/mapping",
 	},
 	"internal/debezium": {
 		"decoder", "slot", "sink", "internal/route", "internal/pg", "internal/retry",
@@ -98,7 +100,7 @@ var onlyIn = []struct {
 		[]string{
 			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/metrics", "internal/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/cli"}},

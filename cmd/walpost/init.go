@@ -170,7 +170,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	result, err := run(cmd.Context(), conn, opt)
 	ended(err)
 	if err != nil {
-		return setupExit(err)
+		return setupExit(a.proposeMapping(cmd, cfg, err))
 	}
 	granted, err := setup.Grant(cmd.Context(), conn, opt)
 	if err != nil {

@@ -42,13 +42,18 @@ func checkMappings(t *testing.T, conn *pgx.Conn, env []string) {
 		{name: "header of the topic", columns: "uid uuid primary key", headers: "{column: ref, name: tenant}", topic: "<header:tenant>.<header:aggregate_type>"},
 		{name: "typo in the topic", columns: "uid uuid primary key", headers: "{column: ref, name: tenant}", topic: "<header:tennant>", want: "gives no header tennant"},
 		{name: "typo in a header", columns: "uid uuid primary key", headers: "{column: ref, name: aggregate_verison}", want: "consumers read aggregate_version"},
+		{name: "key that may be NULL", columns: "uid uuid primary key, rkey text", key: "rkey", want: "aggregate_id: {column: rkey, optional: true}"},
+		{name: "optional key", columns: "uid uuid primary key, rkey text", key: "{column: rkey, optional: true}", want: "have no key and no order"},
+		{name: "columns that are not sent", columns: `uid uuid primary key, "tenantId" text, id int, headers text`,
+			want: "payload: body, headers: headers}, headers: [at, tenantId, {column: id, name: column_id}], ignore: [at, ref]}; to leave them out without this warning, add ignore: [at, ref, tenantId, id, headers]"},
+		{name: "generated key", columns: "uid uuid primary key, rkey text generated always as (ref) stored", key: "rkey", code: 2, want: "column rkey is a generated column"},
 		{name: "similar headers", columns: "uid uuid primary key", headers: "{column: ref, name: aggregate_id}, {column: ref, name: aggregateVersion}"},
 	} {
-		testkit.ExecOn(t, conn, "drop table if exists mapped; create table mapped (kind text, ref text, body jsonb, at date default current_date, "+c.columns+")"+c.after)
+		testkit.ExecOn(t, conn, "drop table if exists mapped; create table mapped (kind text, ref text not null default 'r', body jsonb, at date default current_date, "+c.columns+")"+c.after)
 		c.key, c.headers = cmp.Or(c.key, "ref"), cmp.Or(c.headers, "at")
 		file := filepath.Join(t.TempDir(), "mapped.yaml")
 		must.OK(t, os.WriteFile(file, []byte("topic: t"+c.topic+"\npostgres: {slot: mapped, publication: mapped, tables: [{name: mapped, "+
-			"columns: {id: uid, aggregate_type: kind, aggregate_id: "+c.key+", payload: body}, headers: ["+c.headers+"]}]}\n"), 0o600))
+			"columns: {id: uid, aggregate_type: kind, aggregate_id: "+c.key+", payload: body}, headers: ["+c.headers+"], ignore: [at, ref]}]}\n"), 0o600))
 		for _, args := range [][]string{{"config", "validate", "--connect", "--brokers=k"}, {"init", "--snapshot=initial", "--checkpoint=false"}} {
 			got := execute(t, env, append(args, "--config="+file)...)
 			if got.code != c.code || !strings.Contains(got.stderr, c.want) || strings.Count(got.stderr, "hint:") != min(len(c.want), 1) {

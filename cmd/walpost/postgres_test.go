@@ -185,8 +185,18 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "a table that is no outbox", args: []string{"init", "--table=public.misfit", "--publication=misfit", "--slot=misfit"},
 			sql: "create table misfit (event_id uuid, aggregate_type text, payload jsonb)",
-			want: result{2, "", "error: table public.misfit: not recognised as an outbox: no column aggregate_id, event_type\n" +
-				"hint: map the columns in the configuration: {name: public.misfit, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction\n"},
+			want: result{2, "# Proposed by walpost init from the names and types of the columns. Check the guesses.\n" +
+				"postgres:\n" +
+				"  tables:\n" +
+				"  - name: public.misfit\n" +
+				"  columns:\n" +
+				"  id: event_id  # guessed from its name; it must differ for every event\n" +
+				"  aggregate_type: aggregate_type  # guessed from its name\n" +
+				"  # aggregate_id: no column looks like a key, so records have none and events have no order\n" +
+				"  payload: payload  # guessed from its name\n" +
+				"topic: 'outbox.event.<aggregate_type>'  # one topic for each aggregate type\n",
+				"error: table public.misfit: not recognised as an outbox: no column aggregate_id, event_type\n" +
+					"hint: check the mapping that is proposed on standard output, save it as walpost.yaml, and run \"walpost init --slot misfit --publication misfit --table public.misfit\" again\n"},
 		},
 		{
 			name: "validate with the tables", args: []string{"config", "validate", "--connect", "--brokers=k"},
@@ -205,7 +215,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "a generated column", args: []string{"init", "--table=public.computed", "--publication=computed", "--slot=computed"},
-			sql: `create table computed (event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb,
+			sql: `create table computed (event_id uuid primary key, aggregate_type text, aggregate_id text not null, event_type text, payload jsonb,
 				tenant_id text generated always as (payload ->> 'tenant') stored, length int generated always as (length(event_type)) stored)`,
 			want: result{0, "unchanged  table  public.computed\n" +
 				"created  publication  computed\n" +

@@ -19,6 +19,8 @@ type Table struct {
 	Name    string   `json:"name"`
 	Columns Columns  `json:"columns,omitzero"`
 	Headers []Header `json:"headers,omitempty"`
+	// Ignore lists the columns that are left out of the records on purpose.
+	Ignore []string `json:"ignore,omitempty"`
 }
 
 // Columns names the columns with a meaning. An empty name means that the
@@ -32,6 +34,9 @@ type Columns struct {
 	Payload       string `json:"payload,omitempty"`
 	Timestamp     string `json:"timestamp,omitempty"`
 	Partition     string `json:"partition,omitempty"`
+	Headers       string `json:"headers,omitempty"` // holds a JSON object of headers
+	// OptionalKey says that AggregateID may be NULL, which gives a record without a key.
+	OptionalKey bool `json:"optional_key,omitempty"`
 }
 
 // Header is a column that becomes a record header.
@@ -51,6 +56,9 @@ func (t Table) describe() string {
 		if *c.at != "" {
 			parts = append(parts, c.name+"="+orAll(*c.at))
 		}
+	}
+	if t.Columns.OptionalKey {
+		parts = append(parts, "optional key")
 	}
 	for _, h := range t.Headers {
 		parts = append(parts, "header "+h.Name+"="+orAll(h.Column))
@@ -79,6 +87,7 @@ func (c *Columns) fields() []columnField {
 		{"payload", &c.Payload},
 		{"timestamp", &c.Timestamp},
 		{"partition", &c.Partition},
+		{"headers", &c.Headers},
 	}
 }
 

@@ -137,7 +137,7 @@ func (f *file) tableName(name string, n *yaml.Node) Table {
 	return t
 }
 
-// table reads {name, columns, headers}.
+// table reads {name, columns, headers, ignore}.
 func (f *file) table(name string, n *yaml.Node) Table {
 	var t Table
 	f.mapping(name, n, func(key, value *yaml.Node) {
@@ -153,8 +153,10 @@ func (f *file) table(name string, n *yaml.Node) Table {
 			f.list(at, hint, value, func(name string, item *yaml.Node) {
 				t.Headers = append(t.Headers, f.header(name, item))
 			})
+		case "ignore":
+			t.Ignore = f.texts(at, value)
 		default:
-			f.unknownOf(at, key, "name", "columns", "headers")
+			f.unknownOf(at, key, "name", "columns", "headers", "ignore")
 		}
 	})
 	if t.Name == "" && !hasKey(n, "name") {
@@ -175,13 +177,35 @@ func (f *file) columns(name string, n *yaml.Node, c *Columns) {
 					f.fail(key.Line, at+": the column is named twice", "type and event_type are the same: keep one")
 					return
 				}
-				f.column(at, value, field.at)
+				if field.at == &c.AggregateID && value.Kind == yaml.MappingNode {
+					f.keyColumn(at, value, c)
+				} else {
+					f.column(at, value, field.at)
+				}
 				return
 			}
 			names[i] = field.name
 		}
 		f.unknownOf(at, key, names...)
 	})
+}
+
+// keyColumn reads {column, optional}.
+func (f *file) keyColumn(name string, n *yaml.Node, c *Columns) {
+	f.mapping(name, n, func(key, value *yaml.Node) {
+		at := name + "." + key.Value
+		switch key.Value {
+		case "column":
+			f.column(at, value, &c.AggregateID)
+		case "optional":
+			f.value(at, &c.OptionalKey, value)
+		default:
+			f.unknownOf(at, key, "column", "optional")
+		}
+	})
+	if !hasKey(n, "column") {
+		f.fail(n.Line, name+": the key has no column", "add column: name")
+	}
 }
 
 // header reads a column's name, or {column, name, required}.

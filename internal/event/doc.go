@@ -9,7 +9,7 @@
 // Two shapes of table are recognised without configuration: walpost's own
 // (event_id, aggregate_type, aggregate_id, event_type, payload) and Debezium's
 // (id, aggregatetype, aggregateid, type, payload). Columns of any other name are
-// mapped, one by one, in the configuration.
+// mapped, one by one, in the configuration, which has to name only the id and the payload.
 //
 // The headers of an event come in a fixed order: aggregate_type, event_type,
 // schema_version, aggregate_version, occurred_at, traceparent, tracestate,
@@ -19,13 +19,14 @@
 // header. A configured column is named by its configuration alone and leaves its
 // place in the fixed order. A column is a header exactly as PostgreSQL prints it.
 //
+// A domain counts as its base type, and bytea gives its bytes in every role.
+//
 // What it promises (docs/architecture.md has the invariants I1 to I11):
 //
 //   - A row that does not make an event is a *Reject that names table, column,
 //     event id and LSN (I3).
-//   - Id and payload are the bytes that PostgreSQL sent; only a bytea payload is
-//     decoded from its hex form (I8). A domain over bytea cannot be told from
-//     text on the wire and stays in its hex form.
+//   - Id and payload are the bytes that PostgreSQL sent; only bytea is decoded
+//     from its hex form (I8).
 //   - A timestamp that Kafka cannot hold never stops an event: the commit time
 //     takes its place, and the event says so.
 //

@@ -8,9 +8,10 @@ import "time"
 type Event struct {
 	Table         string // the configured name of the outbox table, for people
 	Source        uint32 // index of that table in the Mapper
-	ID            []byte
-	AggregateType []byte
-	AggregateID   []byte
+	ID            []byte // as PostgreSQL prints it
+	BinaryID      []byte // the bytes of a bytea id; nil for other types
+	AggregateType []byte // nil if no column is mapped
+	AggregateID   []byte // nil if the event has no key
 	Type          []byte
 	Payload       []byte
 	Partition     []byte    // text of the partition column, when one is mapped

@@ -23,6 +23,10 @@ type Columns struct {
 	Timestamp string
 	// Partition holds the partition's number; none, or NULL, means by key.
 	Partition string
+	// Headers holds a JSON object whose members become headers.
+	Headers string
+	// OptionalKey says that a row whose AggregateID is NULL or empty makes an event without a key.
+	OptionalKey bool
 }
 
 // HeaderColumn sends one more column as a header.

@@ -82,7 +82,7 @@ func TestCompileRejects(t *testing.T) {
 	}{
 		{"neither shape", Table{}, []column{{"id", 20, "1"}, {"data", 25, "x"}},
 			"table public.outbox: not recognised as an outbox: no column aggregatetype, aggregateid, type, payload",
-			"map the columns in the configuration: {name: public.outbox, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}"},
+			`map the columns in the configuration, as "walpost init" proposes`},
 		{"one column is missing", Table{}, without(seedRow(), "aggregate_id"), "table public.outbox: not recognised as an outbox: no column aggregate_id", "map the columns"},
 		{"a dropped column", Table{}, without(debeziumRow(), "type"), "table public.outbox: not recognised as an outbox: no column type", "map the columns"},
 		{"no columns", Table{}, nil, "table public.outbox: not recognised as an outbox: no column event_id, aggregate_type, aggregate_id, event_type, payload", "map the columns"},

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/walpost/walpost/decoder"
 )
@@ -22,55 +22,90 @@ var tooManyMembers = fmt.Sprintf("has more than %d members", mostMembers)
 // null header, anything else as its JSON text. A name that a column gives is refused, also
 // where the column is NULL: consumers trust the id, or the tenant, and most take the last
 // header of a name. So are walpost's own, which say that an event was replayed or changed.
+//
+// A column that the configuration names was not written for walpost. It may also be empty or JSON's null, and a
+// member may repeat a header that has the same value.
 func (p *Plan) readMembers(c *decoder.Change, ev *Event) error {
 	v, err := p.value(c, ev, p.members)
-	if err != nil || v == nil {
+	if err != nil || v == nil || bytes.Equal(v, emptyObject) {
 		return err
 	}
 	const hint = `write a JSON object such as {"name": "value"}, without the names of other headers, or names that begin with walpost-`
-	if bytes.Equal(v, emptyObject) {
+	mapped := p.table.Columns.Headers != ""
+	if v = bytes.Trim(v, space); mapped && (len(v) == 0 || string(v) == "null") {
 		return nil
 	}
-	dec := json.NewDecoder(bytes.NewReader(v))
-	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
+	if !json.Valid(v) || v[0] != '{' {
 		return p.reject(c, ev, p.members, "not a JSON object", hint)
 	}
-	for n := 1; dec.More(); n++ {
+	n, ofColumns, fault := 0, len(ev.Headers), ""
+	eachMember(v, func(quoted, value []byte) {
+		if n++; fault != "" {
+			return
+		}
 		if n > mostMembers {
-			return p.reject(c, ev, p.members, tooManyMembers, hint)
+			fault = tooManyMembers
+			return
 		}
-		t, err := dec.Token()
-		name, isName := t.(string)
-		if err != nil || !isName {
-			return p.reject(c, ev, p.members, "not a JSON object", hint)
-		}
-		if p.taken(name) || p.forges(name, ev) {
-			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q, which is the name of another header", name), hint)
-		}
-		if strings.IndexByte(name, 0) >= 0 { // only the type json has such names
-			return p.reject(c, ev, p.members, fmt.Sprintf("has a member %.100q: PostgreSQL cannot store that name as text, nor can consumers", name), hint)
-		}
-		var raw json.RawMessage
-		if err := dec.Decode(&raw); err != nil {
-			return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", hint)
-		}
-		value := []byte(raw)
-		switch raw[0] {
+		name := p.memberName(stringText(quoted))
+		switch value[0] {
 		case 'n':
 			value = nil
 		case '"':
-			var s string
-			if err := json.Unmarshal(raw, &s); err != nil {
-				return p.reject(c, ev, p.members, "member "+strconv.Quote(name)+" is not JSON", hint)
-			}
-			value = []byte(s)
+			value = stringText(value)
 		}
-		ev.Headers = append(ev.Headers, Header{Name: name, Value: value})
-	}
-	if _, err := dec.Token(); err != nil {
-		return p.reject(c, ev, p.members, "not a JSON object", hint)
+		switch {
+		case p.taken(name) || p.forges(name, ev):
+			if !mapped || !repeats(ev, ofColumns, name, value) {
+				fault = fmt.Sprintf("has a member %.100q, which is the name of another header", name)
+			}
+		case strings.IndexByte(name, 0) >= 0: // jsonb has no such names
+			fault = fmt.Sprintf("has a member %.100q: PostgreSQL cannot store that name as text, nor can consumers", name)
+		default:
+			ev.Headers = append(ev.Headers, Header{Name: name, Value: value})
+		}
+	})
+	if fault != "" {
+		return p.reject(c, ev, p.members, fault, hint)
 	}
 	return nil
+}
+
+// stringText gives the text of a valid JSON string, with U+FFFD for bytes that are not UTF-8.
+func stringText(quoted []byte) []byte {
+	if !utf8.Valid(quoted) {
+		quoted = []byte(string(bytes.Runes(quoted)))
+	}
+	return unquoted(quoted)
+}
+
+// memberName returns the name as a string. Short names are cached, so that the usual row costs no allocation.
+func (p *Plan) memberName(text []byte) string {
+	const mostNames, longestName = 256, 128
+	name, known := p.memberNames[string(text)]
+	if known {
+		return name
+	}
+	if name = string(text); len(name) <= longestName {
+		if p.memberNames == nil || len(p.memberNames) >= mostNames {
+			p.memberNames = make(map[string]string)
+		}
+		p.memberNames[name] = name
+	}
+	return name
+}
+
+// repeats reports whether a member only says what the id or one of the event's first n headers says.
+func repeats(ev *Event, n int, name string, value []byte) bool {
+	if name == "id" {
+		return bytes.Equal(value, ev.ID)
+	}
+	for _, h := range ev.Headers[:n] {
+		if h.Name == name {
+			return bytes.Equal(h.Value, value)
+		}
+	}
+	return false
 }
 
 // taken says whether a header of that name comes from elsewhere.

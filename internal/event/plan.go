@@ -1,41 +1,30 @@
 package event
 
 import (
-	"encoding/hex"
 	"fmt"
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
 )
 
-// Types whose text form means more than its letters (pg_type.dat).
-const (
-	oidBytea       = 17
-	oidInt8        = 20
-	oidJSON        = 114
-	oidDate        = 1082
-	oidTimestamp   = 1114
-	oidTimestamptz = 1184
-	oidJSONB       = 3802
-)
-
 // keepBytes is the size up to which a Plan keeps its buffer for decoded bytea
-// payloads. One large event must not occupy memory for ever.
+// values. One large event must not occupy memory for ever.
 const keepBytes = 1 << 20
 
 // Plan makes events of one relation's rows. It is not safe for concurrent use:
-// a decoded bytea payload lives in it.
+// decoded bytea values live in it.
 type Plan struct {
 	rel    *decoder.Relation
 	table  *Table
 	source uint32
 
-	id, aggregateType, aggregateID, payload int
-	typ, timestamp, partition, members      int // -1: none
-	hexPayload                              bool
-	timestampType                           uint32
-	headers                                 []planHeader
-	buf                                     []byte
+	id, payload                        int
+	aggregateType, aggregateID         int      // -1: none
+	typ, timestamp, partition, members int      // -1: none
+	types                              []uint32 // base types of the columns
+	headers                            []planHeader
+	buf                                []byte
+	memberNames                        map[string]string // see memberName
 }
 
 type planHeader struct {
@@ -68,21 +57,16 @@ func compile(rel *decoder.Relation, t *Table, source uint32) (*Plan, error) {
 		partition:     place(s.columns.Partition),
 		members:       place(s.members),
 	}
-	p.hexPayload = rel.Columns[p.payload].TypeOID == oidBytea
-	if p.timestamp >= 0 {
-		p.timestampType = rel.Columns[p.timestamp].TypeOID
-		switch p.timestampType {
-		case oidTimestamptz, oidTimestamp, oidDate, oidInt8:
-		default:
-			return nil, &Reject{
-				Table: t.Name, Column: s.columns.Timestamp,
-				Text:     fmt.Sprintf("a column of type %d cannot give the record's timestamp", p.timestampType),
-				HintText: "map a column of type timestamptz, timestamp, date, or bigint with milliseconds since 1970, or none: then it is the commit time",
-			}
-		}
+	for _, column := range rel.Columns {
+		p.types = append(p.types, baseType(column))
 	}
-	if p.members >= 0 && (configured(t, s.members) || !isJSON(rel.Columns[p.members].TypeOID)) {
+	if t.Columns.Headers != "" {
+		p.members = place(t.Columns.Headers)
+	} else if p.members >= 0 && (configured(t, s.members) || !isJSON(p.types[p.members])) {
 		p.members = -1
+	}
+	if err := p.checkTypes(); err != nil {
+		return nil, err
 	}
 	p.addHeaders(at, s)
 	return p, nil
@@ -118,7 +102,9 @@ func (p *Plan) Headers() (given, configured []string) {
 
 // addHeaders lists the header columns in the order that the package documents.
 func (p *Plan) addHeaders(at map[string]int, s shape) {
-	p.headers = append(p.headers, planHeader{"aggregate_type", p.aggregateType, false})
+	if p.aggregateType >= 0 {
+		p.headers = append(p.headers, planHeader{"aggregate_type", p.aggregateType, false})
+	}
 	if p.typ >= 0 {
 		p.headers = append(p.headers, planHeader{"event_type", p.typ, false})
 	}
@@ -145,15 +131,28 @@ func configured(t *Table, column string) bool {
 	return false
 }
 
-func isJSON(oid uint32) bool { return oid == oidJSON || oid == oidJSONB }
-
 // Relation is the description that the plan was made for. Another one needs
 // another plan.
 func (p *Plan) Relation() *decoder.Relation { return p.rel }
 
-// LookupColumns names the columns by which an event is found in its table.
+// LookupColumns names the columns by which an event is found in its table. Those of the aggregate may be empty.
 func (p *Plan) LookupColumns() (id, aggregateType, aggregateID string) {
-	return p.rel.Columns[p.id].Name, p.rel.Columns[p.aggregateType].Name, p.rel.Columns[p.aggregateID].Name
+	return p.name(p.id), p.name(p.aggregateType), p.name(p.aggregateID)
+}
+
+// Columns names the columns in their roles, whether they are configured or were recognized.
+func (p *Plan) Columns() Columns {
+	return Columns{
+		ID: p.name(p.id), AggregateType: p.name(p.aggregateType), AggregateID: p.name(p.aggregateID), Type: p.name(p.typ), Payload: p.name(p.payload),
+		Timestamp: p.name(p.timestamp), Partition: p.name(p.partition), Headers: p.name(p.members), OptionalKey: p.table.Columns.OptionalKey,
+	}
+}
+
+func (p *Plan) name(column int) string {
+	if column < 0 {
+		return ""
+	}
+	return p.rel.Columns[column].Name
 }
 
 // Event fills ev from an inserted row. What ev points to is valid until the next
@@ -164,20 +163,26 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 		return fmt.Errorf("table %s at %s: the plan does not fit this %s", p.table.Name, c.LSN, c.Kind)
 	}
 	*ev = Event{Table: p.table.Name, Source: p.source, Headers: ev.Headers[:0]}
+	p.buf = p.buf[:0]
 	var err error
 	if ev.ID, err = p.needed(c, ev, p.id); err != nil {
 		return err
 	}
-	if ev.AggregateType, err = p.needed(c, ev, p.aggregateType); err != nil {
-		return err
+	if p.types[p.id] == oidBytea {
+		ev.BinaryID, ev.ID = ev.ID, c.New[p.id].Data
 	}
-	if ev.AggregateID, err = p.needed(c, ev, p.aggregateID); err != nil {
+	if p.aggregateType >= 0 {
+		if ev.AggregateType, err = p.needed(c, ev, p.aggregateType); err != nil {
+			return err
+		}
+	}
+	if ev.AggregateID, err = p.readKey(c, ev); err != nil {
 		return err
 	}
 	if ev.Type, err = p.optional(c, ev, p.typ); err != nil {
 		return err
 	}
-	if ev.Payload, err = p.readPayload(c, ev); err != nil {
+	if ev.Payload, err = p.value(c, ev, p.payload); err != nil {
 		return err
 	}
 	if ev.Partition, err = p.optional(c, ev, p.partition); err != nil {
@@ -216,6 +221,18 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 	return p.readMembers(c, ev)
 }
 
+// readKey returns nil for an event without a key.
+func (p *Plan) readKey(c *decoder.Change, ev *Event) ([]byte, error) {
+	if p.aggregateID >= 0 && !p.table.Columns.OptionalKey {
+		return p.needed(c, ev, p.aggregateID)
+	}
+	key, err := p.optional(c, ev, p.aggregateID)
+	if len(key) == 0 {
+		return nil, err
+	}
+	return key, nil
+}
+
 // Aggregate fills what a row says of its aggregate, also where the rest of it makes no
 // event. What cannot be read stays nil.
 func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
@@ -224,9 +241,16 @@ func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 		if column < 0 || len(c.New) <= column || c.New[column].Kind != decoder.Text || len(c.New[column].Data) > mostBesidePayload {
 			return nil
 		}
+		if p.types[column] == oidBytea {
+			value, _ := appendBytea(nil, c.New[column].Data) // not into the plan's buffer: the row's record may point there
+			return value
+		}
 		return c.New[column].Data
 	}
 	ev.ID, ev.AggregateType, ev.AggregateID, ev.Type = read(p.id), read(p.aggregateType), read(p.aggregateID), read(p.typ)
+	if ev.ID != nil {
+		ev.ID = c.New[p.id].Data // a bytea id as text
+	}
 	for i := range p.headers {
 		if v := read(p.headers[i].column); v != nil {
 			ev.Headers = append(ev.Headers, Header{Name: p.headers[i].name, Value: v})
@@ -245,13 +269,16 @@ func tooLarge(value []byte) string {
 
 const intoPayload = "the application must write large data into the payload; discard this event"
 
-// value gives a column's text, nil for NULL.
+// value gives a column's text, or the bytes of a bytea; nil for NULL.
 func (p *Plan) value(c *decoder.Change, ev *Event, column int) ([]byte, error) {
 	v := &c.New[column]
 	switch v.Kind {
 	case decoder.Text:
 		if len(v.Data) > mostBesidePayload && column != p.payload {
 			return nil, p.reject(c, ev, column, tooLarge(v.Data), intoPayload)
+		}
+		if p.types[column] == oidBytea {
+			return p.decode(c, ev, column, v.Data)
 		}
 		return v.Data, nil
 	case decoder.Null:
@@ -285,34 +312,6 @@ func (p *Plan) needed(c *decoder.Change, ev *Event, column int) ([]byte, error) 
 	return v, err
 }
 
-// readPayload decodes bytea. The session pins bytea_output to hex, so anything
-// else means that the setting was lost, and the bytes would be wrong.
-func (p *Plan) readPayload(c *decoder.Change, ev *Event) ([]byte, error) {
-	v, err := p.value(c, ev, p.payload)
-	if err != nil || v == nil || !p.hexPayload {
-		return v, err
-	}
-	if len(v) < 2 || v[0] != '\\' || v[1] != 'x' {
-		return nil, p.reject(c, ev, p.payload, "bytea is not in hex form",
-			"walpost sets bytea_output=hex for its session; see that no proxy or pooler undoes it")
-	}
-	v = v[2:]
-	size := hex.DecodedLen(len(v))
-	buf := p.buf
-	if buf == nil || size > cap(buf) {
-		buf = make([]byte, 0, max(size, 512))
-		if size <= keepBytes {
-			p.buf = buf
-		}
-	}
-	buf = buf[:size]
-	if _, err := hex.Decode(buf, v); err != nil {
-		return nil, p.reject(c, ev, p.payload, "bytea is not in hex form: "+err.Error(),
-			"walpost sets bytea_output=hex for its session; see that no proxy or pooler undoes it")
-	}
-	return buf, nil
-}
-
 // readTime never rejects a value, whatever it holds: a wrong timestamp is not
 // worth an event.
 func (p *Plan) readTime(c *decoder.Change, ev *Event) error {
@@ -324,7 +323,7 @@ func (p *Plan) readTime(c *decoder.Change, ev *Event) error {
 	if err != nil {
 		return err
 	}
-	at, ok := recordTime(p.timestampType, v)
+	at, ok := recordTime(p.types[p.timestamp], v)
 	if !ok {
 		ev.TimeFallback = true
 		return nil

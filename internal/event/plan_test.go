@@ -179,7 +179,7 @@ func TestRejectedRows(t *testing.T) {
 		{"headers is a list", Table{}, seedRow(column{"headers", 3802, `[1]`}), here + "headers: not a JSON object"},
 		{"headers is null", Table{}, seedRow(column{"headers", 3802, `null`}), here + "headers: not a JSON object"},
 		{"headers is broken", Table{}, seedRow(column{"headers", 3802, `{"a": 1`}), here + "headers: not a JSON object"},
-		{"headers has a broken member", Table{}, seedRow(column{"headers", 3802, `{"a": }`}), here + `headers: member "a" is not JSON`},
+		{"headers has a broken member", Table{}, seedRow(column{"headers", 3802, `{"a": }`}), here + "headers: not a JSON object"},
 		{"headers has an id", Table{}, seedRow(column{"headers", 3802, `{"a": 1, "id": "x"}`}), here + `headers: has a member "id", which is the name of another header`},
 		{"headers has a name with NUL", Table{}, seedRow(column{"headers", 114, `{"a\u0000": 1}`}),
 			here + `headers: has a member "a\x00": PostgreSQL cannot store that name as text, nor can consumers`},

@@ -20,6 +20,8 @@ type Reject struct {
 	Passing bool
 	// TooLarge says that the row is larger than an event may be.
 	TooLarge bool
+	// Unmapped says that the configuration does not name enough of the table's columns.
+	Unmapped bool
 }
 
 func (e *Reject) Error() string {

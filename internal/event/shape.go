@@ -40,7 +40,7 @@ const NameSeparator = "\n"
 func (t *Table) as(at map[string]int) *Table {
 	now := *t
 	c := &now.Columns
-	for _, column := range []*string{&c.ID, &c.AggregateType, &c.AggregateID, &c.Type, &c.Payload, &c.Timestamp, &c.Partition} {
+	for _, column := range []*string{&c.ID, &c.AggregateType, &c.AggregateID, &c.Type, &c.Payload, &c.Timestamp, &c.Partition, &c.Headers} {
 		*column = present(at, *column)
 	}
 	now.Headers = slices.Clone(t.Headers)
@@ -71,12 +71,12 @@ func index(rel *decoder.Relation) map[string]int {
 }
 
 // resolve decides which columns make an event. Configured names win; the rest
-// comes from the first shape whose names are all there. When everything that is
-// needed is configured, the table's other columns mean nothing, but for the
-// event type, which may have either shape's name.
+// comes from the first shape whose names are all there. When id, payload and both
+// columns of the aggregate are configured, or id and payload are and no shape fits,
+// only the remaining roles are filled, by either shape's names.
 func resolve(at map[string]int, t *Table) (shape, error) {
 	c := t.Columns
-	for _, used := range []string{c.ID, c.AggregateType, c.AggregateID, c.Type, c.Payload, c.Timestamp, c.Partition} {
+	for _, used := range []string{c.ID, c.AggregateType, c.AggregateID, c.Type, c.Payload, c.Timestamp, c.Partition, c.Headers} {
 		if _, there := at[used]; used != "" && !there {
 			return shape{}, missing(t, used)
 		}
@@ -87,20 +87,39 @@ func resolve(at map[string]int, t *Table) (shape, error) {
 		}
 	}
 	if c.ID != "" && c.AggregateType != "" && c.AggregateID != "" && c.Payload != "" {
-		for i := 0; c.Type == "" && i < len(shapes); i++ {
-			if _, there := at[shapes[i].columns.Type]; there {
-				c.Type = shapes[i].columns.Type
-			}
-		}
-		return shape{columns: c}, nil
+		return byUsualNames(at, c), nil
 	}
+	lostKey := false
 	for _, s := range shapes {
 		s.columns = merge(c, s.columns)
-		if has(at, s.columns.ID, s.columns.AggregateType, s.columns.AggregateID, s.columns.Type, s.columns.Payload) {
+		if !has(at, s.columns.ID, s.columns.AggregateType, s.columns.Type, s.columns.Payload) {
+			continue
+		}
+		if has(at, s.columns.AggregateID) {
 			return s, nil
 		}
+		lostKey = lostKey || c.AggregateType == ""
+	}
+	// A known layout that lacks only its key has probably had the column renamed. Going on without keys would lose the order.
+	if s := byUsualNames(at, c); c.ID != "" && c.Payload != "" && (!lostKey || s.columns.AggregateID != "") {
+		return s, nil
 	}
 	return shape{}, unrecognised(at, t)
+}
+
+// byUsualNames fills the optional roles that are not configured with columns that have their name in any shape.
+func byUsualNames(at map[string]int, c Columns) shape {
+	fill := func(role *string, usual string) {
+		if *role == "" && has(at, usual) {
+			*role = usual
+		}
+	}
+	for _, s := range shapes {
+		fill(&c.AggregateType, s.columns.AggregateType)
+		fill(&c.AggregateID, s.columns.AggregateID)
+		fill(&c.Type, s.columns.Type)
+	}
+	return shape{columns: c}
 }
 
 func merge(configured, usual Columns) Columns {
@@ -138,8 +157,7 @@ func missing(t *Table, column string) *Reject {
 	}
 }
 
-// unrecognised names what is missing from the shape that fits best, and shows
-// the mapping that would do.
+// unrecognised names what is missing from the shape that fits best.
 func unrecognised(at map[string]int, t *Table) *Reject {
 	var lacks []string
 	for i, s := range shapes {
@@ -155,8 +173,8 @@ func unrecognised(at map[string]int, t *Table) *Reject {
 		}
 	}
 	return &Reject{
-		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "),
-		HintText: fmt.Sprintf("map the columns in the configuration: {name: %s, columns: {id: …, aggregate_type: …, aggregate_id: …, type: …, payload: …}}; "+
-			"where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction", t.Name),
+		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "), Unmapped: true,
+		HintText: `map the columns in the configuration, as "walpost init" proposes; ` +
+			"where one was renamed, give both names: [new, old]; where one was dropped, add it again, and fill it in the same transaction",
 	}
 }

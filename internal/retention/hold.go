@@ -1,11 +1,15 @@
 package retention
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
 )
 
 // covered is a condition: the hold h covers the row t. Where a column is missing, a hold that names it covers all rows.
@@ -14,8 +18,12 @@ func covered(t *Table) string {
 		if column == "" {
 			return "true"
 		}
-		column = "t." + pg.QuoteIdent(column)
-		return "(h." + held + " is null or h." + held + " in (" + column + "::text, concat(" + column + ")))" // char(n) without its spaces, and with them
+		value := "t." + pg.QuoteIdent(column)
+		forms := value + "::text, concat(" + value + ")" // char(n) without its spaces, and with them
+		if slices.ContainsFunc(t.Def.Columns, func(c slot.Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.ByteaOID }) {
+			forms += ", encode(" + value + ", 'escape')" // the text that the record has
+		}
+		return "(h." + held + " is null or h." + held + " in (" + forms + "))"
 	}
 	return same("tenant_id", t.Tenant) + ` and ` + same("aggregate_type", t.AggregateType) + ` and ` + same("aggregate_id", t.AggregateID)
 }

@@ -5,6 +5,7 @@
 // placeholders are <aggregate_type>, <event_type>, <table> (the outbox table's
 // configured name) and <header:NAME> (the first header of that name). The key is
 // the aggregate id, so that the events of an aggregate keep their order (I2).
+// An event without one has no key, and its id selects the partition.
 // The value is the payload, byte for byte (I8). The header id comes first, then
 // the event's headers in their documented order.
 //

@@ -83,10 +83,17 @@ func (r *Router) Route(ev *event.Event, rec *sink.Record) error {
 	rec.Topic, rec.Partition = topic, partition
 	rec.Key, rec.Value = ev.AggregateID, ev.Payload
 	rec.Time, rec.Dated = ev.Time, ev.Dated
-	rec.Headers = slices.Grow(rec.Headers[:0], 1+len(ev.Headers))[:1+len(ev.Headers)]
+	ids := 1
+	if ev.BinaryID != nil {
+		ids = 2
+	}
+	rec.Headers = slices.Grow(rec.Headers[:0], ids+len(ev.Headers))[:ids+len(ev.Headers)]
 	rec.Headers[0] = sink.Header{Name: "id", Value: ev.ID}
+	if ev.BinaryID != nil {
+		rec.Headers[0].Value, rec.Headers[1] = ev.BinaryID, sink.Header{Name: sink.TextIDHeader, Value: ev.ID}
+	}
 	for i := range ev.Headers {
-		to, from := &rec.Headers[1+i], &ev.Headers[i]
+		to, from := &rec.Headers[ids+i], &ev.Headers[i]
 		to.Name, to.Value = from.Name, from.Value
 	}
 	rec.Tag.Source = ev.Source
@@ -132,12 +139,27 @@ func (r *Router) topic(ev *event.Event) (string, error) {
 	return name, nil
 }
 
+// Check refuses a table that has no column for the aggregate type if the topic template needs one.
+func (r *Router) Check(table string, plan *event.Plan) error {
+	_, column, _ := plan.LookupColumns()
+	if column != "" || !slices.ContainsFunc(r.parts, func(p part) bool { return p.field == aggregateType }) {
+		return nil
+	}
+	return &event.Reject{
+		Table: table, Text: "the topic template needs <aggregate_type>, and no column is mapped to aggregate_type", Unmapped: true,
+		HintText: "set topic to a fixed name, or map aggregate_type in the configuration",
+	}
+}
+
 // Reaches says whether an event could have that topic, as far as its beginning tells.
 func (r *Router) Reaches(topic string) bool {
 	return strings.HasPrefix(topic, r.parts[0].literal) && r.allow.Has(topic)
 }
 
 func (r *Router) partition(ev *event.Event) (int32, error) {
+	if ev.Partition == nil && ev.AggregateID == nil {
+		return sink.Spread(ev.ID), nil
+	}
 	if ev.Partition == nil {
 		return sink.ByKey, nil
 	}

@@ -99,12 +99,7 @@ func EventID(t Translator, headers []sink.Header) string {
 	if t, ok := t.(Identifier); ok {
 		return string(t.EventID(&sink.Record{Headers: headers}))
 	}
-	for _, h := range headers {
-		if h.Name == "id" {
-			return string(h.Value)
-		}
-	}
-	return ""
+	return string(sink.EventID(headers))
 }
 
 // Observer is a Translator that sees every change before it is asked about one.

@@ -30,9 +30,7 @@ func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there
 			ids[i] = string(w.translation.EventID(&sink.Record{Headers: e.Headers}))
 			continue
 		}
-		if at := slices.IndexFunc(e.Headers, func(h sink.Header) bool { return h.Name == "id" }); at >= 0 {
-			ids[i] = string(e.Headers[at].Value)
-		}
+		ids[i] = string(sink.EventID(e.Headers))
 	}
 	there = make([]bool, len(events))
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)

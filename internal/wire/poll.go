@@ -32,7 +32,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
 			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Payload: payloadOf(cfg),
-			Fits: FitsDefinition(w.translation.Fits), Begin: begin, Timeline: w.timeline,
+			Fits: w.fits, Begin: begin, Timeline: w.timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})
@@ -114,11 +114,11 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 	return checkpoint.Marks{Table: pg.QuoteQualified(t.Schema, t.Name), Column: pg.QuoteIdent(cfg.Postgres.MarkColumn)}
 }
 
-// KeyOf names the column that gives the records of a polled table their key.
+// KeyOf names the column that gives the records of a polled table their key. Without one, the id divides the rows into shares.
 func KeyOf(cfg *config.Config) poll.Key {
 	return func(def *slot.Definition) string {
-		_, key := polledColumns(cfg, def)
-		return key
+		id, key := polledColumns(cfg, def)
+		return cmp.Or(key, id)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
@@ -79,7 +80,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	case c.Long > 0 && r.Payload != nil && (c.Long > r.Limit || was.Reason == sink.RowTooLarge):
 		for i := range c.New {
 			if c.New[i].Kind == decoder.Unchanged {
-				c.New[i] = decoder.Value{Kind: decoder.Text, Data: r.Payload}
+				c.New[i] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[i], r.Payload)}
 			}
 		}
 	case c.Long > r.Limit:
@@ -104,7 +105,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	}
 	if found, ok := plan.(route.LookupPlan); ok && r.Key != nil {
 		if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == found.Columns().AggregateID }); at >= 0 {
-			c.New[at] = decoder.Value{Kind: decoder.Text, Data: []byte(*r.Key)}
+			c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], []byte(*r.Key))}
 		}
 	}
 	needed, err := plan.Record(c, record)

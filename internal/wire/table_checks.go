@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/mapping"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
@@ -114,18 +115,36 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 		warn(fmt.Sprintf("the ids in column %s of table %s are no UUIDs: a consumer with package outbox or receive_event stops at such an event", id, def.Table),
 			"for these consumers, add a column of type uuid with the default gen_random_uuid(), and map id to it; other consumers can take any id")
 	}
-	for _, name := range route.TopicHeaders(cfg.Topic) {
-		if !plan.MayGive(name) {
-			warn(fmt.Sprintf("table %s gives no header %s, which the topic template needs: none of its events can be published", def.Table, name),
-				"correct the topic template, or add the header to the headers of the table in the configuration")
-		}
+	if nullable := mapping.NullableKey(ctx, conn, def, plan); nullable != nil {
+		list = append(list, nullable)
 	}
+	list = slices.Concat(list, topicWarnings(cfg, def, plan), mappingNotes(cfg, def))
 	for _, t := range cfg.Postgres.Tables {
 		for _, h := range t.Headers {
 			if meant := meantHeader(h.Name); meant != "" && t.Schema == def.Schema && t.Name == def.Name {
 				warn(fmt.Sprintf("table %s gives the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
 					"if that is a typing error, correct the name in the headers of the table in the configuration")
 			}
+		}
+	}
+	return list
+}
+
+// topicWarnings name what the topic template needs and a table does not give.
+func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (list []*slot.Error) {
+	warn := func(what, cure string) {
+		list = append(list, &slot.Error{
+			Kind:     slot.ErrTable,
+			Text:     fmt.Sprintf("table %s gives no %s, which the topic template needs: none of its events can be published", def.Table, what),
+			HintText: "correct the topic template, or " + cure + " of the table in the configuration",
+		})
+	}
+	if plan.Columns().Type == "" && strings.Contains(cfg.Topic, "<event_type>") {
+		warn("event type", "map type in the columns")
+	}
+	for _, name := range route.TopicHeaders(cfg.Topic) {
+		if !plan.MayGive(name) {
+			warn("header "+name, "add the header to the headers")
 		}
 	}
 	return list

@@ -225,7 +225,7 @@ func OwnTranslation(cfg *config.Config) (*Translation, error) {
 		return nil, err
 	}
 	return &Translation{
-		Translator: route.NewRows(mapper, router), Tables: SlotTables(cfg.Postgres.Tables), Fits: Fits(mapper),
+		Translator: route.NewRows(mapper, router), Tables: SlotTables(cfg.Postgres.Tables), Fits: Fits(mapper, router),
 		Failover: true, IDColumn: IDColumn(mapper), Topics: router.Reaches,
 		Timed: !slices.ContainsFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Columns.Timestamp != "" }),
 		Again: again,
@@ -323,6 +323,7 @@ type wiring struct {
 	topicNoted        bool                     // the topic template
 	// delivered is found out before the first session.
 	delivered *sink.Since
+	noted     sync.Map        // the tables whose mapping the log has described
 	olderTold sync.Once       // the log has told of rows from before the slot
 	named     map[string]bool // the topics of the rows that a snapshot reads; nil: not known
 }
@@ -332,7 +333,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	at := w.hosts.Config()
 	s, err := slot.Open(ctx, slot.StreamOptions{
 		Config: at, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.translation.Tables, Expected: expected, Fits: FitsDefinition(w.translation.Fits),
+		Begin: begin, Tables: w.translation.Tables, Expected: expected, Fits: w.fits,
 		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
 			return CheckOwner(ctx, conn, w.opt.Config, w.translation.Tables)
@@ -477,24 +478,18 @@ func CheckTable(cfg *config.Config) (func(*slot.Definition) error, error) {
 	if cfg.Messages() {
 		return nil, nil
 	}
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
+	t, err := OwnTranslation(cfg)
 	if err != nil {
 		return nil, err
 	}
-	return FitsDefinition(Fits(mapper)), nil
+	return func(def *slot.Definition) error { return checkDefinition(def, t.Fits, cfg.Postgres.Publication) }, nil
 }
-
-const withGeneratedSQL = `select coalesce((select to_jsonb(p) ->> 'pubgencols' = 's' from pg_publication p where pubname = $1), false)`
 
 // Unpublished are the generated columns from which events would have something, if PostgreSQL published
 // them. It does from 18 on, where the publication says so.
 func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (columns []string, err error) {
 	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
 	if err != nil {
-		return nil, err
-	}
-	var published bool
-	if err := conn.QueryRow(ctx, withGeneratedSQL, cfg.Postgres.Publication).Scan(&published); err != nil || published && cfg.Source != config.SourcePoll {
 		return nil, err
 	}
 	for _, t := range SlotTables(cfg.Postgres.Tables) {
@@ -522,20 +517,23 @@ func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (colum
 }
 
 // Fits says of a relation what the mapper would say of its first row.
-func Fits(mapper *event.Mapper) func(*decoder.Relation) error {
+func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) error {
 	return func(rel *decoder.Relation) error {
 		index, ok := mapper.Lookup(rel.Namespace, rel.Name)
 		if !ok {
 			return fmt.Errorf("table %s is not configured", slot.Table{Schema: rel.Namespace, Name: rel.Name})
 		}
-		_, err := mapper.Compile(rel, index)
-		return err
+		plan, err := mapper.Compile(rel, index)
+		if err != nil {
+			return err
+		}
+		return router.Check(mapper.Tables()[index].Name, plan)
 	}
 }
 
 // FitsDefinition asks the same of a table in the catalog.
 func FitsDefinition(fits func(*decoder.Relation) error) func(*slot.Definition) error {
-	return func(def *slot.Definition) error { return fits(relay.RelationOf(def)) }
+	return func(def *slot.Definition) error { return checkDefinition(def, fits, "") }
 }
 
 // ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.

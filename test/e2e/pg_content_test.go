@@ -308,7 +308,7 @@ func TestRoleSettings(t *testing.T) {
 			t.Errorf("key %q, value %q", rec.Key, rec.Value)
 		}
 		if diff := cmp.Diff([]string{"id=" + goldenID, "aggregate_type=order", "event_type=Made", "at=2020-01-02 03:04:05+00",
-			"f=0.30000000000000004", "span=1 day 02:03:04", `raw=\x5cff`, "n=1.10"}, headers(rec)); diff != "" {
+			"f=0.30000000000000004", "span=1 day 02:03:04", "raw=\\\xff", "n=1.10"}, headers(rec)); diff != "" {
 			t.Errorf("headers (-want +got):\n%s", diff)
 		}
 		status, stderr, code := least.run("status", "-o", "json", "--admin-listen", "off", "--config", file)

@@ -117,7 +117,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 			s, err := slot.Open(ctx, slot.StreamOptions{
 				Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
-				Begin: begin, Tables: tables, Expected: expected, Fits: wire.FitsDefinition(wire.Fits(mapper)), Log: log,
+				Begin: begin, Tables: tables, Expected: expected, Fits: wire.FitsDefinition(wire.Fits(mapper, router)), Log: log,
 			})
 			if err != nil {
 				return nil, err // not a typed nil in the interface

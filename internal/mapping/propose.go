@@ -1,0 +1,44 @@
+package mapping
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/slot"
+)
+
+// Propose reads the columns of a table and guesses its mapping.
+func Propose(ctx context.Context, conn *pgx.Conn, t config.Table, def *slot.Definition) (*Proposal, error) {
+	columns, err := describe(ctx, conn, def)
+	if err != nil {
+		return nil, err
+	}
+	p, err := Guess(t, columns)
+	if err == nil && len(def.Generated) > 0 {
+		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +
+			list(def.Generated, func(c slot.Column) string { return scalar(c.Name) })
+	}
+	return p, err
+}
+
+// Topic is a topic template with the reason for proposing it.
+type Topic struct{ Template, Why string }
+
+// Topics returns the templates to try for the tables, best first. The last one suits any table. If keep is set, the
+// configured template comes first.
+func Topics(tables []*Proposal, configured string, keep bool) []Topic {
+	var topics []Topic
+	changed := ""
+	if keep {
+		topics = append(topics, Topic{configured, "as configured"})
+		changed = "; replaces " + scalar(configured) + ", for which a column is missing"
+	}
+	for _, p := range tables {
+		if p.Topic != "" {
+			topics = append(topics, Topic{p.Topic, p.Why["topic"] + changed})
+		}
+	}
+	return append(topics, Topic{fixedTopic(tables[0].Table), "one topic for all tables" + changed})
+}
