@@ -25,5 +25,10 @@
 // Schemas of one shape are one pointer, as long as the cache holds them, so a
 // converter can key what it derives by the pointer.
 //
+// There are two paths. The parser (parse.go, shape.go) builds a tree, and decides about
+// every document. The scanner (scan.go, fill.go) reads a document once without allocating,
+// and looks its signature up among those that the parser has expanded. It decides nothing:
+// a new signature, a very large document and anything unusual go to the parser.
+//
 // The package does not rename members (field.name.adjustment.mode).
 package expand

@@ -40,6 +40,15 @@ type Expander struct {
 	infer inference
 	root  string
 	limit int64
+
+	scanner scanner
+	seen    map[string]seenShape // by signature
+}
+
+// seenShape is what the parser found for the first document with a signature.
+type seenShape struct {
+	form *shape
+	cost int64 // the most that one of its values can take of the budget
 }
 
 // OptionError is an option with a value that it does not have.
@@ -58,6 +67,10 @@ func (e *OptionError) Hint() string { return "write ignore or " + e.Other }
 // New makes an Expander.
 func New(o Options) (*Expander, error) {
 	e := &Expander{infer: inference{shapes: newShapes(), last: o.LastObject, nullPrefix: o.NullPrefix}, root: o.RootName, limit: o.Limit}
+	e.seen, e.scanner.window = map[string]seenShape{}, 8
+	if o.LastObject {
+		e.scanner.window = 1
+	}
 	if e.root == "" {
 		e.root = "payload"
 	}
@@ -91,13 +104,30 @@ var (
 // Expand expands a payload's text. When the outcome is not Expanded, err says
 // why, in the words of a warning: it is no failure of Expand. Kept comes with
 // neither schema nor value; the schema of Replaced can be nil, which is Connect's
-// "no schema". The value may point into the text.
+// "no schema". The value points into the text and into the Expander: it is valid
+// until the next call.
 func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.Value, outcome Outcome, err error) {
+	if !e.scanner.scan(text) {
+		return e.parse(text, nil)
+	}
+	seen, ok := e.seen[string(e.scanner.signature)]
+	if !ok {
+		return e.parse(text, e.scanner.signature)
+	}
+	if affordable := e.limit <= 0 || seen.cost*int64(len(e.scanner.tokens)) <= e.limit; affordable && e.scanner.fill(&v, seen.form) {
+		return &seen.form.schema, v, Expanded, nil
+	}
+	return e.parse(text, nil)
+}
+
+// parse is Expand for any text. It remembers the shape under signature, unless that is nil.
+func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafkaconnect.Value, outcome Outcome, err error) {
 	if len(text) == 0 || text[0] != '{' && text[0] != '[' {
 		return nil, kafkaconnect.Value{}, Kept, errStart
 	}
-	if len(e.infer.known) > maxShapes {
+	if len(e.infer.known) > maxShapes || e.infer.held > maxShapeBytes {
 		e.infer.reset()
+		clear(e.seen)
 	}
 	room := budget{left: e.limit, bounded: e.limit > 0}
 	e.infer.budget = &room
@@ -116,6 +146,10 @@ func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.V
 	if form == nil || form.elem != nil {
 		err = errRoot
 	} else if v, err = structure(&root, form); err == nil {
+		if signature != nil && !p.duplicates {
+			e.seen[string(signature)] = seenShape{form, valueCost + room.largest}
+			e.infer.held += len(signature) + entryBytes
+		}
 		return &form.schema, v, Expanded, nil
 	}
 	if form != nil {
@@ -129,6 +163,7 @@ func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.V
 type budget struct {
 	left    int64
 	bounded bool
+	largest int64 // of the amounts that were spent
 }
 
 // valueCost is what a value takes, about.
@@ -137,6 +172,7 @@ const valueCost = 96
 var errTooLarge = errors.New("it has more values than there is memory for")
 
 func (b *budget) spend(n int) error {
+	b.largest = max(b.largest, int64(n))
 	if b.left -= int64(n); b.left < 0 && b.bounded {
 		return errTooLarge
 	}

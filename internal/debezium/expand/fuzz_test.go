@@ -9,7 +9,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// FuzzExpand checks that no text brings the process down, that what was expanded
+// FuzzExpand checks that no text brings the process down, that the scanner agrees with
+// the parser, that what was expanded
 // is written as JSON again, and that expanding that comes to the same schema
 // wherever it can.
 func FuzzExpand(f *testing.F) {
@@ -30,6 +31,7 @@ func FuzzExpand(f *testing.F) {
 			o.JSONEmptyArray = "optional_string"
 		}
 		e := newExpander(t, o)
+		agree(t, e, newExpander(t, o), payload)
 		s, v, outcome, err := e.Expand(payload)
 		if (err == nil) != (outcome == Expanded) {
 			t.Fatalf("outcome %d with %v", outcome, err)

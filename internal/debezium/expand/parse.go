@@ -103,6 +103,7 @@ type parser struct {
 	text []byte
 	at   int
 	*budget
+	duplicates bool // an object had two members of one name
 }
 
 var errEnd = errors.New("unexpected end of the JSON text")
@@ -186,7 +187,9 @@ func (p *parser) object(depth int) (node, error) {
 		if err != nil {
 			return n, err
 		}
+		members := len(n.names)
 		n.set(name, value)
+		p.duplicates = p.duplicates || len(n.names) == members
 		done, err := p.comma('}')
 		if done || err != nil {
 			return n, err
@@ -320,8 +323,8 @@ func (p *parser) escaped(out []byte) ([]byte, error) {
 		case c < 0x20:
 			return nil, p.fail("unescaped control character")
 		case c != '\\':
-			out = append(out, c)
-			p.at++
+			end := plainUntil(p.text, p.at)
+			out, p.at = append(out, p.text[p.at:end]...), end
 			continue
 		}
 		if p.at++; p.at >= len(p.text) {

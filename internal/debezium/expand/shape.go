@@ -10,9 +10,19 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
-// maxShapes bounds the cache of schemas. It is emptied between documents, so one
-// document can exceed it.
-const maxShapes = 4096
+// maxShapes and maxShapeBytes bound the cache of schemas and signatures. It is emptied
+// between documents, so one document can exceed them.
+const (
+	maxShapes     = 8192
+	maxShapeBytes = 4 << 20
+)
+
+// The approximate memory of the cache's parts, without their names.
+const (
+	entryBytes = 64
+	shapeBytes = 256
+	fieldBytes = 32
+)
 
 // shape is a schema; two of the same content are the same pointer.
 type shape struct {
@@ -27,6 +37,7 @@ type shapes struct {
 	known map[string]*shape
 	key   []byte
 	next  uint64
+	held  int // bytes
 
 	text, boolean, integer, long, double, bytes *shape
 }
@@ -39,7 +50,7 @@ func newShapes() *shapes {
 
 // reset forgets all shapes. Numbers go on, so an old shape equals no new one.
 func (s *shapes) reset() {
-	s.known = map[string]*shape{}
+	s.known, s.held = map[string]*shape{}, 0
 	scalar := func(t kafkaconnect.Type) *shape {
 		return s.add(&shape{schema: kafkaconnect.Schema{Type: t, Optional: true}})
 	}
@@ -50,6 +61,7 @@ func (s *shapes) reset() {
 func (s *shapes) add(made *shape) *shape {
 	s.next++
 	made.id = s.next
+	s.held += shapeBytes + fieldBytes*len(made.fields)
 	return made
 }
 
@@ -89,6 +101,7 @@ func (s *shapes) structure(name string, optional bool, names []string, fields []
 		made.schema.Fields[i] = kafkaconnect.Field{Name: names[i], Schema: &f.schema}
 	}
 	s.known[string(key)] = s.add(made)
+	s.held += 2 * len(key) // the names are in the key and in the schema
 	return made
 }
 
