@@ -9,13 +9,14 @@ import (
 type simpleHeader struct{ w writer }
 
 // Convert implements Converter.
-func (c simpleHeader) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
+func (c *simpleHeader) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	if !v.Valid {
 		return dst, true, nil
 	}
-	w := c.w
-	w.name = simpleName(ClassSimpleHeader)
-	out, err := w.appendHeader(dst, s, v, false)
+	if s.isText() {
+		return appendText(dst, v.Bytes), false, nil
+	}
+	out, err := c.w.appendHeader(dst, s, v, false)
 	if err != nil {
 		return dst, false, err
 	}

@@ -18,7 +18,36 @@ type decimal struct {
 
 // appendDouble appends what Java's Double.toString prints.
 func (w *writer) appendDouble(dst []byte, f float64) []byte {
+	if out, ok := appendShort(dst, f); ok {
+		return out
+	}
 	return w.appendNumber(dst, f, 64)
+}
+
+// appendShort appends a double that is written without an exponent and has at most eight
+// decimals, such as an amount of money. These have at most 15 digits, and no two such
+// decimals are the same double, so every Java version prints the one that reads back as f.
+func appendShort(dst []byte, f float64) (out []byte, ok bool) {
+	const scale = 100_000_000
+	size := math.Abs(f)
+	if plain := size >= 1e-3 && size < 1e7; !plain {
+		return dst, false
+	}
+	n := int64(size*scale + 0.5)
+	if float64(n)/scale != size {
+		return dst, false
+	}
+	if f < 0 {
+		dst = append(dst, '-')
+	}
+	dst = strconv.AppendInt(dst, n/scale, 10)
+	point := len(dst)
+	dst = strconv.AppendInt(dst, scale+n%scale, 10) // the point replaces the leading 1
+	dst[point] = '.'
+	for len(dst) > point+2 && dst[len(dst)-1] == '0' {
+		dst = dst[:len(dst)-1]
+	}
+	return dst, true
 }
 
 // appendFloat appends what Java's Float.toString prints.
@@ -87,6 +116,9 @@ func (d *decimal) even(f float64, bits int) {
 	// A tie has exactly one digit more, a 5. Two floating point numbers and a
 	// point between two short decimals are never within 10^-40 of each other.
 	var text, digits [80]byte
+	if longer := strconv.AppendFloat(text[:0], f, 'e', d.n, 64); longer[d.n+1] != '5' {
+		return // most numbers are ruled out here, without the slow exact digits
+	}
 	n := 0
 	for _, c := range strconv.AppendFloat(text[:0], f, 'e', d.n+40, 64) {
 		if c == 'e' {

@@ -11,9 +11,12 @@ import (
 // maxDepth of nested objects and arrays that Jackson writes.
 const maxDepth = 1000
 
-// maxSchemas bounds the cache of schema text; JSON expansion makes schemas from
-// what is in the payloads.
-const maxSchemas = 1000
+// maxSchemas and maxSchemaBytes bound the cache of schema text; JSON expansion makes
+// schemas from what is in the payloads.
+const (
+	maxSchemas     = 4096
+	maxSchemaBytes = 4 << 20
+)
 
 // jsonConverter is Connect's JsonConverter.
 type jsonConverter struct {
@@ -22,6 +25,7 @@ type jsonConverter struct {
 	numeric     bool // decimal.format=NUMERIC
 	nullDefault bool // replace.null.with.default
 	text        map[*Schema]*schemaText
+	held        int // bytes in text
 }
 
 func newJSON(role Role, options map[string]string, w writer) (Converter, error) {
@@ -71,7 +75,7 @@ func (c *jsonConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, e
 		}
 		out, depth = append(out, t.prefix...), 1
 	}
-	out, err := c.appendJSON(out, s, v, depth)
+	out, err := c.appendJSON(out, s, &v, depth)
 	if err != nil {
 		return dst, false, err
 	}
@@ -82,7 +86,7 @@ func (c *jsonConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, e
 }
 
 // appendJSON appends a value that stands inside depth objects and arrays.
-func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([]byte, error) {
+func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) ([]byte, error) {
 	if !v.Valid {
 		return c.appendNull(dst, s, depth)
 	}
@@ -98,11 +102,13 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([
 	switch s.Type {
 	case String:
 		return appendQuoted(dst, v.Bytes), nil
+	case Int32, Int64:
+		return strconv.AppendInt(dst, v.Int, 10), nil
 	case Bytes:
 		b := v.Bytes
 		if s.Name == NameDecimal {
 			if c.numeric {
-				return c.w.appendDecimal(dst, s, v)
+				return c.w.appendDecimal(dst, s, *v)
 			}
 			b = minimal(b)
 		}
@@ -112,7 +118,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([
 	case Float32, Float64:
 		if math.IsNaN(v.Float) || math.IsInf(v.Float, 0) {
 			dst = append(dst, '"')
-			dst, err := c.w.appendScalar(dst, s, v)
+			dst, err := c.w.appendScalar(dst, s, *v)
 			return append(dst, '"'), err
 		}
 	case Array, Map, Struct:
@@ -127,7 +133,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v Value, depth int) ([
 		}
 		return c.appendStruct(dst, s, v, depth+1)
 	}
-	return c.w.appendScalar(dst, s, v)
+	return c.w.appendScalar(dst, s, *v)
 }
 
 func (c *jsonConverter) appendNull(dst []byte, s *Schema, depth int) ([]byte, error) {
@@ -135,7 +141,7 @@ func (c *jsonConverter) appendNull(dst []byte, s *Schema, depth int) ([]byte, er
 	case s == nil:
 		return append(dst, "null"...), nil
 	case s.Default != nil && s.Default.Valid && c.nullDefault:
-		return c.appendJSON(dst, s, *s.Default, depth)
+		return c.appendJSON(dst, s, s.Default, depth)
 	case s.Optional:
 		return append(dst, "null"...), nil
 	}
@@ -145,14 +151,14 @@ func (c *jsonConverter) appendNull(dst []byte, s *Schema, depth int) ([]byte, er
 	}
 }
 
-func (c *jsonConverter) appendArray(dst []byte, s *Schema, v Value, depth int) ([]byte, error) {
+func (c *jsonConverter) appendArray(dst []byte, s *Schema, v *Value, depth int) ([]byte, error) {
 	var err error
 	dst = append(dst, '[')
-	for i, e := range v.List {
+	for i := range v.List {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if dst, err = c.appendJSON(dst, s.elem(i), e, depth); err != nil {
+		if dst, err = c.appendJSON(dst, s.elem(i), &v.List[i], depth); err != nil {
 			return dst, err
 		}
 	}
@@ -160,7 +166,7 @@ func (c *jsonConverter) appendArray(dst []byte, s *Schema, v Value, depth int) (
 }
 
 // appendMap writes an object where the keys are strings, else a list of pairs.
-func (c *jsonConverter) appendMap(dst []byte, s *Schema, v Value, depth int) ([]byte, error) {
+func (c *jsonConverter) appendMap(dst []byte, s *Schema, v *Value, depth int) ([]byte, error) {
 	var err error
 	object := s.Key != nil && s.Key.Type == String
 	open, middle, end, stop := "[", ",", "]", byte(']')
@@ -176,11 +182,11 @@ func (c *jsonConverter) appendMap(dst []byte, s *Schema, v Value, depth int) ([]
 			dst = append(dst, ',')
 		}
 		dst = append(dst, open...)
-		if dst, err = c.appendJSON(dst, s.Key, v.List[i], depth); err != nil {
+		if dst, err = c.appendJSON(dst, s.Key, &v.List[i], depth); err != nil {
 			return dst, err
 		}
 		dst = append(dst, middle...)
-		if dst, err = c.appendJSON(dst, s.elem(i/2), v.List[i+1], depth); err != nil {
+		if dst, err = c.appendJSON(dst, s.elem(i/2), &v.List[i+1], depth); err != nil {
 			return dst, err
 		}
 		dst = append(dst, end...)
@@ -188,7 +194,7 @@ func (c *jsonConverter) appendMap(dst []byte, s *Schema, v Value, depth int) ([]
 	return append(dst, stop), nil
 }
 
-func (c *jsonConverter) appendStruct(dst []byte, s *Schema, v Value, depth int) ([]byte, error) {
+func (c *jsonConverter) appendStruct(dst []byte, s *Schema, v *Value, depth int) ([]byte, error) {
 	var err error
 	dst = append(dst, '{')
 	for i := range s.Fields {
@@ -198,11 +204,12 @@ func (c *jsonConverter) appendStruct(dst []byte, s *Schema, v Value, depth int) 
 		f := &s.Fields[i]
 		dst = appendQuoted(dst, f.Name)
 		dst = append(dst, ':')
-		var member Value
 		if i < len(v.List) {
-			member = v.List[i]
+			dst, err = c.appendJSON(dst, f.Schema, &v.List[i], depth)
+		} else {
+			dst, err = c.appendNull(dst, f.Schema, depth)
 		}
-		if dst, err = c.appendJSON(dst, f.Schema, member, depth); err != nil {
+		if err != nil {
 			return dst, err
 		}
 	}

@@ -20,8 +20,9 @@ func (c *jsonConverter) schemaText(s *Schema) (*schemaText, error) {
 		return nil, err
 	}
 	t := &schemaText{prefix: append(prefix, `,"payload":`...)}
-	if len(c.text) >= maxSchemas {
+	if c.held += cap(t.prefix); len(c.text) >= maxSchemas || c.held > maxSchemaBytes {
 		clear(c.text)
+		c.held = cap(t.prefix)
 	}
 	c.text[s] = t
 	return t, nil
@@ -102,7 +103,7 @@ func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth 
 	}
 	if s.Default != nil && s.Default.Valid {
 		dst = append(dst, `,"default":`...)
-		if dst, err = c.appendJSON(dst, s, *s.Default, depth+1); err != nil {
+		if dst, err = c.appendJSON(dst, s, s.Default, depth+1); err != nil {
 			return dst, err
 		}
 	}

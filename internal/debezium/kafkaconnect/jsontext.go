@@ -1,6 +1,9 @@
 package kafkaconnect
 
-import "unicode/utf8"
+import (
+	"math/bits"
+	"unicode/utf8"
+)
 
 const upperHex = "0123456789ABCDEF"
 
@@ -10,12 +13,8 @@ const upperHex = "0123456789ABCDEF"
 func appendQuoted[T string | []byte](dst []byte, text T) []byte {
 	dst = append(dst, '"')
 	start := 0
-	for i := 0; i < len(text); {
+	for i := skipPlain(text, 0); i < len(text); i = skipPlain(text, i) {
 		c := text[i]
-		if c >= 0x20 && c < utf8.RuneSelf && c != '"' && c != '\\' {
-			i++
-			continue
-		}
 		if c >= utf8.RuneSelf {
 			r, n := decode(text[i:])
 			if r <= 0xffff && n > 1 && (r < 0xd800 || r > 0xdfff) {
@@ -59,6 +58,33 @@ func appendQuoted[T string | []byte](dst []byte, text T) []byte {
 	dst = append(dst, text[start:]...)
 	return append(dst, '"')
 }
+
+// skipPlain returns the position of the next byte that is not ASCII or needs an escape, or
+// the end. It tests eight bytes at a time: a subtraction sets the top bit of a byte that was
+// smaller, and its borrow only affects bytes after that one.
+func skipPlain[T string | []byte](text T, i int) int {
+	const each = 0x0101010101010101
+	for ; i+8 <= len(text); i += 8 {
+		b := text[i : i+8]
+		x := uint64(b[0]) | uint64(b[1])<<8 | uint64(b[2])<<16 | uint64(b[3])<<24 |
+			uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
+		if found := (x | ((x ^ '"'*each) - each) | ((x ^ '\\'*each) - each) | (x - ' '*each)) & (0x80 * each); found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(text) && plainByte[text[i]] {
+		i++
+	}
+	return i
+}
+
+// plainByte is true for the ASCII characters that need no escape.
+var plainByte = func() (plain [256]bool) {
+	for c := ' '; c < utf8.RuneSelf; c++ {
+		plain[c] = c != '"' && c != '\\'
+	}
+	return plain
+}()
 
 // decode is utf8.DecodeRune which also knows unpaired surrogates.
 func decode[T string | []byte](text T) (rune, int) {

@@ -51,6 +51,9 @@ func (s *Schema) logical() string {
 	return ""
 }
 
+// isText says that a value of s is a plain string, as nearly every key and header is.
+func (s *Schema) isText() bool { return s == nil || s.Type == String && s.logical() == "" }
+
 // byteArrays says whether the bytes fields of a struct hold a Java byte array;
 // the bytes of a column are a ByteBuffer.
 func byteArrays(s *Schema) bool {

@@ -122,7 +122,8 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 				HintText: "use " + ClassString + " or " + ClassJSON + " for keys and values",
 			}
 		}
-		return simpleHeader{w}, nil
+		w.name = simpleName(ClassSimpleHeader)
+		return &simpleHeader{w}, nil
 	case ClassDebeziumByteArray, ClassDebeziumBinaryData:
 		return newBinary(class, role, options, o)
 	}

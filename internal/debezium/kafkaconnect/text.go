@@ -24,7 +24,7 @@ func newString(role Role, options map[string]string, w writer) (Converter, error
 			HintText: "remove it, or write UTF-8",
 		}
 	}
-	return stringConverter{w}, nil
+	return &stringConverter{w}, nil
 }
 
 // isUTF8 knows the names of UTF-8 in Java.
@@ -37,9 +37,12 @@ func isUTF8(charset string) bool {
 }
 
 // Convert implements Converter.
-func (c stringConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
+func (c *stringConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	if !v.Valid {
 		return dst, true, nil
+	}
+	if s.isText() {
+		return appendText(dst, v.Bytes), false, nil
 	}
 	out, err := c.w.appendJava(dst, s, v, false)
 	if err != nil {

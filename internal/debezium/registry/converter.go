@@ -21,8 +21,9 @@ const (
 
 // What bounds the caches; expanded payloads make schemas from what is in them.
 const (
-	maxSchemas = 1000
-	maxHeld    = 4 << 20 // bytes of text; what is parsed of it takes ten times as much
+	maxSchemas = 4096
+	maxHeld    = 4 << 20 // bytes of text; a newest version that is parsed takes ten times as much
+	entrySize  = 64      // bytes that a topic's entry takes beside its name
 )
 
 // maxSchema bounds the text of one schema. Confluent's registry keeps none above 1 MB, and
@@ -99,18 +100,17 @@ type schemaKey struct {
 type schema struct {
 	from    *kafkaconnect.Schema // as it is written
 	text    string
-	record  *node  // nil: it is no record
-	path    string // of Protobuf's message
-	topic   string
-	written *written // for topic
+	record  *node               // only its name; nil: it is no record
+	path    string              // of Protobuf's message
+	written map[string]*written // by topic
 }
 
 // written says how a schema's values are written.
 type written struct {
-	prefix []byte    // before the value
-	number []byte    // in the header
-	latest *node     // schema that values are written with; nil: their own
-	until  time.Time // zero: for ever
+	prefix  []byte                // before the value
+	headers []kafkaconnect.Header // with the number, where no prefix has it
+	latest  *node                 // schema that values are written with; nil: their own
+	until   time.Time             // zero: for ever
 }
 
 // Check implements kafkaconnect.Registered.
@@ -129,7 +129,7 @@ func (c *converter) Headers() []kafkaconnect.Header { return c.headers }
 
 // Convert implements kafkaconnect.Converter.
 func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, bool, error) {
-	c.headers = c.headers[:0]
+	c.headers = nil
 	if !v.Valid && (s == nil || c.payload == nil) {
 		if s != nil && !s.Optional {
 			return dst, false, c.fail("null for a value that is required", "make the column nullable")
@@ -152,24 +152,25 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 		case err != nil:
 			return dst, false, c.fail(err.Error(), "rename it, or keep it out of the payload")
 		}
+		known.written = map[string]*written{}
 		c.makeRoom(len(known.text))
 		c.schemas[s] = known
 	}
-	if known.written == nil || known.topic != c.topic || !known.written.until.IsZero() && c.now().After(known.written.until) {
-		w, err := c.number(known)
-		if err != nil {
+	w, had := known.written[c.topic]
+	if !had || !w.until.IsZero() && c.now().After(w.until) {
+		var err error
+		if w, err = c.number(known); err != nil {
 			return dst, false, err
 		}
-		known.written, known.topic = w, c.topic
+		if known.written[c.topic] = w; !had {
+			c.makeRoom(len(c.topic) + entrySize)
+		}
 	}
-	out, err := c.write(append(dst, known.written.prefix...), known, v)
+	out, err := c.write(append(dst, w.prefix...), known, w.latest, v)
 	if err != nil {
 		return dst, false, err
 	}
-	if known.written.number != nil {
-		c.headers = append(c.headers, kafkaconnect.Header{Name: c.idHeader, Value: known.written.number},
-			kafkaconnect.Header{Name: "apicurio." + part(c.role) + ".encoding", Value: []byte("BINARY")})
-	}
+	c.headers = w.headers
 	return out, false, nil
 }
 
@@ -189,8 +190,8 @@ func part(role kafkaconnect.Role) string {
 	return "value"
 }
 
-func (c *converter) write(dst []byte, known *schema, v kafkaconnect.Value) ([]byte, error) {
-	switch latest := known.written.latest; {
+func (c *converter) write(dst []byte, known *schema, latest *node, v kafkaconnect.Value) ([]byte, error) {
+	switch {
 	case c.extended:
 		out, _, err := c.payload.Convert(dst, known.from, v)
 		return append(out, '}'), err
@@ -204,11 +205,7 @@ func (c *converter) write(dst []byte, known *schema, v kafkaconnect.Value) ([]by
 		}
 		return out, nil
 	case latest != nil:
-		name := ""
-		if known.record != nil {
-			name = known.record.fullName()
-		}
-		out, err := c.dialect.as(dst, latest, known.from, name, v)
+		out, err := c.dialect.as(dst, latest, known.from, known.record, v)
 		if err != nil {
 			return dst, c.fail("the registered schema does not fit: "+err.Error(), "register a version that has the payload's members in their order, or register schemas automatically")
 		}
@@ -216,7 +213,7 @@ func (c *converter) write(dst []byte, known *schema, v kafkaconnect.Value) ([]by
 	case c.confluent && known.from.Type == kafkaconnect.Bytes && !known.from.Optional:
 		return append(dst, bytesOf(known.from, v)...), nil
 	}
-	out, err := c.dialect.encode(dst, known.from, v)
+	out, err := c.dialect.encode(dst, known.from, &v)
 	if err != nil {
 		return dst, c.fail(err.Error(), "correct the row")
 	}
@@ -283,7 +280,7 @@ func (c *converter) describe(s *kafkaconnect.Schema) (*schema, error) {
 	}
 	known := &schema{from: s, text: n.String()}
 	if n.kind == "record" {
-		known.record = n
+		known.record = &node{kind: n.kind, space: n.space, name: n.name}
 	}
 	return known, nil
 }
@@ -358,7 +355,10 @@ func (c *converter) number(known *schema) (*written, error) {
 	case c.idSize == 8:
 		w.prefix = binary.BigEndian.AppendUint64([]byte{0}, uint64(id))
 	default:
-		w.number = binary.BigEndian.AppendUint64(nil, uint64(id))
+		w.headers = []kafkaconnect.Header{
+			{Name: c.idHeader, Value: binary.BigEndian.AppendUint64(nil, uint64(id))},
+			{Name: "apicurio." + part(c.role) + ".encoding", Value: []byte("BINARY")},
+		}
 	}
 	if c.proto {
 		w.prefix = append(w.prefix, indexes(text, known.path)...)

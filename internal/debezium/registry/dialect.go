@@ -17,6 +17,7 @@ type dialect struct {
 	keepNull bool                   // ignore.default.for.nullables
 	optional bool                   // optional.for.nullables
 	json     kafkaconnect.Converter // prints numbers
+	names    map[string]*node       // of records, by the struct's name
 }
 
 func (d *dialect) plainMap(s *kafkaconnect.Schema) bool {

@@ -11,7 +11,7 @@ import (
 )
 
 // encode appends v as Avro's BinaryEncoder writes it with the schema of avroOf.
-func (d *dialect) encode(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
+func (d *dialect) encode(dst []byte, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	if s.Optional {
 		null, value := int64(0), int64(1)
 		if hasDefault(s) {
@@ -26,11 +26,11 @@ func (d *dialect) encode(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Valu
 }
 
 // plain appends v without the branch of a union.
-func (d *dialect) plain(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
+func (d *dialect) plain(dst []byte, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	if !v.Valid {
 		return dst, fmt.Errorf("null for a %s that is required", kindName(s.Type))
 	}
-	if isMisfit(s, v) {
+	if isMisfit(s, *v) {
 		return dst, fmt.Errorf("a string where a %s is due", kindName(s.Type))
 	}
 	switch s.Type {
@@ -45,7 +45,7 @@ func (d *dialect) plain(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value
 	case kafkaconnect.String:
 		return appendText(dst, v.Bytes), nil
 	case kafkaconnect.Bytes:
-		return appendBytes(dst, bytesOf(s, v)), nil
+		return appendBytes(dst, bytesOf(s, *v)), nil
 	case kafkaconnect.Array:
 		return d.array(dst, s, v)
 	case kafkaconnect.Map:
@@ -53,7 +53,11 @@ func (d *dialect) plain(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value
 	}
 	var err error
 	for i, f := range s.Fields {
-		if dst, err = d.encode(dst, f.Schema, d.get(f.Schema, v.List[i])); err != nil {
+		member := &v.List[i]
+		if !member.Valid && f.Schema.Default != nil && !d.keepNull {
+			member = f.Schema.Default
+		}
+		if dst, err = d.encode(dst, f.Schema, member); err != nil {
 			return dst, fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
@@ -73,21 +77,21 @@ func (d *dialect) get(s *kafkaconnect.Schema, v kafkaconnect.Value) kafkaconnect
 	return kafkaconnect.Default(s, v)
 }
 
-func (d *dialect) array(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
+func (d *dialect) array(dst []byte, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	if len(v.List) == 0 {
 		return append(dst, 0), nil
 	}
 	dst = binary.AppendVarint(dst, int64(len(v.List)))
 	var err error
-	for _, e := range v.List {
-		if dst, err = d.encode(dst, s.Elem, e); err != nil {
+	for i := range v.List {
+		if dst, err = d.encode(dst, s.Elem, &v.List[i]); err != nil {
 			return dst, err
 		}
 	}
 	return append(dst, 0), nil
 }
 
-func (d *dialect) table(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
+func (d *dialect) table(dst []byte, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	if len(v.List) == 0 {
 		return append(dst, 0), nil
 	}
@@ -95,10 +99,10 @@ func (d *dialect) table(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value
 	var err error
 	if !d.plainMap(s) {
 		for i := 0; i < len(v.List); i += 2 {
-			if dst, err = d.encode(dst, s.Key, v.List[i]); err != nil {
+			if dst, err = d.encode(dst, s.Key, &v.List[i]); err != nil {
 				return dst, err
 			}
-			if dst, err = d.encode(dst, s.Elem, v.List[i+1]); err != nil {
+			if dst, err = d.encode(dst, s.Elem, &v.List[i+1]); err != nil {
 				return dst, err
 			}
 		}
@@ -106,7 +110,7 @@ func (d *dialect) table(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value
 	}
 	for _, i := range hashOrder(v.List) {
 		dst = appendText(dst, v.List[i].Bytes)
-		if dst, err = d.encode(dst, s.Elem, v.List[i+1]); err != nil {
+		if dst, err = d.encode(dst, s.Elem, &v.List[i+1]); err != nil {
 			return dst, err
 		}
 	}

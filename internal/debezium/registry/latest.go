@@ -22,8 +22,8 @@ func parseLatest(text string, known *schema, strict bool) (*node, error) {
 	return n, nil
 }
 
-// as writes v with another schema than its own; name is that of its record.
-func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, name string, v kafkaconnect.Value) ([]byte, error) {
+// as writes v with another schema than its own; name has that of its record, and is nil where it is none.
+func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, name *node, v kafkaconnect.Value) ([]byte, error) {
 	if to.kind == "union" {
 		for i, branch := range to.union {
 			if isBranch(branch, s, name, v) {
@@ -60,7 +60,7 @@ func (d *dialect) as(dst []byte, to *node, s *kafkaconnect.Schema, name string, 
 	case to.items != nil:
 		return dst, errors.New("maps are written with their own schema alone")
 	}
-	return d.plain(dst, s, v)
+	return d.plain(dst, s, &v)
 }
 
 func (d *dialect) recordAs(dst []byte, to *node, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
@@ -80,22 +80,28 @@ func (d *dialect) recordAs(dst []byte, to *node, s *kafkaconnect.Schema, v kafka
 	return dst, nil
 }
 
-func (d *dialect) recordName(s *kafkaconnect.Schema) string {
+func (d *dialect) recordName(s *kafkaconnect.Schema) *node {
 	if s.Type != kafkaconnect.Struct {
-		return ""
+		return nil
 	}
-	b := builder{opt: d}
-	n := &node{}
-	b.named(n, s)
-	return n.fullName()
+	n := d.names[s.Name]
+	if n == nil {
+		n = &node{}
+		(&builder{opt: d}).named(n, s)
+		if d.names == nil || len(d.names) >= maxSchemas {
+			d.names = map[string]*node{}
+		}
+		d.names[s.Name] = n
+	}
+	return n
 }
 
 // isBranch is Java's GenericData.resolveUnion.
-func isBranch(branch *node, s *kafkaconnect.Schema, name string, v kafkaconnect.Value) bool {
+func isBranch(branch *node, s *kafkaconnect.Schema, name *node, v kafkaconnect.Value) bool {
 	if !v.Valid || branch.kind == "null" {
 		return !v.Valid && branch.kind == "null"
 	}
-	return branch.kind == avroKind(s) && (branch.kind != "record" || branch.fullName() == name)
+	return branch.kind == avroKind(s) && (branch.kind != "record" || name != nil && branch.space == name.space && branch.name == name.name)
 }
 
 func avroKind(s *kafkaconnect.Schema) string {

@@ -14,9 +14,8 @@ const (
 	epochDay  = 2440588 // as a Julian day number
 )
 
-// protoLogical is the message of a decimal or a time.
-func protoLogical(s *kafkaconnect.Schema, v kafkaconnect.Value) []byte {
-	var out []byte
+// protoLogical appends the message of a decimal or a time.
+func protoLogical(out []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) []byte {
 	field := func(number uint64, value int64) {
 		if value != 0 {
 			out = binary.AppendUvarint(binary.AppendUvarint(out, number<<3), uint64(value)) // a varint

@@ -301,16 +301,17 @@ func (d *dialect) protoField(dst []byte, number uint64, s *kafkaconnect.Schema, 
 		return dst, nil
 	}
 	tag := func(wire uint64) []byte { return binary.AppendUvarint(dst, number<<3|wire) }
-	if logicalTypes[s.Name].name != "" {
-		inner := protoLogical(s, v)
-		return append(binary.AppendUvarint(tag(wireLength), uint64(len(inner))), inner...), nil
+	if s.Name != "" && logicalTypes[s.Name].name != "" {
+		dst = tag(wireLength)
+		return delimit(protoLogical(dst, s, v), len(dst)), nil
 	}
 	switch s.Type {
 	case kafkaconnect.Array:
 		return d.protoArray(dst, number, s, v)
 	case kafkaconnect.Struct:
-		inner, err := d.proto(nil, s, v)
-		return append(binary.AppendUvarint(tag(wireLength), uint64(len(inner))), inner...), err
+		dst = tag(wireLength)
+		out, err := d.proto(dst, s, v)
+		return delimit(out, len(dst)), err
 	case kafkaconnect.String, kafkaconnect.Bytes:
 		if len(v.Bytes) == 0 && place == inPlace {
 			return dst, nil
@@ -321,11 +322,22 @@ func (d *dialect) protoField(dst []byte, number uint64, s *kafkaconnect.Schema, 
 		}
 		return append(binary.AppendUvarint(tag(wireLength), uint64(len(b))), b...), nil
 	}
-	scalar, wire := protoScalar(nil, s, v)
+	var room [binary.MaxVarintLen64]byte
+	scalar, wire := protoScalar(room[:0], s, v)
 	if place == inPlace && !slices.ContainsFunc(scalar, func(b byte) bool { return b != 0 }) {
 		return dst, nil
 	}
 	return append(tag(wire), scalar...), nil
+}
+
+// delimit inserts the length of what dst has from start on in front of it.
+func delimit(dst []byte, start int) []byte {
+	var room [binary.MaxVarintLen64]byte
+	length := binary.AppendUvarint(room[:0], uint64(len(dst)-start))
+	dst = append(dst, length...)
+	copy(dst[start+len(length):], dst[start:])
+	copy(dst[start:], length)
+	return dst
 }
 
 func protoScalar(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value) (out []byte, wire uint64) {
@@ -349,15 +361,16 @@ func (d *dialect) protoArray(dst []byte, number uint64, s *kafkaconnect.Schema, 
 		}
 		return dst, nil
 	}
-	var packed []byte
+	if len(v.List) == 0 {
+		return dst, nil
+	}
+	dst = binary.AppendUvarint(dst, number<<3|wireLength)
+	start := len(dst)
 	for _, e := range v.List {
 		if !e.Valid {
 			return dst, errors.New("null in an array, which Protobuf does not have")
 		}
-		packed, _ = protoScalar(packed, s.Elem, e)
+		dst, _ = protoScalar(dst, s.Elem, e)
 	}
-	if len(packed) == 0 {
-		return dst, nil
-	}
-	return append(binary.AppendUvarint(binary.AppendUvarint(dst, number<<3|wireLength), uint64(len(packed))), packed...), nil
+	return delimit(dst, start), nil
 }

@@ -20,9 +20,13 @@ type cast struct {
 	defaults bool
 	schemas  cache[*kafkaconnect.Schema]
 	list     []kafkaconnect.Value
+	texts    []byte                 // of the record's values that became strings
 	text     kafkaconnect.Converter // Java's text of numbers
 	logical  kafkaconnect.Converter // Java's text of dates
 }
+
+// keepBytes is the size up to which a buffer is kept for the next record.
+const keepBytes = 1 << 20
 
 var castTypes = map[string]kafkaconnect.Type{
 	"INT8": kafkaconnect.Int8, "INT16": kafkaconnect.Int16, "INT32": kafkaconnect.Int32, "INT64": kafkaconnect.Int64,
@@ -67,6 +71,9 @@ func (t *cast) apply(r *Record) (bool, error) {
 	}
 	if d.Schema == nil {
 		d.Schema = textSchema
+	}
+	if t.texts = t.texts[:0]; cap(t.texts) > keepBytes {
+		t.texts = nil
 	}
 	s, err := t.schemas.get(d.Schema, func() (*kafkaconnect.Schema, error) { return t.schema(d.Schema) })
 	if err != nil {
@@ -165,19 +172,20 @@ func (t *cast) value(s *kafkaconnect.Schema, v kafkaconnect.Value, to kafkaconne
 }
 
 func (t *cast) string(s *kafkaconnect.Schema, v kafkaconnect.Value) (kafkaconnect.Value, error) {
-	out := kafkaconnect.Value{Valid: true, Bytes: []byte{}}
+	if s.Type == kafkaconnect.String {
+		return kafkaconnect.Value{Valid: true, Bytes: v.Bytes}, nil
+	}
+	start := len(t.texts)
 	var err error
 	switch {
 	case s.Type == kafkaconnect.Bytes && s.Name != kafkaconnect.NameDecimal:
-		out.Bytes = base64.StdEncoding.AppendEncode(out.Bytes, v.Bytes)
-	case s.Type == kafkaconnect.String:
-		out.Bytes = v.Bytes
+		t.texts = base64.StdEncoding.AppendEncode(t.texts, v.Bytes)
 	case strings.HasPrefix(s.Name, "org.apache.kafka.connect.data."):
-		out.Bytes, _, err = t.logical.Convert(out.Bytes, s, v)
+		t.texts, _, err = t.logical.Convert(t.texts, s, v)
 	default:
-		out.Bytes, _, err = t.text.Convert(out.Bytes, s, v)
+		t.texts, _, err = t.text.Convert(t.texts, s, v)
 	}
-	return out, err
+	return kafkaconnect.Value{Valid: true, Bytes: slices.Clip(t.texts[start:])}, err
 }
 
 var errNumber = errors.New("it is no number of this type")

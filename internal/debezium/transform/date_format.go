@@ -97,14 +97,14 @@ func (f *dateFormat) append(b []byte, ms int64) []byte {
 }
 
 func (p *datePart) append(b []byte, t time.Time) []byte {
-	padded := func(n int) []byte { return fmt.Appendf(b, "%0*d", p.count, n) }
+	padded := func(n int) []byte { return appendPadded(b, n, p.count) }
 	hour := t.Hour()
 	switch p.letter {
 	case 0:
 		return append(b, p.text...)
 	case 'y':
 		if p.count == 2 {
-			return fmt.Appendf(b, "%02d", t.Year()%100)
+			return appendPadded(b, t.Year()%100, 2)
 		}
 		return padded(t.Year())
 	case 'M':
@@ -151,6 +151,20 @@ func (p *datePart) append(b []byte, t time.Time) []byte {
 		return append(b, "Coordinated Universal Time"...)
 	}
 	return append(b, "UTC"...)
+}
+
+// appendPadded appends n with leading zeros, as %0*d does.
+func appendPadded(b []byte, n, width int) []byte {
+	if n < 0 {
+		b, n, width = append(b, '-'), -n, width-1
+	}
+	for rest := n / 10; rest > 0; rest /= 10 {
+		width--
+	}
+	for ; width > 1; width-- {
+		b = append(b, '0')
+	}
+	return strconv.AppendInt(b, int64(n), 10)
 }
 
 // parse reads a time. What follows the pattern is ignored, and parts that are out of

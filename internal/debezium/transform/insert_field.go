@@ -10,7 +10,7 @@ import (
 type insertField struct {
 	side                               side
 	topic, partition, timestamp, fixed inserted
-	value                              string
+	value, topicText                   []byte
 	defaults                           bool
 	schemas                            cache[*kafkaconnect.Schema]
 	list                               []kafkaconnect.Value
@@ -42,7 +42,7 @@ func newInsertField(side side, s *settings) (transform, error) {
 		return nil, &Error{Text: "it inserts nothing, which Kafka Connect does not take", HintText: "set static.field and static.value, or remove the transform"}
 	}
 	value, set := s.text("static.value")
-	if t.value = value; t.fixed.name != "" && !set {
+	if t.value = []byte(value); t.fixed.name != "" && !set {
 		return nil, &Error{Option: "static.field", Text: "there is no static.value, which Kafka Connect does not take", HintText: "add static.value"}
 	}
 	var err error
@@ -70,7 +70,8 @@ func (t *insertField) apply(r *Record) (bool, error) {
 		t.list = append(t.list, member(d, i, t.defaults))
 	}
 	if t.topic.name != "" {
-		t.list = append(t.list, kafkaconnect.Value{Valid: true, Bytes: []byte(r.Topic)})
+		t.topicText = append(t.topicText[:0], r.Topic...)
+		t.list = append(t.list, kafkaconnect.Value{Valid: true, Bytes: t.topicText})
 	}
 	if t.partition.name != "" {
 		v := kafkaconnect.Value{Valid: true, Int: int64(r.Partition)}
@@ -83,7 +84,7 @@ func (t *insertField) apply(r *Record) (bool, error) {
 		t.list = append(t.list, kafkaconnect.Value{Valid: true, Int: r.Millis})
 	}
 	if t.fixed.name != "" {
-		t.list = append(t.list, kafkaconnect.Value{Valid: true, Bytes: []byte(t.value)})
+		t.list = append(t.list, kafkaconnect.Value{Valid: true, Bytes: t.value})
 	}
 	*d = Datum{s, kafkaconnect.Value{Valid: true, List: t.list}}
 	return true, nil

@@ -12,7 +12,7 @@ import (
 type maskField struct {
 	side     side
 	fields   []string
-	text     string // replacement; "": none
+	text     []byte // replacement; empty: none
 	defaults bool
 	list     []kafkaconnect.Value
 }
@@ -24,7 +24,7 @@ func newMaskField(side side, s *settings) (transform, error) {
 		return nil, err
 	}
 	text, set := s.text("replacement")
-	if t.text = text; set && text == "" {
+	if t.text = []byte(text); set && text == "" {
 		return nil, &Error{Option: "replacement", Text: "empty, which Kafka Connect does not take", HintText: "write a text, or remove it"}
 	}
 	t.defaults, err = s.defaults()
@@ -54,12 +54,12 @@ func (t *maskField) apply(r *Record) (bool, error) {
 func (t *maskField) masked(s *kafkaconnect.Schema) (kafkaconnect.Value, error) {
 	v := kafkaconnect.Value{Valid: true}
 	switch {
-	case s.Name == kafkaconnect.NameDecimal, t.text != "" && s.Type != kafkaconnect.String:
+	case s.Name == kafkaconnect.NameDecimal, len(t.text) > 0 && s.Type != kafkaconnect.String:
 		return v, errors.New("walpost does not mask a field of this type")
 	case s.Type == kafkaconnect.Bytes, s.Type == kafkaconnect.Struct:
 		return v, errors.New("it cannot be masked")
 	case s.Type == kafkaconnect.String:
-		v.Bytes = []byte(t.text)
+		v.Bytes = t.text
 	}
 	return v, nil
 }

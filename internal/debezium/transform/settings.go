@@ -115,7 +115,7 @@ func logicalType(t kafkaconnect.Type, name string, optional bool) *kafkaconnect.
 // ever new ones.
 type cache[T any] struct{ known map[*kafkaconnect.Schema]T }
 
-const maxCached = 1000
+const maxCached = 4096
 
 func (c *cache[T]) get(s *kafkaconnect.Schema, derive func() (T, error)) (T, error) {
 	if v, ok := c.known[s]; ok {

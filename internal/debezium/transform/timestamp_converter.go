@@ -18,6 +18,7 @@ type timestampConverter struct {
 	defaults bool
 	schemas  cache[*kafkaconnect.Schema]
 	list     []kafkaconnect.Value
+	text     []byte // of the converted value
 }
 
 const (
@@ -66,7 +67,8 @@ func (t *timestampConverter) apply(r *Record) (bool, error) {
 	}
 	if t.field == "" {
 		v, err := t.value(d.Schema, d.Value)
-		*d = Datum{t.schemaOf(d.Schema.Optional), v}
+		s, _ := t.schemas.get(d.Schema, func() (*kafkaconnect.Schema, error) { return t.schemaOf(d.Schema.Optional), nil })
+		*d = Datum{s, v}
 		return true, err
 	}
 	if d.Value.Valid {
@@ -149,7 +151,8 @@ func (t *timestampConverter) value(s *kafkaconnect.Schema, v kafkaconnect.Value)
 	out := kafkaconnect.Value{Valid: true, Int: ms}
 	switch t.target {
 	case "string":
-		out = kafkaconnect.Value{Valid: true, Bytes: t.format.append([]byte{}, ms)}
+		t.text = t.format.append(t.text[:0], ms)
+		out = kafkaconnect.Value{Valid: true, Bytes: t.text}
 	case "unix":
 		if out.Int = times(ms, nanosPerMilli/min(t.unit, nanosPerMilli)); t.unit > nanosPerMilli {
 			out.Int = ms / (t.unit / nanosPerMilli)

@@ -1,15 +1,20 @@
 package transform
 
-import "strings"
+import (
+	"bytes"
+	"strings"
+)
 
 // timestampRouter makes the topic of the old one and the record's time.
 type timestampRouter struct {
-	format string // with ${topic} and ${timestamp}
-	time   *dateFormat
+	format      string // with ${topic} and ${timestamp}
+	time        *dateFormat
+	stamp, next []byte        // the time as text, of the last record and of this one
+	known       names[string] // topics at stamp
 }
 
 func newTimestampRouter(s *settings) (transform, error) {
-	t := &timestampRouter{format: "${topic}-${timestamp}"}
+	t := &timestampRouter{format: "${topic}-${timestamp}", known: names[string]{}}
 	if v, set := s.text("topic.format"); set {
 		t.format = v
 	}
@@ -23,7 +28,12 @@ func newTimestampRouter(s *settings) (transform, error) {
 }
 
 func (t *timestampRouter) apply(r *Record) (bool, error) {
-	topic := strings.Replace(t.format, "${topic}", r.Topic, 1)
-	r.Topic = strings.Replace(topic, "${timestamp}", string(t.time.append(nil, r.Millis)), 1)
+	if t.next = t.time.append(t.next[:0], r.Millis); !bytes.Equal(t.next, t.stamp) {
+		t.stamp, t.next = t.next, t.stamp
+		clear(t.known)
+	}
+	r.Topic = t.known.get(r.Topic, func() string {
+		return strings.Replace(strings.Replace(t.format, "${topic}", r.Topic, 1), "${timestamp}", string(t.stamp), 1)
+	})
 	return true, nil
 }
