@@ -302,7 +302,7 @@ func (t *Translator) Compile(ctx context.Context, rel *decoder.Relation, table i
 	if err != nil {
 		return nil, err
 	}
-	return &plan{t, p, uint32(table)}, nil
+	return &plan{t, p, uint32(table), t.Selected()[table].String()}, nil
 }
 
 // describe puts together what the router wants to know of a table.
@@ -366,6 +366,7 @@ type plan struct {
 	translator *Translator
 	plan       *router.Plan
 	table      uint32
+	name       string // of the table
 }
 
 // Record implements route.Plan.
@@ -385,6 +386,9 @@ func (p *plan) SnapshotRecord(c *decoder.Change, rec *sink.Record) (bool, error)
 // Place implements route.PlacedPlan.
 func (p *plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) { return p.plan.Place(c) }
 
+// Topic implements route.TopicPlan.
+func (p *plan) Topic(c *decoder.Change) (topic string, ok bool) { return p.plan.Topic(c) }
+
 // Unsure implements route.UnsurePlan.
 func (p *plan) Unsure() error { return p.plan.Unsure() }
 
@@ -395,7 +399,7 @@ func (p *plan) finish(rec *sink.Record, outcome router.Outcome, err error) (bool
 	if err != nil || outcome != router.Published {
 		return false, err
 	}
-	err = p.translator.refused(rec, p.translator.Selected()[p.table].String(), p.plan.EventID())
+	err = p.translator.refused(rec, p.name, p.plan.EventID())
 	return err == nil, err
 }
 

@@ -40,6 +40,12 @@ type PlacedPlan interface {
 	Place(c *decoder.Change) (topic string, key []byte, ok bool)
 }
 
+// TopicPlan is a Plan that can tell a row's topic for less than the cost of its record.
+type TopicPlan interface {
+	// Topic gives the topic, also for a row that makes no record. ok is false where only Record can tell.
+	Topic(c *decoder.Change) (topic string, ok bool)
+}
+
 // UnsurePlan is a PlacedPlan that cannot always tell the place.
 type UnsurePlan interface {
 	// Unsure says why Place was false though there may be records which have to keep their order with

@@ -11,6 +11,8 @@ import (
 type codec struct {
 	schema  *kafkaconnect.Schema
 	convert func(c *codec, s *Scratch, text []byte) (kafkaconnect.Value, error)
+	// verbatim says that convert only passes the text on.
+	verbatim bool
 	// zero stands for null in a column that is NOT NULL.
 	zero kafkaconnect.Value
 	size size
@@ -129,6 +131,7 @@ func (b *builder) buildText(c *codec, t *TypeInfo) bool {
 		}
 		c.schema = named(kafkaconnect.String, nameEnum, kafkaconnect.Parameter{Name: "allowed", Value: strings.Join(t.Labels, ",")})
 	}
+	c.verbatim = true
 	return true
 }
 

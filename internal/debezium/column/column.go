@@ -123,6 +123,10 @@ func (c *Column) Value(s *Scratch, text []byte, null bool) (kafkaconnect.Value, 
 	return v, nil
 }
 
+// Verbatim says that the value of any text is a string of the same bytes, so that a
+// caller can do without Value.
+func (c *Column) Verbatim() bool { return c.codec.verbatim && !c.snapshotOnly }
+
 // lose decides about a value that could not be converted.
 func (c *Column) lose(s *Scratch, err error) error {
 	p := asProblem(err)

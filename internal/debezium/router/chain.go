@@ -16,11 +16,11 @@ func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.
 	if rec.Partition != sink.ByKey {
 		w.Partition = rec.Partition
 	}
-	var err error
-	if w.Key.Schema, w.Key.Value, err = p.keyOf(c); err != nil {
+	keySchema, key, err := p.keyOf(c)
+	if err != nil {
 		return 0, err
 	}
-	w.Value = transform.Datum{Schema: s, Value: v}
+	w.Key, w.Value = transform.Datum{Schema: keySchema, Value: *key}, transform.Datum{Schema: s, Value: v}
 	w.Headers = w.Headers[:0]
 	for _, h := range rec.Headers {
 		w.Headers = append(w.Headers, transform.Header{Name: h.Name, Made: true, Bytes: h.Value})

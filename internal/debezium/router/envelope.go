@@ -115,7 +115,7 @@ func (p *Plan) wrap(c *decoder.Change, payload *kafkaconnect.Schema, v kafkaconn
 				}
 			}
 		}
-		value := p.get(e.field)
+		value := *p.get(e.field)
 		if s.Fields[at].Name != e.name || !fits(s.Fields[at].Schema, p.schema(e.field), value) {
 			return fail(p.fields[e.field].column.Name, "it does not fit the schema of the envelope, which an earlier row has set")
 		}

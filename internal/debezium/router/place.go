@@ -38,11 +38,11 @@ func (p *Plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
 		return "", nil, false
 	}
 	if p.router.after != nil {
-		w := p.placed(c, topic, transform.Datum{Schema: s, Value: v})
+		w := p.placed(c, topic, transform.Datum{Schema: s, Value: *v})
 		if w == nil {
 			return "", nil, false
 		}
-		topic, s, v = w.Topic, w.Key.Schema, w.Key.Value
+		topic, s, v = w.Topic, w.Key.Schema, &w.Key.Value
 	}
 	p.router.address(topic)
 	key, err = p.convert(c, p.router.opt.Key, max(p.key, 0), s, v)
@@ -50,6 +50,20 @@ func (p *Plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
 		p.unsure = reject
 	}
 	return topic, key, err == nil
+}
+
+// Topic gives the topic of a row's record without making the record, and also for a row that
+// makes none. ok is false where only Record can tell.
+func (p *Plan) Topic(c *decoder.Change) (topic string, ok bool) {
+	if p.router.renames || p.check(c) != nil {
+		return "", false
+	}
+	p.scratch.Reset()
+	if p.readField(c, p.route) != nil {
+		return "", false
+	}
+	topic, err := p.topic(c)
+	return topic, err == nil
 }
 
 // Unsure says of the row that Place was asked about last why nothing tells which records have to keep their
@@ -78,9 +92,8 @@ func (p *Plan) placed(c *decoder.Change, topic string, key transform.Datum) *tra
 		valued = valued && (i < 0 || p.readField(c, i) == nil)
 	}
 	if valued {
-		var err error
-		w.Value.Schema, w.Value.Value, err = p.value(c)
-		valued = err == nil
+		s, v, err := p.value(c)
+		w.Value, valued = transform.Datum{Schema: s, Value: *v}, err == nil
 	}
 	if !valued {
 		w.Value = transform.Datum{Schema: textSchema, Value: kafkaconnect.Value{Valid: true, Text: true}}

@@ -126,3 +126,18 @@ func TestPlace(t *testing.T) {
 		}
 	}
 }
+
+// TestTopicAlone: the topic is that of the record, or left to Record where a transform can change it.
+func TestTopicAlone(t *testing.T) {
+	t.Parallel()
+	b := setup(t, config(t), usual)
+	if topic, ok := b.plan.Topic(b.change(decoder.KindInsert, nil, usualRow())); !ok || topic != b.must(usualRow()).Topic {
+		t.Errorf("topic %q, %t", topic, ok)
+	}
+	o := config(t)
+	o.After = []transform.Config{behind("RegexRouter", "regex", "outbox(.*)", "replacement", "shop$1")}
+	b = setup(t, o, usual)
+	if topic, ok := b.plan.Topic(b.change(decoder.KindInsert, nil, usualRow())); ok {
+		t.Errorf("topic %q, before a transform renames it", topic)
+	}
+}

@@ -39,6 +39,7 @@ type Plan struct {
 	scratch, old              column.Scratch
 	buf                       []byte
 	list, oldValues           []kafkaconnect.Value
+	made                      kafkaconnect.Value // the expanded payload, or the envelope
 	eventID                   []byte
 	expansionWarned, snapshot bool
 	fronts                    [2]headerPrefix // of a row, and of one with another key

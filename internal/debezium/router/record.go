@@ -85,7 +85,7 @@ func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record)
 		return 0, err
 	}
 	if p.router.after != nil {
-		return p.transformed(c, rec, s, v)
+		return p.transformed(c, rec, s, *v)
 	}
 	o := &p.router.opt
 	keySchema, key, err := p.keyOf(c)
@@ -104,9 +104,9 @@ func (p *Plan) publish(c *decoder.Change, old []decoder.Value, rec *sink.Record)
 }
 
 // keyOf gives the record's key.
-func (p *Plan) keyOf(c *decoder.Change) (*kafkaconnect.Schema, kafkaconnect.Value, error) {
+func (p *Plan) keyOf(c *decoder.Change) (*kafkaconnect.Schema, *kafkaconnect.Value, error) {
 	if p.key < 0 {
-		return textSchema, kafkaconnect.Value{}, nil
+		return textSchema, &nullValue, nil
 	}
 	s, v := p.schema(p.key), p.get(p.key)
 	if v.Valid || p.fallback < 0 {
@@ -146,6 +146,10 @@ func (p *Plan) read(c *decoder.Change) error {
 func (p *Plan) readField(c *decoder.Change, i int) error {
 	f := p.fields[i]
 	v := c.New[f.index]
+	if v.Kind == decoder.Text && f.column.Verbatim() { // most columns; it saves copying the Value at each return
+		f.value.Valid, f.value.Bytes = true, v.Data
+		return nil
+	}
 	if v.Kind == decoder.Unchanged {
 		v = unchanged(c, f)
 	}
@@ -195,9 +199,16 @@ func (p *Plan) convertText(c *decoder.Change, f *field, v decoder.Value, s *colu
 }
 
 // get is Connect's generic getter: a default takes the place of null.
-func (p *Plan) get(i int) kafkaconnect.Value {
-	return kafkaconnect.Default(p.schema(i), p.fields[i].value)
+func (p *Plan) get(i int) *kafkaconnect.Value {
+	f := p.fields[i]
+	if standard := f.column.Schema.Default; !f.value.Valid && standard != nil {
+		return standard
+	}
+	return &f.value
 }
+
+// nullValue is a null to point to. Nothing changes it.
+var nullValue kafkaconnect.Value
 
 func (p *Plan) schema(i int) *kafkaconnect.Schema { return p.fields[i].column.Schema }
 
@@ -266,9 +277,9 @@ func (p *Plan) addHeader(c *decoder.Change, rec *sink.Record, name string, i int
 }
 
 // convert serializes into the plan's buffer; nil is Kafka's null.
-func (p *Plan) convert(c *decoder.Change, converter kafkaconnect.Converter, i int, s *kafkaconnect.Schema, v kafkaconnect.Value) ([]byte, error) {
+func (p *Plan) convert(c *decoder.Change, converter kafkaconnect.Converter, i int, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	start := len(p.buf)
-	out, null, err := converter.Convert(p.buf, s, v)
+	out, null, err := converter.Convert(p.buf, s, *v)
 	if err != nil {
 		return nil, p.failed(c, p.fields[i].column.Name, err)
 	}
@@ -280,25 +291,26 @@ func (p *Plan) convert(c *decoder.Change, converter kafkaconnect.Converter, i in
 }
 
 // value is the record's value: payload, envelope or nothing.
-func (p *Plan) value(c *decoder.Change) (*kafkaconnect.Schema, kafkaconnect.Value, error) {
-	s, v := p.schema(p.payload), p.get(p.payload)
+func (p *Plan) value(c *decoder.Change) (s *kafkaconnect.Schema, v *kafkaconnect.Value, err error) {
+	s, v = p.schema(p.payload), p.get(p.payload)
 	if p.router.expander != nil {
-		var err error
-		if s, v, err = p.expand(c, s, v); err != nil {
-			return nil, kafkaconnect.Value{}, err
+		if s, p.made, err = p.expand(c, s, *v); err != nil {
+			return nil, &nullValue, err
 		}
+		v = &p.made
 	}
+	tombstone := p.router.opt.TombstoneEmpty && empty(s, *v)
 	// A tombstone has no envelope, but Debezium makes it before it looks.
-	envelope, wrapped, err := s, v, error(nil)
 	if p.router.enveloped {
-		if envelope, wrapped, err = p.wrap(c, s, v); err != nil {
-			return nil, kafkaconnect.Value{}, err
+		if s, p.made, err = p.wrap(c, s, *v); err != nil {
+			return nil, &nullValue, err
 		}
+		v = &p.made
 	}
-	if p.router.opt.TombstoneEmpty && empty(s, v) {
-		return nil, kafkaconnect.Value{}, nil
+	if tombstone {
+		return nil, &nullValue, nil
 	}
-	return envelope, wrapped, nil
+	return s, v, nil
 }
 
 func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.Value) (*kafkaconnect.Schema, kafkaconnect.Value, error) {
@@ -352,7 +364,7 @@ func empty(s *kafkaconnect.Schema, v kafkaconnect.Value) bool {
 }
 
 func (p *Plan) topic(c *decoder.Change) (string, error) {
-	v, column := p.fields[p.route].value, p.fields[p.route].column.Name
+	v, column := &p.fields[p.route].value, p.fields[p.route].column.Name
 	if !v.Valid {
 		return "", p.reject(c, column, "NULL, but it gives the topic", "make the column NOT NULL; a default does not help, the router does not look at it here")
 	}

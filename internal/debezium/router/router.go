@@ -2,6 +2,7 @@ package router
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,7 @@ type Router struct {
 	front        *PreRouter
 	after        *transform.Chain
 	stamps       bool            // it writes the time into the record
+	renames      bool            // it can change the topic
 	valid        map[string]bool // topics, where transforms name them
 	registered   []kafkaconnect.Registered
 	columns      []*javaregex.Regexp
@@ -105,6 +107,7 @@ func New(o Options) (*Router, error) {
 		return nil, chainError(err)
 	}
 	r.stamps = transform.Stamps(o.After)
+	r.renames = slices.ContainsFunc(o.After, func(c transform.Config) bool { return transform.NamesTopics(c.Class) })
 	r.idForm = findIDForm(o.Header)
 	r.source = newSource(&o)
 	if o.MessageTopics {

@@ -62,5 +62,5 @@ func (p *Plan) oldKeyOf(c *decoder.Change, old []decoder.Value) ([]byte, error) 
 		}
 		p.oldValues[n] = v
 	}
-	return p.convert(c, p.router.opt.Header, p.primary[0], p.oldKey, kafkaconnect.Value{Valid: true, List: p.oldValues})
+	return p.convert(c, p.router.opt.Header, p.primary[0], p.oldKey, &kafkaconnect.Value{Valid: true, List: p.oldValues})
 }
