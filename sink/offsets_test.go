@@ -44,7 +44,7 @@ func withHours(t *testing.T) (*kfake.Cluster, *rig) {
 func onlyA(name string) bool { return name == "a" }
 
 // TestOffsetsSince: the first record that is as new, the end where there is none,
-// or so many from the end.
+// or so many from the end. A topic is used if that leaves a record.
 func TestOffsetsSince(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -59,6 +59,7 @@ func TestOffsetsSince(t *testing.T) {
 		"the newest 2":  {Since{Topics: onlyA, Time: noon.Add(24 * time.Hour), Records: 2}, map[Partition]int64{{"a", 0}: 3, {"a", 1}: 0, {"a", 2}: 0}},
 		"all":           {Since{Topics: onlyA, All: true}, map[Partition]int64{{"a", 0}: 0, {"a", 1}: 0, {"a", 2}: 0}},
 		"another topic": {Since{Topics: func(name string) bool { return name == "b" }, Time: noon}, map[Partition]int64{{"b", 0}: 0}},
+		"all of none":   {Since{Topics: func(name string) bool { return name == "b" }, All: true}, map[Partition]int64{{"b", 0}: 0}},
 		"no topic":      {Since{Topics: func(string) bool { return false }, Time: noon}, nil},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -67,6 +68,15 @@ func TestOffsetsSince(t *testing.T) {
 			must.OK(t, err)
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Error(diff)
+			}
+			wantUsed := map[string]bool{}
+			if at, ok := test.want[Partition{"a", 0}]; ok && at < 5 {
+				wantUsed["a"] = true
+			}
+			used, err := r.UsedTopics(r.ctx, test.since)
+			must.OK(t, err)
+			if diff := cmp.Diff(wantUsed, used); diff != "" {
+				t.Errorf("used topics: %s", diff)
 			}
 		})
 	}

@@ -34,7 +34,12 @@ type Coming struct {
 // Peek hands over the events that a relay with this configuration will read, until each
 // wants no more or ctx ends. Nothing moves; see slot.Preview.
 func Peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
-	p := peeking{translator: t.Translator, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled)}
+	return peek(ctx, cfg, at, application, t, false, each)
+}
+
+// peek is Peek. With topicsOnly, an event may have nothing but its record's topic.
+func peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, topicsOnly bool, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
+	p := peeking{translator: t.Translator, decoder: decoder.New(), plans: make(map[*decoder.Relation]compiled), topicsOnly: topicsOnly}
 	return slot.Preview(ctx, slot.PreviewOptions{
 		Config: at, Application: application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: t.Messages,
 		LongMessage: int(cfg.Relay.MaxEventBytes),
@@ -58,6 +63,7 @@ type peeking struct {
 	translator route.Translator
 	decoder    *decoder.Decoder
 	plans      map[*decoder.Relation]compiled
+	topicsOnly bool
 	next       Coming
 }
 
@@ -108,6 +114,11 @@ func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error)
 		made := p.compile(ctx, c.Relation)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
+		}
+		if plan, ok := made.plan.(route.TopicPlan); ok && p.topicsOnly && c.Long == 0 {
+			if n.Record.Topic, ok = plan.Topic(c); ok {
+				return n, nil
+			}
 		}
 		n.Table, n.Err = slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}.String(), made.err
 		if made.plan == nil {

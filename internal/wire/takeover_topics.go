@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,22 +19,28 @@ const (
 	narrowWithin = 30 * time.Second
 	// maxNarrowed bounds their number.
 	maxNarrowed = 1 << 14
+	// usedWithin is how long Kafka may take to tell which topics have records.
+	usedWithin = 2 * time.Second
 )
 
 // narrow implements relay.Options.Narrow. A connector's router may be able to name every topic of the cluster. Another
 // tool has published nothing from the slot that does not come again, or is in the tables. So only the topics of
 // those events are looked at. If these are not known, the relay looks at all topics that the router can name.
+//
+// Reading the slot costs as much as relaying it, so it ends once every topic has come up that has recent records. On a first
+// start without a predecessor there is no such topic, and the slot is not read at all.
 func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
 	if w.translation.Delivered == nil || since.All && w.named == nil {
 		return since
 	}
+	used := w.usedTopics(ctx, since)
 	within, cancel := context.WithTimeout(ctx, narrowWithin)
 	defer cancel()
-	coming, err := w.coming(within)
+	coming, err := w.coming(within, used)
 	for pg.IsPassing(err) && within.Err() == nil {
 		select {
 		case <-time.After(time.Second):
-			coming, err = w.coming(within)
+			coming, err = w.coming(within, used)
 		case <-within.Done():
 		}
 	}
@@ -49,8 +56,29 @@ func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
 	return &narrowed
 }
 
-// coming are the topics of the events that the slot will send.
-func (w *wiring) coming(ctx context.Context) (map[string]bool, error) {
+// usedTopics are the topics in which another tool can have left records, without those that are looked at anyway; nil: not known.
+func (w *wiring) usedTopics(ctx context.Context, since *sink.Since) map[string]bool {
+	if w.kafka == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, usedWithin)
+	defer cancel()
+	used, err := w.kafka.UsedTopics(ctx, *since)
+	if err != nil {
+		w.opt.Log.Debug("cannot tell which topics have recent records", zap.Error(err))
+		return nil
+	}
+	maps.DeleteFunc(used, func(name string, _ bool) bool { return since.All && w.named[name] })
+	return used
+}
+
+// coming are the topics of the events that the slot will send. If wanted is not nil, it stops when all of these are among them.
+func (w *wiring) coming(ctx context.Context, wanted map[string]bool) (map[string]bool, error) {
+	topics, found := make(map[string]bool), 0
+	complete := func() bool { return wanted != nil && found == len(wanted) }
+	if complete() {
+		return topics, nil
+	}
 	own := *w.translation
 	var err error
 	if own.Translator, err = w.translation.Again(ctx); err != nil { // the relay's own belongs to the stream
@@ -59,17 +87,20 @@ func (w *wiring) coming(ctx context.Context) (map[string]bool, error) {
 	if extras, ok := own.Translator.(route.Extras); ok && extras.HasExtras() {
 		return nil, errors.New("there are records beside the events")
 	}
-	topics := make(map[string]bool)
-	seen, err := Peek(ctx, w.opt.Config, w.hosts.Config(), w.name, &own, func(c *Coming) (bool, error) {
-		topics[c.Record.Topic] = true
-		return len(topics) <= maxNarrowed, nil
+	seen, err := peek(ctx, w.opt.Config, w.hosts.Config(), w.name, &own, true, func(c *Coming) (bool, error) {
+		if name := c.Record.Topic; !topics[name] {
+			if topics[name] = true; wanted[name] {
+				found++
+			}
+		}
+		return len(topics) <= maxNarrowed && !complete(), nil
 	})
 	switch {
 	case errors.Is(err, slot.ErrNotFound):
 		return topics, nil // it is made behind the snapshot
 	case err != nil:
 		return nil, err
-	case !seen.All:
+	case !seen.All && !complete():
 		return nil, errors.New("the slot has more than can be read in " + narrowWithin.String())
 	}
 	return topics, nil

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"io"
+	"maps"
 	"testing"
 
 	"go.uber.org/zap"
@@ -54,6 +55,18 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 		is := w.narrow(t.Context(), &sink.Since{Topics: any, All: test.all}).Topics
 		if is("order") != test.order || is("older") != test.older || is("other") != test.other {
 			t.Errorf("%+v: order %t, older %t, other %t", test, is("order"), is("older"), is("other"))
+		}
+	}
+	// The slot is read only until the topics with recent records have come up.
+	testkit.ExecOn(t, conn, "insert into outbox values (gen_random_uuid(), 'later', '1', 'x', '{}')")
+	for _, test := range []struct{ used, want map[string]bool }{
+		{map[string]bool{}, map[string]bool{}},
+		{map[string]bool{"order": true}, map[string]bool{"order": true}},
+		{map[string]bool{"later": true}, map[string]bool{"order": true, "later": true}},
+		{map[string]bool{"order": true, "other": true}, map[string]bool{"order": true, "later": true}},
+	} {
+		if got, err := w.coming(t.Context(), test.used); err != nil || !maps.Equal(got, test.want) {
+			t.Errorf("with records in %v: %v, %v; want %v", test.used, got, err, test.want)
 		}
 	}
 	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+name+"_physical')") // it cannot be decoded
