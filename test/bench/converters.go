@@ -12,23 +12,60 @@ import (
 
 const kafkaConnect = "org.apache.kafka.connect."
 
-// startConnector runs the product with a connector's configuration, and with a schema
-// registry of its own.
-func (r *rig) startConnector(ctx context.Context, j job, topicName string) (*walpost, error) {
+// format is one connector file, which walpost and Debezium both run.
+type format struct {
+	walpost, debezium string // the names of their drains
+	avro, expanded    bool
+}
+
+var formats = []format{
+	{byText, "Debezium, text", false, false},
+	{byAvro, "Debezium, Avro", true, false},
+	{byExpandedJSON, "Debezium, expanded, JSON", false, true},
+	{byExpandedAvro, "Debezium, expanded, Avro", true, true},
+}
+
+// formatDrainers are walpost with each file, and then Debezium if it is wanted.
+func formatDrainers(debezium bool) (names []string) {
+	for _, f := range formats {
+		names = append(names, f.walpost)
+	}
+	for _, f := range formats {
+		if debezium {
+			names = append(names, f.debezium)
+		}
+	}
+	return names
+}
+
+// drainFormat drains with a format's connector file, and with a schema registry of its own. Avro is
+// Apicurio's converter, because Confluent's is not on Maven Central.
+func (r *rig) drainFormat(ctx context.Context, j job, d *Drain, f format) error {
 	more := map[string]string{
 		"key.converter": kafkaConnect + "storage.StringConverter", "value.converter": kafkaConnect + "storage.StringConverter",
 	}
-	if j.consumer == byAvro || j.consumer == byExpandedAvro {
+	switch {
+	case f.avro:
 		schemas := registry.Start(nil)
-		r.closers = append(r.closers, func() error { schemas.Close(); return nil })
-		more["value.converter"], more["value.converter.schema.registry.url"] = "io.confluent.connect.avro.AvroConverter", schemas.URL
-	}
-	if j.consumer == byExpandedJSON {
+		defer schemas.Close()
+		more["value.converter"] = "io.apicurio.registry.utils.converter.AvroConverter"
+		more["value.converter.apicurio.registry.url"] = schemas.URL + "/apis/registry/v2"
+		more["value.converter.apicurio.registry.auto-register"] = "true"
+		more["value.converter.apicurio.registry.headers.enabled"] = "false" // the schema's id precedes the value, as with Confluent's
+	case f.expanded:
 		more["value.converter"], more["value.converter.schemas.enable"] = kafkaConnect+"json.JsonConverter", "false"
 	}
-	if j.consumer == byExpandedJSON || j.consumer == byExpandedAvro {
+	if f.expanded {
 		more["transforms.outbox.table.expand.json.payload"] = "true"
 	}
+	if j.consumer == f.debezium {
+		return r.drainDebezium(ctx, j, d, more)
+	}
+	return r.drainKafka(ctx, j, d, func(name string) (*walpost, error) { return r.startConnector(ctx, j, name, more) })
+}
+
+// startConnector runs the product with a connector's configuration.
+func (r *rig) startConnector(ctx context.Context, j job, topicName string, more map[string]string) (*walpost, error) {
 	config, err := r.connector(j.slot, topicName, more)
 	if err != nil {
 		return nil, err
@@ -42,4 +79,37 @@ func (r *rig) startConnector(ctx context.Context, j job, topicName string) (*wal
 		return nil, err
 	}
 	return r.launch(ctx, topicName, []string{"--debezium", file, "--brokers", strings.Join(r.cluster.Addr(), ",")})
+}
+
+// formatFloors are the goals for a connector file; none if that was not measured.
+func formatFloors(r *Report) (floors []Floor) {
+	for _, f := range formats {
+		row := r.row(phaseBacklog, f.walpost)
+		if row.Runs == 0 {
+			continue
+		}
+		cpu, allocs := 1.3, 1.0
+		if f.expanded {
+			cpu, allocs = 2.5, 3
+		}
+		floors = append(floors,
+			Floor{Name: f.walpost + ": rate against pg_recvlogical", Least: true, Limit: 0.9, Value: median(row.Ratio)},
+			Floor{Name: f.walpost + ": CPU against own routing", Limit: cpu, Value: median(row.CPURatio)},
+			Floor{Name: f.walpost + ": allocations per event", Limit: allocs, Value: median(row.Allocs)},
+			Floor{Name: f.walpost + ": peak RSS", Limit: 50, Unit: " MB", Value: median(row.PeakRSSMB)})
+	}
+	return floors
+}
+
+// formatTable has one line of medians for each row. Rates include the start.
+func formatTable(rows []Row) *table {
+	t := &table{left: 2}
+	t.add("", "medians, start", "", "", "rate against", "CPU µs/", "CPU against", "allocs/", "peak RSS", "first event")
+	t.add("backlog", "included", "runs", "rows/s", "the limit", "event", "own routing", "event", "MB", "ms")
+	for _, row := range rows {
+		cell := func(s *Stat, digits int) string { return optional(median(s), digits) }
+		t.add(row.Phase+" "+number(float64(row.Rows), 0), row.Consumer, number(float64(row.Runs), 0), cell(row.WholeRate, 0), cell(row.Ratio, 2),
+			cell(row.CPUMicros, 2), cell(row.CPURatio, 2), cell(row.Allocs, 2), cell(row.PeakRSSMB, 1), cell(row.FirstMillis, 0))
+	}
+	return t
 }

@@ -18,11 +18,16 @@
 // rotating order, and minimum, median and maximum are printed.
 //
 // With -against debezium a real Debezium drains the same backlogs, with its
-// defaults and tuned. With -against converters walpost drains them with the
-// configuration of a connector: the payload as text and in Avro, and expanded, in JSON
-// and in Avro. -growth measures, with the product alone, what an event
-// costs as rows, transaction size, aggregates, payload, partitions or topics grow.
+// defaults and tuned. -growth measures, with the product alone, what an event costs as
+// rows, transaction size, aggregates, payload, partitions or topics grow.
 // -profile writes a CPU profile of each run into Kafka.
+//
+// With -against converters walpost also drains them with four connector files: the
+// payload as text and in Avro, and expanded, in JSON and in Avro. With -against
+// converters,debezium a real Debezium runs the same four files. The table then has
+// medians only. Each ratio is taken within a round: the rate against pg_recvlogical,
+// and CPU per event against walpost's own routing. Every drain is a first start, with
+// a new slot and an empty topic.
 //
 // -json writes everything, with the machine; results worth keeping are in
 // test/bench/results. -chart draws them. -quick -baseline FILE runs small backlogs

@@ -33,6 +33,12 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		Phase: j.phase, Consumer: j.consumer, Round: j.round, Rows: j.rows,
 		CPU: nan(), WalSender: nan(), PeakRSS: nan(), Mallocs: nan(), Requests: nan(),
 	}
+	for _, f := range formats {
+		if j.consumer == f.walpost || j.consumer == f.debezium {
+			err := r.drainFormat(ctx, j, &d, f)
+			return d, err
+		}
+	}
 	var err error
 	switch j.consumer {
 	case byReceiver:
@@ -47,8 +53,6 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		err = r.drainDiscard(ctx, j, &d, more...)
 	case byKafka:
 		err = r.drainKafka(ctx, j, &d, func(name string) (*walpost, error) { return r.startWalpost(ctx, j.slot, name) })
-	case byText, byAvro, byExpandedJSON, byExpandedAvro:
-		err = r.drainKafka(ctx, j, &d, func(name string) (*walpost, error) { return r.startConnector(ctx, j, name) })
 	case byDefault:
 		err = r.drainDebezium(ctx, j, &d, nil)
 	case byTuned:
@@ -255,8 +259,7 @@ func (r *rig) drainKafka(ctx context.Context, j job, d *Drain, start func(topicN
 	if err != nil {
 		return err
 	}
-	// A connector's relay ends the transactions of one before it: a marker in each partition.
-	if n != int64(j.rows) && n != int64(j.rows+partitions) {
+	if n != int64(j.rows) {
 		return fmt.Errorf("%d records in the topic, want %d", n, j.rows)
 	}
 	return topic.Delete(ctx, r.cluster.Addr(), name)

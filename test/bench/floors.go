@@ -1,6 +1,9 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Floor is a value that must not be missed.
 type Floor struct {
@@ -45,17 +48,6 @@ func checkFloors(r *Report) []Floor {
 		{Name: "slowest start after kill -9, small transactions, 100,000 records of tail", Limit: 2, Unit: " s"},
 		{Name: "duplicates after kill -9", Limit: 0},
 	}
-	for _, pair := range []struct{ name, with, without string }{
-		{"payload as it is", byAvro, byText}, {"expanded payload", byExpandedAvro, byExpandedJSON},
-	} {
-		with, without := r.row(phaseBacklog, pair.with), r.row(phaseBacklog, pair.without)
-		if with.Runs == 0 {
-			continue
-		}
-		floors = append(floors,
-			Floor{Name: "rate with Avro against without, " + pair.name, Least: true, Limit: 0.5, Value: quotient(median(with.WholeRate), median(without.WholeRate))},
-			Floor{Name: "memory with Avro against without, " + pair.name, Limit: 1.25, Value: quotient(median(with.PeakRSSMB), median(without.PeakRSSMB))})
-	}
 	if r.Latency != nil {
 		floors[3].Value = &r.Latency.P99
 	}
@@ -64,6 +56,9 @@ func checkFloors(r *Report) []Floor {
 		for i, v := range []*float64{median(c.Backlog.CPURatio), median(c.Steady.CPURatio), median(c.Steady.P99Ratio), &slowest, &duplicates} {
 			floors[4+i].Value = v
 		}
+	}
+	if goals := formatFloors(r); len(goals) > 0 {
+		return append(slices.DeleteFunc(floors, func(f Floor) bool { return f.Value == nil }), goals...)
 	}
 	return floors
 }
@@ -88,13 +83,4 @@ func lifeFloors(r *Report) (floors []Floor) {
 			Floor{Name: "peak RSS of verify", Limit: 150, Unit: " MB", Value: &v.RSSMB})
 	}
 	return floors
-}
-
-// quotient is nil where one of them was not measured.
-func quotient(a, b *float64) *float64 {
-	if a == nil || b == nil {
-		return nil
-	}
-	q := *a / *b
-	return &q
 }

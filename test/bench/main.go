@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/walpost/walpost/internal/testkit/debezium"
 )
 
 // The phases, in the order in which they run.
@@ -40,7 +42,8 @@ type options struct {
 	rates                             []int
 	only                              []string
 	json, profile, profiles           string
-	against, baseline, chart, from    string
+	baseline, chart, from             string
+	debezium, converters              bool // of -against
 	ownReader, quick, growth          bool
 	away                              time.Duration
 	application                       bool
@@ -117,7 +120,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 func parse(args []string, stderr io.Writer) (options, error) {
 	var opt options
-	var only string
+	var only, against string
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
@@ -135,7 +138,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&only, "only", "", "phases to run, separated by commas: "+strings.Join(phases, ", "))
 	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
-	flags.StringVar(&opt.against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with a connector's configuration, with Avro and without")
+	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with four connector files; converters,debezium: both do with these files")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
@@ -158,8 +161,16 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if opt.events%rowsPerTx != 0 || opt.warmUp%rowsPerTx != 0 {
 		return opt, fmt.Errorf("-events and -warm-up must be multiples of %d", rowsPerTx)
 	}
-	if opt.against != "" && opt.against != againstDebezium && opt.against != againstConverters {
-		return opt, fmt.Errorf("-against %q: there are %s and %s", opt.against, againstDebezium, againstConverters)
+	for name := range strings.SplitSeq(against, ",") {
+		switch name {
+		case "":
+		case againstDebezium:
+			opt.debezium = true
+		case againstConverters:
+			opt.converters = true
+		default:
+			return opt, fmt.Errorf("-against %q: there are %s and %s", name, againstDebezium, againstConverters)
+		}
 	}
 	if opt.from != "" && opt.chart == "" {
 		return opt, errors.New("-from needs -chart")
@@ -200,6 +211,17 @@ const (
 	againstConverters = "converters"
 )
 
+// drainers are those that drain the backlogs, after the one that stands for the limit.
+func (o *options) drainers(limit string) []string {
+	switch {
+	case o.converters:
+		return append([]string{limit, byKafka}, formatDrainers(o.debezium)...)
+	case o.debezium:
+		return []string{limit, byDiscard, byKafka, byTuned, byDefault}
+	}
+	return []string{limit, byDiscard, byKafka}
+}
+
 // bench runs the phases. Nothing is left behind, whatever happens.
 func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, err error) {
 	begun := time.Now()
@@ -216,6 +238,11 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 	if len(opt.only) == 0 && !opt.growth && opt.away == 0 {
 		report = &Report{At: time.Now().UTC(), Machine: machine, Application: application, Floors: applicationFloors(application)}
 		return report, report.writeTo(opt.json)
+	}
+	if opt.debezium { // a download must not count as its start
+		if _, err := debezium.Jars(ctx, "", say); err != nil {
+			return nil, err
+		}
 	}
 	r, err := newRig(ctx, opt, say)
 	defer func() { err = errors.Join(err, r.close()) }()
@@ -234,13 +261,7 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 			return nil, err
 		}
 	}
-	drainers := three
-	if opt.against == againstDebezium {
-		drainers = append(slices.Clone(three), byTuned, byDefault)
-	}
-	if opt.against == againstConverters {
-		drainers = []string{limit, byText, byAvro, byExpandedJSON, byExpandedAvro}
-	}
+	drainers := opt.drainers(limit)
 	var drains []Drain
 	for _, p := range []phase{
 		{phaseBacklog, opt.events, rowsPerTx, opt.runs, drainers},

@@ -62,6 +62,7 @@ type Row struct {
 	// takes, which have left the walsender before the clock starts.
 	Ratio       *Stat `json:"ratio_to_walsender_limit"`
 	CPUMicros   *Stat `json:"cpu_us_per_event"`
+	CPURatio    *Stat `json:"cpu_to_own_routing,omitempty"`
 	SendMicros  *Stat `json:"walsender_us_per_row"`
 	PeakRSSMB   *Stat `json:"peak_rss_mb"`
 	Allocs      *Stat `json:"allocs_per_event"`
@@ -78,7 +79,7 @@ func summarize(drains []Drain) []Row {
 	}
 	var order []key
 	byKey := make(map[key][]*Drain)
-	limits := make(map[heat]float64)
+	limits, own := make(map[heat]float64), make(map[heat]float64)
 	for i := range drains {
 		d := &drains[i]
 		k := key{d.Phase, d.Consumer}
@@ -88,6 +89,9 @@ func summarize(drains []Drain) []Row {
 		byKey[k] = append(byKey[k], d)
 		if d.baseline() {
 			limits[heat{d.Phase, d.Round}] = d.wholeRate()
+		}
+		if d.Consumer == byKafka {
+			own[heat{d.Phase, d.Round}] = d.cpuMicros()
 		}
 	}
 	var rows []Row
@@ -100,16 +104,18 @@ func summarize(drains []Drain) []Row {
 			}
 			return stat(values)
 		}
+		against := func(base map[heat]float64, f func(*Drain) float64) *Stat {
+			return each(func(d *Drain) float64 {
+				if b := base[heat{d.Phase, d.Round}]; b > 0 {
+					return f(d) / b
+				}
+				return nan()
+			})
+		}
 		rows = append(rows, Row{
 			Phase: k.phase, Consumer: k.consumer, Rows: group[0].Rows, Runs: len(group),
 			Rate: each((*Drain).rate), WholeRate: each((*Drain).wholeRate),
-			Ratio: each(func(d *Drain) float64 {
-				limit, ok := limits[heat{d.Phase, d.Round}]
-				if !ok {
-					return nan()
-				}
-				return d.wholeRate() / limit
-			}),
+			Ratio: against(limits, (*Drain).wholeRate), CPURatio: against(own, (*Drain).cpuMicros),
 			CPUMicros: each((*Drain).cpuMicros), SendMicros: each((*Drain).sendMicros),
 			PeakRSSMB: each((*Drain).rssMB), Allocs: each((*Drain).allocs), PerRequest: each((*Drain).perRequest),
 			FirstMillis: each((*Drain).firstMillis),

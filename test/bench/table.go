@@ -87,7 +87,11 @@ func (r *Report) print(w io.Writer) error {
 		return err
 	}
 	if len(r.Rows) > 0 {
-		if err := drainTable(r.Rows).print(w); err != nil {
+		layout := drainTable
+		if r.row(phaseBacklog, byText).Runs > 0 {
+			layout = formatTable
+		}
+		if err := layout(r.Rows).print(w); err != nil {
 			return err
 		}
 	}
