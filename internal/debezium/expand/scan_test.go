@@ -218,6 +218,7 @@ func TestScannerLimits(t *testing.T) {
 		`{"a":"\n` + strings.Repeat("x", maxScanBytes-10) + `"}`,
 		`{"a":"\n` + strings.Repeat("x", maxScanBytes-9) + `"}`,
 		`{"a":[` + sparse.String() + `{}]}`,
+		`{"a":[{"b":1,"b":null},{"b":2}]}`, // the last of two members counts, also when it is dropped
 		`{"a":1.5}`, `{"a":1.` + strings.Repeat("1", maxNumber) + `}`,
 		`{"` + strings.Repeat("x", maxName+1) + `":1}`,
 	} {
