@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 )
@@ -148,7 +149,8 @@ func (g *Gap) takeEntries() (err error) {
 
 // HasRange says that From and To tell people where the events are. The positions of a cursor do not, nor do those of two servers.
 func (g Gap) HasRange() bool {
-	return !g.Polled && g.Reason != OldPrimary && g.Reason != AnotherCluster && (g.To == 0 || g.From < g.To)
+	kind := gapkind.Of(g.Reason)
+	return !g.Polled && !kind.OtherServer && !kind.FromDump && (g.To == 0 || g.From < g.To)
 }
 
 // String says in one sentence what may be missing.
@@ -202,7 +204,7 @@ func (g Gap) Hint() string {
 // be published again.
 func apart(gaps []Gap) bool {
 	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OutOfReach() })
-	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return g.Reason == AnotherKafka || g.Reason == KafkaLost })
+	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return gapkind.Of(g.Reason).WasPublished })
 }
 
 func (g Gap) hint() string {
@@ -265,14 +267,14 @@ func OfMessages(gaps []Gap) []Gap {
 }
 
 // FromDump says that the tables are not those of the time when the gap began, and have other OIDs.
-func (g Gap) FromDump() bool { return g.Copied || g.Reason == AnotherCluster }
+func (g Gap) FromDump() bool { return g.Copied || gapkind.Of(g.Reason).FromDump }
 
 // Unconfigured says that rows of a table are skipped, because it is not configured.
 // The gap has no end as long as that is so.
 func (g *Gap) Unconfigured() bool { return g.Reason == TableUnknown && g.To == 0 }
 
 // OutOfReach says that the events are in no table that the relay reads. So it cannot fill the gap.
-func (g Gap) OutOfReach() bool { return g.Unconfigured() || g.Reason == OldPrimary }
+func (g Gap) OutOfReach() bool { return g.Unconfigured() || gapkind.Of(g.Reason).OtherServer }
 
 // The reasons of gaps.
 const (
@@ -454,12 +456,8 @@ func idsOf(gaps []Gap) []int64 { return column(gaps, func(g *Gap) int64 { return
 // a table that is new in the configuration, nothing shows which rows are old, so all are read. The events
 // of old_primary are on another server, and can only be given up.
 func (g *Gap) Refillable() bool {
-	switch g.Reason {
-	case SlotMissing, SlotLost, PublicationChanged, TableUnknown, Upgraded, Released:
-		rowsKnown := g.To > 0 && g.PublishedBefore != ""
-		return rowsKnown && !g.Requested && g.Problem == ""
-	}
-	return false
+	rowsKnown := g.To > 0 && g.PublishedBefore != ""
+	return gapkind.Of(g.Reason).Automatic && rowsKnown && !g.Requested && g.Problem == ""
 }
 
 // RequestAutoRefill is RequestRefill for the gaps that need no operator.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -29,7 +30,7 @@ func columnsOf(oid string) string {
 // polledHint is how an operator fills a gap of a relay that polls.
 func (g Gap) polledHint() string {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
-	anyAge := g.Reason == KafkaLost || g.Reason == AnotherKafka
+	anyAge := gapkind.Of(g.Reason).WasPublished
 	var hint string
 	switch {
 	case g.Marks.Column != "":

@@ -107,6 +107,8 @@ select before + 1, n - 1 from (
 // The sequence must have CACHE 1 and INCREMENT 1. Two kinds of holes are tolerated, so deletions within them go
 // unnoticed: the one of holesSQL, and those that rollbacks explain (usualHoles). A promoted server forgets the time of its
 // promotion when it restarts, and then that hole counts. Before the first published event, no row shows where the numbers begin.
+//
+// Deprecated: rollbacks and crashes leave holes too, so holes prove nothing. Use Anchor.
 func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, all bool) error {
 	n, ok := s.numbers[def.OID]
 	none := withWay(&Error{

@@ -58,7 +58,7 @@ const aboveSQL = `
 select n.nspname, c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
  where c.oid = pg_partition_root(to_regclass($1)) and c.oid <> to_regclass($1)`
 
-// Above implements relay.Missing.
+// Above returns the topmost partitioned table above a partition, or "" if the table is no partition.
 func (s *Snapshot) Above(ctx context.Context, table string) (string, error) {
 	var above Table
 	err := s.conn.QueryRow(ctx, aboveSQL, table).Scan(&above.Schema, &above.Name)
@@ -81,7 +81,8 @@ const writtenWithin = 5 * time.Second
 // the slot keeps their WAL.
 const writtenAsked = 5 * time.Minute
 
-// Written implements relay.Missing. Where it is not known, nothing more is read from this snapshot.
+// Written reports whether a table has rows written since WrittenSince. If that is not known, as without the
+// privilege or after a timeout, nothing more can be read from this snapshot.
 func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error) {
 	var table string
 	if err = s.conn.QueryRow(ctx, existsSQL, oid, name).Scan(&table); err == nil && table != "" {
@@ -119,6 +120,8 @@ func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (w
 //
 // In a table that came from a dump these transactions mean nothing, so an older row has to
 // show that it did not; same says that this is known.
+//
+// Deprecated: it infers too much from statistics and row positions. Use Anchor.
 func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, same bool) (k Kept, err error) {
 	if s.opt.WrittenSince != "" {
 		err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+olderSQL, s.opt.WrittenSince).Scan(&k.Older)

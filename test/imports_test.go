@@ -18,14 +18,18 @@ const modulePath = "github.com/walpost/walpost/"
 // not listed fails the test: what it may import has to be decided.
 var mayImport = map[string][]string{
 	"decoder":                {},
-	"checkpoint":             {"internal/pg", "internal/failpoint", "internal/shell"},
+	"checkpoint":             {"internal/gapkind", "internal/pg", "internal/failpoint", "internal/shell"},
 	"slot":                   {"internal/pg", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/shell"},
 	"sink":                   {"internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
 	"sink/sinktest":          {"sink"},
 	"internal/event":         {"decoder"},
 	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/pg"},
 	"internal/route":         {"decoder", "internal/event", "sink"},
-	"internal/relay":         {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg", "internal/shell"},
+	"internal/gapkind":       {},
+	"internal/ctxlock":       {},
+	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
+	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
+	"internal/relay":         {"internal/backfill", "internal/continuity", "internal/ctxlock", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg", "internal/shell"},
 	"internal/replay":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
@@ -55,7 +59,7 @@ var mayImport = map[string][]string{
 	"internal/shell":         {},
 	"internal/socket":        {},
 	"internal/wire": {
-		"decoder", "checkpoint",
+		"decoder", "checkpoint", "internal/backfill",
 		"slot", "sink", "internal/relay", "internal/event", "internal/route", "internal/pg",
 		"internal/config", "internal/metrics", "internal/socket", "internal/admin", "internal/guard", "internal/retention", "internal/verify", "internal/poll", "internal/shell",
 		"internal/mapping",
@@ -95,7 +99,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "cmd/walpost"}},
+		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "cmd/walpost",

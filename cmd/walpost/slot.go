@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -230,7 +230,7 @@ func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 		return nil
 	}
 	found := slot.FoundOn(ctx, r.conn, r.info, left.Timeline)
-	gap, maybe, err := relay.PassedOver(left, found)
+	gap, maybe, err := continuity.PassedOver(left, found)
 	if err != nil {
 		return setupExit(err)
 	}

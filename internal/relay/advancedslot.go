@@ -39,7 +39,7 @@ import (
 // Without DESCRIBE_CONFIGS, events older than their topic's oldest record are not judged: retention may have deleted them.
 
 // advanced is such a comparison. The checkpoint has it before it passes the gap: a relay that is stopped before the end
-// of it leaves it to the next one. recovery.writeLock guards it.
+// of it leaves it to the next one. checkpointer.writeLock guards it.
 type advanced struct {
 	gap  *checkpoint.Gap // that there is if the slot was advanced; nil: nothing is to be compared
 	kept bool            // the stored checkpoint has it
@@ -54,20 +54,20 @@ func (a *advanced) is(gap checkpoint.Gap) bool {
 // write the checkpoint.
 func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 	if r.opt.CountMissing == nil {
-		if session.answer.maybeAdvanced && r.opt.Messages {
+		if session.answer.MaybeAdvanced && r.opt.Messages {
 			r.log.Warn("not known whether somebody has advanced the slot before this start: no table has the events", zap.String("hint", advancedHint))
 		}
 		return false
 	}
-	r.recovery.writeLock.Lock()
-	defer r.recovery.writeLock.Unlock()
-	left, known := session.stored, &r.recovery.advanced
+	r.checkpointer.writeLock.Lock()
+	defer r.checkpointer.writeLock.Unlock()
+	left, known := session.stored, &r.checkpointer.advanced
 	if left != nil && session.fresh && !session.alone {
 		*known = advanced{} // another relay may have compared since: the checkpoint says what is left to do
 	}
 	switch {
 	case left == nil:
-	case session.answer.maybeAdvanced:
+	case session.answer.MaybeAdvanced:
 		// It has the offsets from before this start.
 		gap := checkpoint.Gap{From: max(left.LSN, left.Began), Reason: checkpoint.SlotMoved, PublishedBefore: left.PublishedBefore, Offsets: left.Older, NotedAt: left.SavedAt}
 		if left.Advanced != nil {
@@ -82,48 +82,48 @@ func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 }
 
 // keepAdvanced writes it. The caller holds writeLock.
-func (r *recovery) keepAdvanced(ctx context.Context) error {
-	if r.advanced.gap == nil || r.advanced.kept {
+func (c *checkpointer) keepAdvanced(ctx context.Context) error {
+	if c.advanced.gap == nil || c.advanced.kept {
 		return nil
 	}
-	err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteAdvanced(call, r.advanced.gap) })
+	err := callStore(ctx, func(call context.Context) error { return c.opt.Store.NoteAdvanced(call, c.advanced.gap) })
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
-		r.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
+		c.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
 			zap.String("hint", hint(err)))
 	case errors.Is(err, checkpoint.ErrTakenOver), errors.Is(err, checkpoint.ErrGone):
 		return nil // the checkpoint is not written either, and that says so
 	case err != nil:
 		return err
 	}
-	r.advanced.kept = true
+	c.advanced.kept = true
 	return nil
 }
 
 // advancedKept says that nothing is left for keepAdvanced.
-func (r *recovery) advancedKept(ctx context.Context) bool {
-	if r.writeLock.LockContext(ctx) != nil {
+func (c *checkpointer) advancedKept(ctx context.Context) bool {
+	if c.writeLock.LockContext(ctx) != nil {
 		return false
 	}
-	defer r.writeLock.Unlock()
-	return r.advanced.gap == nil || r.advanced.kept
+	defer c.writeLock.Unlock()
+	return c.advanced.gap == nil || c.advanced.kept
 }
 
 // endAdvanced is called when it is known what is missing, and the gap is noted if there is one.
-func (r *recovery) endAdvanced(ctx context.Context, gap checkpoint.Gap) {
-	if r.writeLock.LockContext(ctx) != nil {
+func (c *checkpointer) endAdvanced(ctx context.Context, gap checkpoint.Gap) {
+	if c.writeLock.LockContext(ctx) != nil {
 		return
 	}
-	defer r.writeLock.Unlock()
-	if !r.advanced.is(gap) || r.gaps.unwritten() {
+	defer c.writeLock.Unlock()
+	if !c.advanced.is(gap) || c.gaps.Unwritten() {
 		return // a later session has more to compare; or the next relay has to find the gap again
 	}
-	r.advanced = advanced{}
-	if r.disabled() {
+	c.advanced = advanced{}
+	if c.disabled() {
 		return
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteAdvanced(call, nil) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		r.log.Debug("the next session compares the events with Kafka again", zap.Error(err))
+	if err := callStore(ctx, func(call context.Context) error { return c.opt.Store.NoteAdvanced(call, nil) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		c.log.Debug("the next session compares the events with Kafka again", zap.Error(err))
 	}
 }
 
@@ -138,11 +138,11 @@ func (r *Relay) checkAdvancedSlots(ctx context.Context) {
 			return
 		case <-r.maybeAdvanced:
 		}
-		r.recovery.writeLock.Lock()
-		gap := r.recovery.advanced.gap
-		r.recovery.writeLock.Unlock()
+		r.checkpointer.writeLock.Lock()
+		gap := r.checkpointer.advanced.gap
+		r.checkpointer.writeLock.Unlock()
 		if gap != nil && r.checkAdvancedSlot(ctx, *gap, r.Snapshot) {
-			r.recovery.endAdvanced(ctx, *gap)
+			r.checkpointer.endAdvanced(ctx, *gap)
 		}
 	}
 }
@@ -203,8 +203,8 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 			gap.Detail = "the last relay was killed, or the server was started after it, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
 			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))
 		}
-		r.gaps.note(gap)
-		for r.gaps.unwritten() && !r.recovery.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
+		r.gaps.Note(gap)
+		for r.gaps.Unwritten() && !r.checkpointer.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows
 		}
 	case r.rowsAreDeleted(ctx):
 		// No gap: an application that deletes its rows at once would get one with each kill.

@@ -27,7 +27,7 @@ const lookTimeout = 10 * time.Second
 func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	p.refills.took(c.Transaction.CommitLSN)
+	p.term.took(c.Transaction.CommitLSN)
 	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	err := p.monitor.LookBehind(looking, c.Transaction.CommitLSN)
@@ -46,16 +46,16 @@ func (p *pump) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	case err != nil:
 		p.log.Debug("it is not known what the publication has left out", zap.Error(err))
 	}
-	if len(p.gaps.all()) == 0 {
+	if len(p.term.gaps.Open()) == 0 {
 		return nil
 	}
 	if p.replaces(looking, c.Relation) {
-		p.refills.readsReplacement.Store(true)
+		p.term.readsReplacement.Store(true)
 	}
-	if err := p.refills.prepare(ctx); err != nil {
+	if err := p.term.checkGaps(ctx); err != nil {
 		return err // the row comes again
 	}
-	p.refills.readsReplacement.Store(false)
+	p.term.readsReplacement.Store(false)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (*leftOutError) Error() string {
 // when the connection breaks, until ctx ends.
 func (p *pump) leftOut(ctx context.Context, c *decoder.Change) error {
 	at := c.Transaction.CommitLSN
-	for wait := time.Duration(0); !p.recovery.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
+	for wait := time.Duration(0); !p.term.checkpointer.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
 		end, err := p.publication.unpublishedUpTo(ctx, at)
 		hidden := false
 		if err == nil && end > 0 {

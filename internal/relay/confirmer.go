@@ -14,17 +14,17 @@ import (
 // It is safe for concurrent use.
 type confirmer struct {
 	*env
-	tracker *checkpoint.Tracker
-	limit   func() pglogrepl.LSN // the newest position that the checkpoint allows
+	limit func() pglogrepl.LSN // the newest position that the checkpoint allows
 
 	progress chan struct{} // a token when something was acked or a transaction ended
 
 	mu             sync.Mutex
-	stream         Stream        // nil between sessions
-	confirmed      pglogrepl.LSN // by the last session
-	maxConfirmed   pglogrepl.LSN // the newest position that was given to a stream to confirm
-	unproven       bool          // the server has not shown yet that it has the WAL which was read
-	publicationErr error         // the publication is not what it was: nothing is confirmed
+	stream         Stream              // nil between sessions
+	tracker        *checkpoint.Tracker // of the stream's term
+	confirmed      pglogrepl.LSN       // by the last session
+	maxConfirmed   pglogrepl.LSN       // the newest position that was given to a stream to confirm
+	unproven       bool                // the server has not shown yet that it has the WAL which was read
+	publicationErr error               // the publication is not what it was: nothing is confirmed
 	standbys       standbys
 }
 
@@ -33,10 +33,11 @@ func (c *confirmer) confirm() {
 	failpoint.Hit("relay.before-confirm")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.stream == nil { // between two sessions
+		return
+	}
 	mark := c.tracker.Mark()
 	switch {
-	case c.stream == nil: // between two sessions
-		return
 	case c.opt.ConfirmNothing: // events are only printed, and another relay is to get them again
 		return
 	case c.unproven: // the server has not shown yet that it has the WAL up to the mark
@@ -57,10 +58,10 @@ func (c *confirmer) confirm() {
 }
 
 // attach begins to confirm to the stream of a new session.
-func (c *confirmer) attach(stream Stream, session *resume) {
+func (c *confirmer) attach(stream Stream, tracker *checkpoint.Tracker, session *resume) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stream, c.unproven = stream, session.answer.proof
+	c.stream, c.tracker, c.unproven = stream, tracker, session.answer.Proof
 	if session.fresh {
 		c.maxConfirmed = 0 // it was told to a server that is no more, or that another relay has told more since
 	}

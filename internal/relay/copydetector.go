@@ -62,9 +62,9 @@ func streamsFrom(server string) string {
 // transactionalID is the same for all relays of one slot. A copy that is an installation
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
-func (r *recovery) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
-	id := "walpost-" + h.SystemID + "-" + r.opt.SlotName
-	if r.opt.Polls && c != nil && c.DatabaseID != "" {
+func (t *term) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
+	id := "walpost-" + h.SystemID + "-" + t.opt.SlotName
+	if t.opt.Polls && c != nil && c.DatabaseID != "" {
 		id += "-" + c.DatabaseID
 	}
 	if c != nil && c.Installation != "" {

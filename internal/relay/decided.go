@@ -86,7 +86,7 @@ func (q *quarantine) decided(ctx context.Context, c *decoder.Change, r *sink.Rec
 		}
 		var was *checkpoint.Quarantined
 		if id > 0 {
-			if err := q.within(ctx, func(ctx context.Context) (err error) {
+			if err := callStore(ctx, func(ctx context.Context) (err error) {
 				was, err = q.opt.Quarantine.Store.Changed(ctx, id)
 				return err
 			}); err != nil {
@@ -124,7 +124,7 @@ func (q *quarantine) wasDiscarded(ctx context.Context, r *sink.Record) (bool, er
 		return false, nil
 	}
 	var payload []byte
-	err := q.within(ctx, func(ctx context.Context) (err error) {
+	err := callStore(ctx, func(ctx context.Context) (err error) {
 		payload, err = q.opt.Quarantine.Store.PayloadSum(ctx, id)
 		return err
 	})

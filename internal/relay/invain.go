@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -17,14 +18,24 @@ const (
 	noLeader      = "leader"
 )
 
-// noteInVain is called now and then while the relay streams.
-func (r *recovery) noteInVain(ctx context.Context) {
-	if !r.recovered.Load() || !r.claimed.Load() || !r.confirmer.onProvenStream() {
+// inVain is what was waited for in vain, as the checkpoint has it.
+type inVain struct{ what atomic.Pointer[[]string] }
+
+func (v *inVain) set(what []string) { v.what.Store(&what) }
+
+func (v *inVain) is(what []string) bool {
+	known := v.what.Load()
+	return known == nil && len(what) == 0 || known != nil && slices.Equal(what, *known)
+}
+
+// noteInVain is the chore that stores it.
+func (c *chores) noteInVain(ctx context.Context) {
+	if !c.current().started.Load() || c.checkpointer.lastClaim.Load() == nil || !c.confirmer.onProvenStream() {
 		return
 	}
-	status := r.sinkStatus()
+	status := c.sink.Status()
 	protection := status.Protection
-	_, group := r.copies.off()
+	_, group := c.copies.off()
 	what := []string{}
 	for _, missing := range []struct {
 		name string
@@ -37,17 +48,12 @@ func (r *recovery) noteInVain(ctx context.Context) {
 	for _, name := range status.Deleted {
 		what = append(what, checkpoint.MissingTopic+name)
 	}
-	r.mu.Lock()
-	same := slices.Equal(what, r.inVain)
-	r.mu.Unlock()
-	if same {
+	if c.inVain.is(what) {
 		return
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.WaitedInVain(call, what) }); err != nil {
-		r.log.Debug("it is not noted what is missing", zap.Error(err))
+	if err := callStore(ctx, func(call context.Context) error { return c.opt.Store.WaitedInVain(call, what) }); err != nil {
+		c.log.Debug("it is not noted what is missing", zap.Error(err))
 		return
 	}
-	r.mu.Lock()
-	r.inVain = what
-	r.mu.Unlock()
+	c.inVain.set(what)
 }

@@ -7,12 +7,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -32,10 +34,9 @@ import (
 
 // comparison of Kafka with the database.
 type comparison struct {
-	mu      sync.Mutex
-	to      pglogrepl.LSN // where the WAL ended when the server was first seen so; 0: nothing to compare
-	newest  time.Time     // commit of the newest event below it that has come again
-	summary checkpoint.KafkaOnlySummary
+	mu     sync.Mutex
+	to     pglogrepl.LSN // where the WAL ended when the server was first seen so; 0: nothing to compare
+	newest time.Time     // commit of the newest event below it that has come again
 }
 
 // came is called for each event that was in Kafka and comes again.
@@ -57,32 +58,35 @@ func (c *comparison) end() pglogrepl.LSN {
 	return c.to
 }
 
-func (c *comparison) known() checkpoint.KafkaOnlySummary {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.summary
+// kafkaOnlyCount is what the database says of the events that only Kafka has.
+type kafkaOnlyCount struct {
+	summary atomic.Pointer[checkpoint.KafkaOnlySummary]
+}
+
+func (k *kafkaOnlyCount) known() checkpoint.KafkaOnlySummary {
+	if summary := k.summary.Load(); summary != nil {
+		return *summary
+	}
+	return checkpoint.KafkaOnlySummary{}
 }
 
 // prepareComparison looks for signs that the database lacks events which are in Kafka.
-func (r *recovery) prepareComparison(plan *sink.Recovery, h slot.History, walEnd pglogrepl.LSN, c *checkpoint.Checkpoint, cluster string) {
-	r.compare.mu.Lock()
-	r.compare.to, r.compare.newest = 0, time.Time{}
-	r.compare.mu.Unlock()
-	if c == nil || c.LSN == 0 || c.SystemID != h.SystemID || anotherKafka(c.KafkaCluster, cluster) || r.disabled() {
+func (t *term) prepareComparison(plan *sink.Recovery, h slot.History, walEnd pglogrepl.LSN, c *checkpoint.Checkpoint, cluster string) {
+	if c == nil || c.LSN == 0 || c.SystemID != h.SystemID || continuity.AnotherKafka(c.KafkaCluster, cluster) || t.checkpointer.disabled() {
 		return
 	}
 	to := c.CompareTo // another instance did not come to the end of it
-	if to == 0 && (r.wentBack || c.Timeline != 0 && c.Timeline != h.Timeline) {
+	if to == 0 && (t.inherited.suspicion.wentBack || c.Timeline != 0 && c.Timeline != h.Timeline) {
 		to = walEnd
 	}
 	// The checkpoint is written a second after an event. One that is much older was restored with its database.
 	// A base backup has no slot. So where the slot was missing, a few seconds are sign enough.
 	older := clockDifference
-	if slices.ContainsFunc(r.gaps.all(), func(g checkpoint.Gap) bool { return g.Reason == checkpoint.SlotMissing }) {
+	if slices.ContainsFunc(t.gaps.Open(), func(g checkpoint.Gap) bool { return g.Reason == checkpoint.SlotMissing }) {
 		older = 2 * checkpointInterval
 	}
 	plan.Compare = func(ctx context.Context, newest time.Time) bool {
-		if to == 0 && r.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > older {
+		if to == 0 && t.opt.Timed && !c.SavedAt.IsZero() && newest.Sub(c.SavedAt) > older {
 			to = walEnd
 		}
 		if to == 0 {
@@ -91,13 +95,13 @@ func (r *recovery) prepareComparison(plan *sink.Recovery, h slot.History, walEnd
 		if to != c.CompareTo {
 			call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 			defer cancel()
-			if err := r.opt.Store.CompareTo(call, to); err != nil { // only this process knows it then
-				r.log.Warn("it could not be noted that Kafka may have events which the database lacks", zap.Error(err))
+			if err := t.opt.Store.CompareTo(call, to); err != nil { // only this process knows it then
+				t.log.Warn("it could not be noted that Kafka may have events which the database lacks", zap.Error(err))
 			}
 		}
-		r.compare.mu.Lock()
-		r.compare.to = to
-		r.compare.mu.Unlock()
+		t.compare.mu.Lock()
+		t.compare.to = to
+		t.compare.mu.Unlock()
 		return true
 	}
 }
@@ -112,19 +116,20 @@ const (
 )
 
 // compareKafka names what only Kafka has, once everything has come that can.
-func (r *recovery) compareKafka(ctx context.Context) {
-	if r.sink == nil || r.opt.Store == nil {
+func (r *Relay) compareKafka(ctx context.Context) {
+	if r.kafka == nil || r.opt.Store == nil {
 		return
 	}
 	backoff := retry.Backoff{Min: checkpointInterval, Max: 30 * time.Second}
 	counted := time.Time{}
 	for wait := checkpointInterval; retry.Wait(ctx, wait) == nil; {
 		wait = checkpointInterval
-		if r.disabled() || !r.recovered.Load() {
+		t := r.current()
+		if r.checkpointer.disabled() || !t.started.Load() {
 			continue
 		}
-		if r.compare.wanted() {
-			noted, err := r.nameKafkaOnly(ctx)
+		if t.compare.wanted() {
+			noted, err := t.nameKafkaOnly(ctx)
 			if err != nil && ctx.Err() == nil {
 				wait = backoff.Next()
 				r.log.Warn("not known yet which events only Kafka has", zap.Error(err), zap.Duration("retry_in", wait))
@@ -140,36 +145,34 @@ func (r *recovery) compareKafka(ctx context.Context) {
 			sum, err := r.opt.Store.KafkaOnly(call)
 			cancel()
 			counted = now
-			r.compare.mu.Lock()
 			if err == nil {
-				r.compare.summary = sum
+				r.kafkaOnly.summary.Store(&sum)
 			}
-			r.compare.mu.Unlock()
 		}
 	}
 }
 
 // nameKafkaOnly is false when it is not time for that yet.
-func (r *recovery) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
+func (t *term) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 	named := kafkaOnly{more: make(map[sink.Partition]*checkpoint.KafkaOnly)}
-	ready, err := r.sink.Unmatched(ctx, func(found []sink.Unmatched) error {
+	ready, err := t.kafka.Unmatched(ctx, func(found []sink.Unmatched) error {
 		there, certain, err := make([]bool, len(found)), false, error(nil)
-		if r.opt.InDatabase != nil {
-			if there, certain, err = r.opt.InDatabase(ctx, found); err != nil {
+		if t.opt.InDatabase != nil {
+			if there, certain, err = t.opt.InDatabase(ctx, found); err != nil {
 				return err
 			}
 		}
-		r.compare.mu.Lock()
-		known := r.compare.newest.Add(-commitSlack)
-		r.compare.mu.Unlock()
+		t.compare.mu.Lock()
+		known := t.compare.newest.Add(-commitSlack)
+		t.compare.mu.Unlock()
 		// A record has no time from the brokers' future, though its commit may.
-		now := r.now()
-		known = known.Add(-max(r.status.serverNow(now).Sub(now), 0))
+		now := t.now()
+		known = known.Add(-max(t.status.serverNow(now).Sub(now), 0))
 		for i := range found {
 			// Where the tables do not tell, what is older than an event that has come again
 			// was in the database, too.
-			if !there[i] && (certain || !r.opt.Timed || !found[i].Time.Before(known)) {
-				named.add(&found[i], route.EventID(r.opt.Translator, found[i].Headers), !certain)
+			if !there[i] && (certain || !t.opt.Timed || !found[i].Time.Before(known)) {
+				named.add(&found[i], route.EventID(t.opt.Translator, found[i].Headers), !certain)
 			}
 		}
 		return nil
@@ -178,31 +181,25 @@ func (r *recovery) nameKafkaOnly(ctx context.Context) (noted bool, err error) {
 		return false, err
 	}
 	for piece := range slices.Chunk(named.all(), 1000) {
-		if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
-			r.log.Warn("only the log has them", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
+		if err := callStore(ctx, func(call context.Context) error { return t.opt.Store.NoteKafkaOnly(call, piece) }); errors.Is(err, checkpoint.ErrNoStore) {
+			t.log.Warn("only the log has them", zap.Error(err), zap.Any("events", piece[:min(len(piece), 20)]))
 			break
 		} else if err != nil {
 			return false, err
 		}
 	}
-	if err := r.callStore(ctx, func(call context.Context) error { return r.opt.Store.CompareTo(call, 0) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+	if err := callStore(ctx, func(call context.Context) error { return t.opt.Store.CompareTo(call, 0) }); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return false, err
 	}
-	r.compare.mu.Lock()
-	r.compare.to = 0
-	r.compare.mu.Unlock()
-	r.sink.Compared()
-	r.log.Info("compared with Kafka", zap.Int64("kafka_only", named.total))
+	t.compare.mu.Lock()
+	t.compare.to = 0
+	t.compare.mu.Unlock()
+	t.kafka.Compared()
+	t.log.Info("compared with Kafka", zap.Int64("kafka_only", named.total))
 	if named.total > 0 {
-		r.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.String("hint", checkpoint.KafkaOnlyHint))
+		t.log.Warn(checkpoint.KafkaOnlySummary{Events: named.total, Uncertain: named.uncertain}.String(), zap.String("hint", checkpoint.KafkaOnlyHint))
 	}
 	return true, nil
-}
-
-func (r *recovery) callStore(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	return call(ctx)
 }
 
 // kafkaOnly collects events, in the order of each partition.

@@ -23,8 +23,9 @@ type pulse struct {
 // for room in the sink, as long as it likes; it must not hang in between.
 func (r *Relay) Live() error {
 	now := r.now()
-	turns := r.pump.turns.Load()
-	waiting := r.pump.waitsForServer.Load() || r.pump.blocked.Load()
+	pump := r.current().pump
+	turns := pump.turns.Load()
+	waiting := pump.waitsForServer.Load() || pump.blocked.Load()
 	r.pulse.mu.Lock()
 	if turns != r.pulse.turns || waiting || r.pulse.at.IsZero() {
 		r.pulse.turns, r.pulse.at = turns, now

@@ -18,13 +18,13 @@ type loading struct {
 }
 
 // loading begins to read. The caller has to call end.
-func (r *recovery) loading(ctx context.Context) *loading {
+func (c *checkpointer) loading(ctx context.Context) *loading {
 	ctx, stop := context.WithCancel(ctx)
 	l := &loading{stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(l.done)
-		if l.c, l.err = r.load(ctx); l.c != nil && r.sink != nil {
-			r.sink.LookAhead(topicsOf(l.c))
+		if l.c, l.err = c.load(ctx); l.c != nil && c.kafka != nil {
+			c.kafka.LookAhead(topicsOf(l.c))
 		}
 	}()
 	return l

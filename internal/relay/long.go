@@ -20,12 +20,6 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// rowStore keeps rows that are too large to be read as a whole, piece by piece. It is a
-// part of checkpoint.Store.
-type rowStore interface {
-	KeepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error
-}
-
 // partSize is how much of such a row is in memory.
 const partSize = 1 << 20
 
@@ -62,13 +56,13 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 }
 
 // partsOf gives a writer that keeps the message of a change beside the quarantine. After its end, rowKept says whether it has.
-func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *parts {
+func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *partWriter {
 	at := checkpoint.Position{Commit: AlonePosition(c), Ordinal: 1}
 	if c.Transaction != nil {
 		at = checkpoint.Position{Commit: c.Transaction.CommitLSN, Ordinal: c.Ordinal}
 	}
 	p.rowKept = true
-	return &parts{keep: func(number int, data []byte) error {
+	return &partWriter{keep: func(number int, data []byte) error {
 		if !p.rowKept {
 			return nil
 		}
@@ -206,7 +200,7 @@ func (q *quarantine) room(ctx context.Context, size int64) (bool, error) {
 		return fits, nil
 	}
 	var now *checkpoint.QuarantineSummary
-	err := q.within(ctx, func(call context.Context) (err error) {
+	err := callStore(ctx, func(call context.Context) (err error) {
 		now, err = q.opt.Quarantine.Store.Quarantine(call)
 		return err
 	})
@@ -234,13 +228,9 @@ func (q *quarantine) awaitRoom(ctx context.Context, size int64) error {
 }
 
 func (q *quarantine) keepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error {
-	store, ok := q.opt.Quarantine.Store.(rowStore)
-	if !ok {
-		return checkpoint.ErrNoStore
-	}
-	err := q.within(ctx, func(call context.Context) error { return store.KeepPart(call, at, number, data) })
+	err := callStore(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.KeepPart(call, at, number, data) })
 	if errors.Is(err, checkpoint.ErrTakenOver) {
-		q.recovery.takenOver(&TakenOverError{err})
+		q.takenOver(&TakenOverError{err})
 	}
 	if err == nil {
 		q.mu.Lock()
@@ -250,15 +240,15 @@ func (q *quarantine) keepPart(ctx context.Context, at checkpoint.Position, numbe
 	return err
 }
 
-// parts cuts what is written to it.
-type parts struct {
+// partWriter cuts what is written to it.
+type partWriter struct {
 	keep   func(number int, data []byte) error
 	number int
 	data   []byte
 }
 
 // Write implements io.Writer.
-func (w *parts) Write(p []byte) (int, error) {
+func (w *partWriter) Write(p []byte) (int, error) {
 	for n := 0; n < len(p); {
 		if w.data == nil {
 			w.data = make([]byte, 0, partSize)
@@ -275,7 +265,7 @@ func (w *parts) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (w *parts) end() error {
+func (w *partWriter) end() error {
 	if len(w.data) == 0 {
 		return nil
 	}

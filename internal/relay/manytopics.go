@@ -23,7 +23,7 @@ func (q *quarantine) watched(ctx context.Context, listed []string) []string {
 	if len(q.page) == checkpoint.ListedTopics {
 		after = q.page[len(q.page)-1]
 	}
-	if err := q.within(ctx, func(ctx context.Context) error {
+	if err := callStore(ctx, func(ctx context.Context) error {
 		page, err := q.opt.Quarantine.Store.TopicsAfter(ctx, after)
 		if err == nil {
 			q.page = page

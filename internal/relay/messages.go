@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -51,7 +52,7 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 		return err
 	}
 	end := c.Message.LSN
-	p.newest = transaction{commit: end, end: end} // it has no xid, and no time
+	p.newest = continuity.Transaction{Commit: end, End: end} // it has no xid, and no time
 	if p.tracker.Seal(p.last.tx, end) {
 		p.confirmer.confirm()
 	}

@@ -43,28 +43,29 @@ const (
 // Snapshot tells how things are. Safe for concurrent use; it waits for nothing.
 func (r *Relay) Snapshot() Snapshot {
 	now := r.now()
+	term := r.current()
 	observed := r.monitor.Latest()
 	sinkStatus := r.sink.Status()
-	transactions, events, oldest := r.tracker.Pending()
+	transactions, events, oldest := term.tracker.Pending()
 
 	stream, confirmed := r.confirmer.current()
 	broken := r.confirmer.publicationError()
 	var heldBack, commitWaits error
 	s := Snapshot{
 		At: now, Instance: r.opt.Instance, SlotName: r.opt.SlotName,
-		SlotStreaming: stream != nil, blocked: r.pump.blocked.Load(), LowWater: r.tracker.Mark(), Confirmed: confirmed,
+		SlotStreaming: stream != nil, blocked: term.pump.blocked.Load(), LowWater: term.tracker.Mark(), Confirmed: confirmed,
 		Pending: transactions, OldestPending: oldest,
-		EventsReceived: r.pump.received.Load(), EventsPublished: r.status.published.Load(),
-		Sink: sinkStatus, CheckpointOff: r.recovery.whyOff(),
-		Gaps: r.gaps.all(), Quarantine: r.quarantine.snapshot(), Maintenance: r.recovery.maintenance.at(now), MaintenanceKnown: r.recovery.maintenance.known(), KafkaOnly: r.recovery.compare.known(),
+		EventsReceived: r.status.received.Load(), EventsPublished: r.status.published.Load(),
+		Sink: sinkStatus, CheckpointOff: r.checkpointer.whyOff(),
+		Gaps: r.gaps.Open(), Quarantine: r.census.snapshot(), Maintenance: r.maintenance.at(now), MaintenanceKnown: r.maintenance.known(), KafkaOnly: r.kafkaOnly.known(),
 		Slot: observed.Info, SlotErr: observed.Err, SlotAt: observed.At, SlotTook: observed.Took,
 	}
 	if m, ok := r.monitor.(interface{ Cursor() *checkpoint.Cursor }); ok {
 		s.Cursor = m.Cursor()
 	}
 	s.CopyOff, _ = r.copies.off()
-	s.CleanupWaits = r.recovery.cleanupWaits(&sinkStatus)
-	s.undated, s.unread = r.backlog.undated(), r.recovery.unread()
+	s.CleanupWaits = term.cleanupWaits(&sinkStatus)
+	s.undated, s.unread = r.backlog.undated(), r.checkpointer.unread()
 	s.Publication = r.publication.mark()
 	if r.opt.Cleanup != nil {
 		s.CleanupErr = r.opt.Cleanup()
@@ -78,8 +79,8 @@ func (r *Relay) Snapshot() Snapshot {
 	if i := observed.Info; heldBack == nil && i != nil && i.HeldBack != nil && i.Ahead(s.Received) {
 		heldBack = i.HeldBack
 	}
-	if h, ok := r.opt.Store.(interface{ HeldBack() error }); ok {
-		commitWaits = h.HeldBack()
+	if r.opt.Store != nil {
+		commitWaits = r.opt.Store.HeldBack()
 	}
 	if observed.Published != nil || observed.PublicationErr != nil {
 		ok := observed.PublicationErr == nil && broken == nil
@@ -103,8 +104,8 @@ func (r *Relay) Snapshot() Snapshot {
 	ahead := isAhead(observed, s.Received) && now.Sub(observed.At) > decoding
 	s.age(now, t, events, ahead)
 	s.PublishedSec = t.rate(now, s.EventsPublished)
-	s.findPoison(r, t)
-	s.judge(now, t, events, r.recovery.mustRecover())
+	s.findPoison(term, t)
+	s.judge(now, t, events, term.starting())
 	s.waitsForStandby(heldBack, commitWaits)
 	if (s.Ready || s.Reason == "gap") && r.opt.CommitsElsewhere != nil { // first that has to end
 		if err := r.opt.CommitsElsewhere(); err != nil {
@@ -166,7 +167,6 @@ func isAhead(seen slot.Observation, received pglogrepl.LSN) bool {
 // backlog knows how old the oldest event is that is not published.
 type backlog struct {
 	*env
-	tracker   *checkpoint.Tracker
 	monitor   Monitor
 	status    *status
 	confirmer *confirmer
@@ -200,7 +200,7 @@ func (s *Snapshot) withPoison(t *status, events int) int {
 
 // eventsWait says that events have come and are not published.
 func (b *backlog) eventsWait() bool {
-	_, events, _ := b.tracker.Pending()
+	_, events, _ := b.current().tracker.Pending()
 	return events > 0 || b.status.poisoned.Load()
 }
 
@@ -208,7 +208,7 @@ func (b *backlog) eventsWait() bool {
 func (b *backlog) unpublished() *time.Duration {
 	s := Snapshot{undated: b.undated()}
 	var events int
-	_, events, s.OldestPending = b.tracker.Pending()
+	_, events, s.OldestPending = b.current().tracker.Pending()
 	t := b.status
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -255,7 +255,7 @@ func (s *Snapshot) age(now time.Time, t *status, events int, ahead bool) {
 }
 
 // findPoison shows the event in the way: the pump's, or the sink's first.
-func (s *Snapshot) findPoison(r *Relay, t *status) {
+func (s *Snapshot) findPoison(r *term, t *status) {
 	if t.poison != nil {
 		p := *t.poison
 		s.Poison = &p

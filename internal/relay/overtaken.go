@@ -16,22 +16,13 @@ import (
 // Kafka has the later events of its key. The next try would publish what the operator did not want, behind newer events.
 // Kafka does not prove a discard, so the relay does not repeat it. It asks the operator.
 
-type overtakenSink interface {
-	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(sink.Unmatched)) error
-}
-
-type overtakenStore interface {
-	NoteOvertaken(context.Context, []checkpoint.Overtaken) (events int64, err error)
-}
-
 // inKafka has the events in quarantine that Kafka does not lack, by their IDs. It is false for a row that makes no event any more.
 type inKafka map[int64]bool
 
 // askAboutOvertaken finds the events in quarantine that newer ones of their keys have passed, and leaves them to an operator.
 // It says whether it has found some.
 func (q *quarantine) askAboutOvertaken(ctx context.Context, in *checkpoint.InQuarantine, has inKafka) (bool, error) {
-	store, keeps := q.opt.Quarantine.Store.(overtakenStore)
-	if !keeps || len(has) == 0 && !q.compare.wanted() {
+	if len(has) == 0 && !q.compare.wanted() {
 		return false, nil
 	}
 	list, err := q.overtaken(ctx, q.ordered(in), in.HasKeysIn(), has)
@@ -39,8 +30,8 @@ func (q *quarantine) askAboutOvertaken(ctx context.Context, in *checkpoint.InQua
 		return false, err
 	}
 	var events int64
-	if err = q.within(ctx, func(ctx context.Context) (err error) {
-		events, err = store.NoteOvertaken(ctx, list)
+	if err = callStore(ctx, func(ctx context.Context) (err error) {
+		events, err = q.opt.Quarantine.Store.NoteOvertaken(ctx, list)
 		return err
 	}); events > 0 {
 		q.log.Warn("events in quarantine wait for an operator", zap.Int64("events", events), zap.String("reason", checkpoint.NewerInKafka),
@@ -95,8 +86,7 @@ func (q *quarantine) overtaken(ctx context.Context, open []checkpoint.Unpublishe
 // otherRecords reads what Kafka got after the checkpoint, if the database went back. Of the records that are not in
 // quarantine, it gives the newest time for each key of the events. Where the application chooses the times, they tell nothing.
 func (q *quarantine) otherRecords(ctx context.Context, open []checkpoint.Unpublished, topics func(string) bool) (map[checkpoint.KeyName]time.Time, error) {
-	kafka, tells := q.sink.(overtakenSink)
-	if !tells || len(open) == 0 || !q.opt.Timed || !q.compare.wanted() {
+	if len(open) == 0 || !q.opt.Timed || !q.compare.wanted() {
 		return nil, nil
 	}
 	keys, digests := make(map[checkpoint.KeyName]bool), make(map[[16]byte]bool, len(open))
@@ -104,7 +94,7 @@ func (q *quarantine) otherRecords(ctx context.Context, open []checkpoint.Unpubli
 		keys[o.Key], digests[o.Digest] = true, true
 	}
 	newest := make(map[checkpoint.KeyName]time.Time)
-	err := kafka.EachInTail(ctx, topics, func(r sink.Unmatched) {
+	err := q.sink.EachInTail(ctx, topics, func(r sink.Unmatched) {
 		if key := checkpoint.NameOf(r.Topic, r.Key); keys[key] && !digests[r.Digest] && r.Time.After(newest[key]) {
 			newest[key] = r.Time
 		}

@@ -1,68 +1,104 @@
 package relay
 
 import (
+	"context"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/ctxlock"
+	"github.com/walpost/walpost/sink"
 )
 
-// env is what all parts of a relay have. None of them changes it.
+// env is what every part has: the options, and the ways to reach the supervisor.
 type env struct {
 	opt Options
 	log *zap.Logger
 	now func() time.Time
+
+	term     atomic.Pointer[term] // only the supervisor stores it
+	takeover chan error           // another relay has taken over; has room for one
+	restart  chan error           // why the session has to end, so that another one begins
 }
 
-// assemble makes the parts of a relay. A part uses those that stand before it here. Of a later
-// one it gets single methods: its fields say which.
-func assemble(e *env) (*Relay, error) {
-	r := &Relay{
-		env: e, tracker: checkpoint.NewTracker(0), status: newStatus(e), gaps: &gaps{env: e}, copies: &copyCheck{env: e},
-		stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1),
-		publication: new(publication), quarantine: new(quarantine), recovery: new(recovery), pump: new(pump), // filled in below
+// current returns the current term.
+func (e *env) current() *term { return e.term.Load() }
+
+// takenOver ends the relay.
+func (e *env) takenOver(err error) {
+	select {
+	case e.takeover <- err:
+	default: // it is reported already
 	}
-	tables := newOutboxes()
-	r.confirmer = &confirmer{env: e, tracker: r.tracker, limit: r.recovery.limit, progress: make(chan struct{}, 1)}
-	r.monitor = e.opt.NewMonitor(Watcher{Broken: r.confirmer.publicationBroken, Changed: r.publication.changed, Shutdown: r.serverStopping})
-	var err error
-	if r.sink, err = e.opt.NewSink(r.acked); err != nil {
-		return nil, err
+}
+
+// restartSession ends the session, if there is one, so that another one begins.
+func (e *env) restartSession(why error) {
+	select {
+	case e.restart <- why:
+	default:
 	}
-	r.backlog = &backlog{env: e, tracker: r.tracker, monitor: r.monitor, status: r.status, confirmer: r.confirmer}
-	*r.publication = publication{
-		env: e, monitor: r.monitor, status: r.status, gaps: r.gaps, confirmer: r.confirmer, recovery: r.recovery,
+}
+
+// callStore bounds a call of the store.
+func callStore(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	return call(ctx)
+}
+
+// parts live as long as the process. Everything that belongs to one claim of the slot is in term.
+type parts struct {
+	*env
+	sink    sink.Sink
+	kafka   Kafka // nil: the sink only prints
+	monitor Monitor
+
+	status       *status
+	backlog      *backlog
+	confirmer    *confirmer
+	checkpointer *checkpointer
+	publication  *publication
+	tables       *outboxes
+	copies       *copyCheck
+	gaps         *continuity.Book
+	backfills    *backfill.Scheduler
+	census       census
+	recent       recent
+	topicIDs     topicIDs
+	inVain       inVain
+	maintenance  maintenance
+	kafkaOnly    kafkaOnlyCount
+}
+
+// assemble creates the parts of a relay, and its first term.
+func assemble(opt Options) (*Relay, error) {
+	e := &env{opt: opt, log: opt.Log, now: opt.Now, takeover: make(chan error, 1), restart: make(chan error)}
+	p := &parts{env: e, status: newStatus(e), tables: newOutboxes(), copies: &copyCheck{env: e}}
+	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
+
+	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Messages: opt.Messages, Polls: opt.Polls, Marks: opt.Marks, Log: e.log, Now: e.now})
+	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now})
+	p.checkpointer = &checkpointer{parts: p, writeLock: ctxlock.New()}
+	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}
+	p.publication = &publication{
+		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, checkpointer: p.checkpointer,
 		mended: make(chan struct{}, 1),
 	}
-	*r.quarantine = quarantine{
-		env: e, tracker: r.tracker, status: r.status, confirmer: r.confirmer, compare: &r.recovery.compare, recovery: r.recovery, pumpState: r.pump.state,
-		releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time), flowing: make(map[string]bool),
+	p.monitor = opt.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
+	p.publication.monitor = p.monitor
+	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
+
+	var err error
+	// A term ends only when nothing is in flight, so every acknowledgement is the current term's.
+	if p.sink, err = opt.NewSink(func(acks []sink.Ack) { e.current().acked(acks) }); err != nil {
+		return nil, err
 	}
-	r.quarantine.sink, _ = r.sink.(quarantiningSink)
-	r.refills = &refills{
-		env: e, tracker: r.tracker, monitor: r.monitor, tables: tables, gaps: r.gaps, publication: r.publication,
-		quarantineFull: r.quarantine.full.Load, recovery: r.recovery,
-	}
-	*r.recovery = recovery{
-		env: e, tracker: r.tracker, monitor: r.monitor, status: r.status, backlog: r.backlog, confirmer: r.confirmer, publication: r.publication,
-		gaps: r.gaps, refills: r.refills, copies: r.copies, quarantine: r.quarantine, tables: tables,
-		sinkStatus: r.sink.Status, resetPositions: r.resetPositions,
-		takeover: make(chan error, 1), restart: make(chan error), writeLock: newMutex(), turnLock: newMutex(),
-	}
-	r.recovery.sink, _ = r.sink.(recoverer)
-	*r.pump = pump{
-		env: e, tracker: r.tracker, sink: r.sink, monitor: r.monitor, status: r.status, backlog: r.backlog, confirmer: r.confirmer,
-		publication: r.publication, gaps: r.gaps, refills: r.refills, quarantine: r.quarantine, recovery: r.recovery,
-		decoder: decoder.New(), tables: tables,
-	}
-	r.pump.send = r.pump.sendRecord
-	r.pump.observer, _ = e.opt.Translator.(route.Observer)
-	if extras, ok := e.opt.Translator.(route.Extras); ok && extras.HasExtras() {
-		r.pump.extras = extras
-	}
-	r.pump.waitsForServer.Store(true)
+	p.kafka, _ = p.sink.(Kafka)
+	r.chores = &chores{parts: p, turnLock: ctxlock.New()}
+	e.term.Store(newTerm(p, outcome{}))
 	return r, nil
 }

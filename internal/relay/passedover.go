@@ -30,7 +30,7 @@ func (p *publication) awaitPassed(server *slot.Info, gap *checkpoint.Gap) {
 	grows := *gap
 	if !gap.Lengthened {
 		grows.To = 0
-	} else if !slices.ContainsFunc(p.gaps.all(), gap.Same) {
+	} else if !slices.ContainsFunc(p.gaps.Open(), gap.Same) {
 		gap.Lengthened = false // an operator has closed it, and did not know of these rows
 	}
 	p.setGrowing(&grows)
@@ -69,7 +69,7 @@ func (p *publication) growingTo() (end pglogrepl.LSN, grows bool) {
 // passesOver says that the stream may pass over rows, or that of a successor.
 func (p *publication) passesOver() bool {
 	end, grows := p.growingTo()
-	return grows && (end == 0 || end > p.recovery.durable())
+	return grows && (end == 0 || end > p.checkpointer.durable())
 }
 
 // hasPassed says that a relay at the second position has reached the end of the gap, and one at the first has not.
@@ -81,8 +81,8 @@ func (p *publication) hasPassed(from, to pglogrepl.LSN) bool {
 // beganBehind is called with the position at which a session begins. Without a checkpoint that may be an older
 // one each time, so one session has to do.
 func (p *publication) beganBehind(at pglogrepl.LSN) {
-	limit := min(at, p.recovery.durable())
-	if p.recovery.disabled() {
+	limit := min(at, p.checkpointer.durable())
+	if p.checkpointer.disabled() {
 		limit = math.MaxUint64
 	}
 	p.mu.Lock()
@@ -95,6 +95,6 @@ func (p *publication) beganBehind(at pglogrepl.LSN) {
 	if over {
 		grown := *gap
 		grown.To, grown.Lengthened = max(gap.To, at), true
-		p.gaps.note(grown)
+		p.gaps.Note(grown)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/slot"
 )
@@ -23,21 +24,19 @@ import (
 // It is safe for concurrent use.
 type publication struct {
 	*env
-	monitor   Monitor
-	status    *status
-	gaps      *gaps
-	confirmer *confirmer
-	recovery  interface {
-		disabled() bool
-		durable() pglogrepl.LSN
-	}
+	monitor      Monitor
+	status       *status
+	gaps         *continuity.Book
+	backfills    *backfill.Scheduler
+	confirmer    *confirmer
+	checkpointer *checkpointer
 
 	mended chan struct{} // a token when the publication is right again
 
 	mu         sync.Mutex
 	expected   *slot.Published // what sessions must agree with
 	growing    *checkpoint.Gap // see passedover.go
-	uncompared string          // the mark that the checkpoint keeps until there is expected; see Relay.sinceLastLook
+	uncompared string          // the mark that the checkpoint keeps until there is expected; see term.sinceLastLook
 	// unpublished are tables that had the name of an outbox table outside of the publication, since expected was set.
 	unpublished []slot.Unpublished
 }
@@ -63,11 +62,11 @@ func (p *publication) changed(change slot.PublicationChange) {
 	}
 	if len(change.Now.Tables) > 0 { // logical messages come whatever it publishes
 		p.awaitPassed(p.monitor.Latest().Info, &gap)
-		p.gaps.note(gap)
+		p.gaps.Note(gap)
 	}
 	if !change.Again {
 		p.set(change.Now)
-		p.gaps.requestRefillAt(time.Time{}) // ask at once whether this gap can be filled
+		p.backfills.Reconsider() // ask at once whether this gap can be filled
 		p.confirmer.publicationMended()
 	}
 	select {
@@ -95,13 +94,10 @@ func (p *publication) noteUnpublished(ctx context.Context, failed error) {
 	}
 	list, err := json.Marshal(p.unpublished)
 	p.mu.Unlock()
-	store, keeps := p.opt.Store.(interface {
-		NoteUnpublished(ctx context.Context, list []byte) error
-	})
-	if keeps && err == nil {
+	if p.opt.Store != nil && err == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 		defer cancel()
-		err = store.NoteUnpublished(ctx, list)
+		err = p.opt.Store.NoteUnpublished(ctx, list)
 	}
 	if err != nil {
 		p.log.Debug("the next relay is not told of a table that is not published", zap.Error(err))
@@ -167,7 +163,7 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 func (p *publication) noteLeftOut(now *slot.Published, session *resume, gap checkpoint.Gap, why error) {
 	gap.To, gap.Reason, gap.Detail = session.found.WALEnd, checkpoint.PublicationChanged, why.Error()
 	p.awaitPassed(session.found.Info, &gap)
-	p.gaps.note(gap)
+	p.gaps.Note(gap)
 	p.monitor.Outlast(slot.PublicationChange{
 		Err: why, Before: &slot.Info{CurrentLSN: gap.From, OldestXID: gap.PublishedBefore}, Now: now,
 	})
@@ -224,7 +220,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 		gap.Dropped = []string{table.String()}
 	}
 	gap.Tables = []string{entry(rel.OID, table)}
-	err := p.gaps.change(ctx, func(ctx context.Context) error {
+	err := p.gaps.Change(ctx, func(ctx context.Context) error {
 		c, err := p.opt.Store.Load(ctx)
 		if err == nil && c != nil {
 			gap.PublishedBefore = c.PublishedBefore
@@ -233,8 +229,8 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 		return err
 	})
 	if err != nil { // nothing is confirmed until it can be written
-		p.gaps.note(gap)
-	} else if slices.ContainsFunc(p.gaps.all(), func(g checkpoint.Gap) bool { return g.From == at }) {
+		p.gaps.Note(gap)
+	} else if slices.ContainsFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return g.From == at }) {
 		p.log.Error("events are passed over", zap.String("detail", gap.Detail), zap.String("hint", gap.Hint()))
 	}
 }
@@ -247,7 +243,7 @@ func (p *publication) endUnconfigured(c *checkpoint.Checkpoint, found slot.Found
 		is := func(t slot.PublishedTable) bool { return slices.Contains(gap.Tables, t.Table.String()) }
 		if gap.Unconfigured() && slices.ContainsFunc(found.Published.Tables, is) {
 			gap.To, gap.Lengthened = found.WALEnd, true
-			p.gaps.note(*gap)
+			p.gaps.Note(*gap)
 		}
 	}
 }
@@ -284,7 +280,7 @@ func (p *publication) unpublishedUpTo(ctx context.Context, at pglogrepl.LSN) (en
 	for _, t := range now.Tables {
 		tables = append(tables, t.Table.String())
 	}
-	gaps := p.gaps.all()
+	gaps := p.gaps.Open()
 	if p.opt.Store != nil {
 		ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 		defer cancel()

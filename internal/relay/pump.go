@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/route"
@@ -25,6 +26,7 @@ import (
 // what it has already submitted.
 type pump struct {
 	*env
+	term        *term
 	tracker     *checkpoint.Tracker
 	sink        sink.Sink
 	monitor     Monitor
@@ -32,13 +34,10 @@ type pump struct {
 	backlog     *backlog
 	confirmer   *confirmer
 	publication *publication
-	gaps        *gaps
-	refills     *refills
 	quarantine  *quarantine
-	recovery    *recovery
+	recent      *recent
 
 	decoder        *decoder.Decoder
-	received       atomic.Uint64  // events that were handed over
 	observer       route.Observer // may be nil
 	extras         route.Extras   // may be nil
 	tables         *outboxes
@@ -46,22 +45,33 @@ type pump struct {
 	record         sink.Record
 	send           submitFunc // sendRecord, but in a benchmark
 	last           position
-	newest         transaction // the one that last belongs to, if it is one of the stream
-	proof          bool        // newest has to come again before anything else
-	server         string      // of the session, see slot.History
+	newest         continuity.Transaction // the one that last belongs to, if it is one of the stream
+	proof          bool                   // newest has to come again before anything else
+	server         string                 // of the session, see slot.History
 	nextHeartbeat  time.Time
 	blocked        atomic.Bool // in Submit or holding: the stream is not read
 	inTransaction  atomic.Bool // a transaction, or a message outside of one, is being received
 	waitsForServer atomic.Bool // in Receive, or outside of a session; live.go reads it
 	turns          atomic.Uint64
-	whole          []byte          // the message under way, if it was read as a whole
-	rowKept        bool            // all of the long row under way is beside the quarantine
-	tableDescribed bool            // the server has described a table since the last row
-	saidUnasked    bool            // it was said that logical messages are left out
-	ownNames       bool            // partitions of an outbox table are published under their own names
-	onlyTopics     map[string]bool // topics to which rows are published that come before the stream; nil: all
-	withoutRows    map[string]bool // those of onlyTopics to which no row has belonged so far
-	onlyTables     map[string]bool // tables of which they are, by their names; nil: all
+	whole          []byte // the message under way, if it was read as a whole
+	rowKept        bool   // all of the long row under way is beside the quarantine
+	tableDescribed bool   // the server has described a table since the last row
+	saidUnasked    bool   // it was said that logical messages are left out
+	ownNames       bool   // partitions of an outbox table are published under their own names
+}
+
+func newPump(t *term) *pump {
+	p := &pump{
+		env: t.env, term: t, tracker: t.tracker, sink: t.sink, monitor: t.monitor, status: t.status, backlog: t.backlog, confirmer: t.confirmer,
+		publication: t.publication, quarantine: t.quarantine, recent: &t.recent, decoder: decoder.New(), tables: t.tables,
+	}
+	p.send = p.sendRecord
+	p.observer, _ = t.opt.Translator.(route.Observer)
+	if extras, ok := t.opt.Translator.(route.Extras); ok && extras.HasExtras() {
+		p.extras = extras
+	}
+	p.waitsForServer.Store(true)
+	return p
 }
 
 // position of the newest event submitted.
@@ -93,9 +103,6 @@ func (p *pump) reconnected(h slot.History, published *slot.Published, proof bool
 	}
 }
 
-// reset makes the pump as it was before the first session. Nothing is in flight.
-func (p *pump) reset() { p.last, p.newest, p.proof = position{}, transaction{}, false }
-
 // prove looks at the first messages of a session that begins with a transaction that
 // this process has read before. A server that sends anything else in its place has
 // other WAL: it was restored, or is a standby that lacked it.
@@ -103,12 +110,12 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 	var got pglogrepl.LSN
 	switch {
 	case msg.Keepalive:
-		if got = msg.ServerWALEnd; got == p.newest.commit {
+		if got = msg.ServerWALEnd; got == p.newest.Commit {
 			return nil // the server has read up to that commit, and prepares the transaction
 		}
 	case c.Kind == decoder.KindBegin:
 		t := c.Transaction
-		if p.newest.same(transaction{commit: t.CommitLSN, xid: t.XID, time: t.CommitTime, server: p.server}) {
+		if p.newest.Same(continuity.Transaction{Commit: t.CommitLSN, XID: t.XID, Time: t.CommitTime, Server: p.server}) {
 			p.proof = false
 			p.confirmer.proven()
 			return nil
@@ -116,7 +123,7 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 		got = t.CommitLSN
 	case c.Kind == decoder.KindMessage && c.Transaction == nil:
 		got = c.Message.LSN
-		if p.newest.same(transaction{commit: got}) {
+		if p.newest.Same(continuity.Transaction{Commit: got}) {
 			p.proof = false
 			p.confirmer.proven()
 			return nil
@@ -124,11 +131,11 @@ func (p *pump) prove(msg *slot.Message, c *decoder.Change) error {
 	default:
 		return nil
 	}
-	if got < p.newest.commit {
+	if got < p.newest.Commit {
 		return nil
 	}
-	return &startOverError{back: true, why: fmt.Sprintf(
-		"the server has no transaction at %s, which it had sent before, and continues at %s: it was restored, or is a standby that lacked it", p.newest.commit, got)}
+	return &continuity.StartOverError{WentBack: true, Why: fmt.Sprintf(
+		"the server has no transaction at %s, which it had sent before, and continues at %s: it was restored, or is a standby that lacked it", p.newest.Commit, got)}
 }
 
 // run reads the stream until it ends. After intake has ended it finishes the
@@ -149,7 +156,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 		p.ownNames = p.ownNames || slot.MarkedOwnNames(left.Publication) // of rows that still wait
 	}
 	p.blocked.Store(true)
-	err := p.recovery.begin(waiting, stream.History(), stream.WALEnd(), left, false)
+	err := p.term.begin(waiting, origin{history: stream.History(), walEnd: stream.WALEnd(), stored: left})
 	p.blocked.Store(false)
 	stopped := func() bool { return intake.Err() != nil && delivery.Err() == nil }
 	if err != nil && !stopped() {
@@ -181,7 +188,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 				continue
 			}
 			p.status.heard(p.now(), msg.ServerTime)
-			p.recovery.checkReplayOver(msg.ServerWALEnd)
+			p.term.reached(msg.ServerWALEnd)
 			if !p.decoder.InTransaction() {
 				p.idle(msg.ServerWALEnd)
 			}
@@ -211,7 +218,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 		}
 		if c.Kind == decoder.KindBegin {
 			p.status.heard(p.now(), msg.ServerTime)
-			p.recovery.checkReplayOver(c.Transaction.CommitLSN)
+			p.term.reached(c.Transaction.CommitLSN)
 		}
 		if p.observer != nil {
 			p.observer.Observe(c)
@@ -263,9 +270,6 @@ func (p *pump) heartbeat(delivery context.Context) error {
 	defer p.blocked.Store(false)
 	return p.sink.Submit(delivery, &rec)
 }
-
-// state is for other goroutines: how many messages the pump has read, and whether it waits for something else than the stream.
-func (p *pump) state() (turns uint64, blocked bool) { return p.turns.Load(), p.blocked.Load() }
 
 // partial says whether a transaction was received in part. Only for when run has
 // returned, or the pump does not begin another transaction.
@@ -334,7 +338,7 @@ func (p *pump) commit(c *decoder.Change) {
 	case p.last.tx != 0 && t.CommitLSN == p.last.commit:
 		failpoint.Hit("relay.before-seal")
 		p.opt.Metrics.TransactionEvents(p.last.events)
-		p.newest.end = t.EndLSN
+		p.newest.End = t.EndLSN
 		if p.tracker.Seal(p.last.tx, t.EndLSN) {
 			p.confirmer.confirm()
 		}
@@ -392,8 +396,8 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if err := p.submit(delivery, t, at, give); err != nil {
 		return err
 	}
-	p.recovery.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
-	p.recovery.recent.rows.saw(c, p.record.Tag.Source)
+	p.recent.saw(t.CommitLSN, t.XID, p.record.Tag.Source)
+	p.recent.rows.saw(c, p.record.Tag.Source)
 	return nil
 }
 
@@ -487,7 +491,7 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 	if p.last.tx == 0 {
 		tx := p.tracker.Begin(commit, t.CommitTime)
 		p.last = position{commit: commit, place: at - 1, tx: tx}
-		p.newest = transaction{commit: commit, xid: t.XID, time: t.CommitTime, server: p.server}
+		p.newest = continuity.Transaction{Commit: commit, XID: t.XID, Time: t.CommitTime, Server: p.server}
 		if t.XID != 0 && !p.opt.Polls { // else it is a message by itself, or polled: not in the order of commits
 			p.status.brought(t.CommitTime)
 		}
@@ -515,7 +519,7 @@ func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, or
 		p.tracker.Done(tx, 1) // it was not handed over, and comes again
 		return err
 	}
-	p.received.Add(1)
+	p.status.received.Add(1)
 	p.opt.Metrics.EventReceived(1)
 	return nil
 }

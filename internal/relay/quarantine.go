@@ -41,6 +41,11 @@ type QuarantineStore interface {
 	Reorder(context.Context) error
 	Forget(context.Context) error
 	Quarantine(context.Context) (*checkpoint.QuarantineSummary, error)
+	KeepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error
+	NoteOvertaken(context.Context, []checkpoint.Overtaken) (events int64, err error)
+	ReplaceAgain(context.Context, []checkpoint.ReplacedBefore) (ids []int64, err error)
+	WithoutEntry(ctx context.Context, ids [][]byte) ([][]byte, error)
+	NoteReplaced(context.Context, *checkpoint.Quarantined) error
 }
 
 // QuarantineOptions bound what is set aside.
@@ -84,6 +89,8 @@ type quarantiningSink interface {
 	KnowsTopic(topic string) bool
 	TopicUsable(topic string) bool
 	PartitionsBack(topic string) bool
+	TakeReplaced() []sink.Replaced
+	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(sink.Unmatched)) error
 }
 
 // quarantine sets events aside that would hold everything after them, and publishes
@@ -91,45 +98,33 @@ type quarantiningSink interface {
 // later events of the same key in the same topic.
 type quarantine struct {
 	*env
+	*census
+	term      *term
 	tracker   *checkpoint.Tracker
 	status    *status
 	confirmer *confirmer
 	compare   *comparison
-	recovery  interface {
-		disabled() bool
-		takenOver(error)
-		restartSession(why error)
-	}
-	pumpState func() (turns uint64, blocked bool)
+	sink      quarantiningSink // nil: the sink has no such thing
 
-	sink quarantiningSink // nil: the sink has no such thing
+	on         atomic.Bool
+	lacksOlder atomic.Bool   // after a restore; see awaitsOlder
+	full       atomic.Bool   // nothing more is kept
+	beyond     atomic.Bool   // what is in flight is kept all the same
+	table      atomic.Uint32 // the transaction under which rows of a table are published; 0: none are
 
-	on           atomic.Bool
-	exists       atomic.Bool                      // there is a quarantine; stays true while a session begins and reads it again
-	handled      map[checkpoint.Position]struct{} // positions that are dealt with; the pump's
-	rows         map[[16]byte]int64               // rows that an operator has decided on; the pump's
-	fromTable    map[[16]byte]bool                // those of rows that have no position; the pump's
-	discarded    map[checkpoint.EventName]int64   // events that an operator has discarded; the pump's
-	named        map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine; the pump's
-	lostReplaces map[string][]sink.Replaced       // by their ids, until the replay is over; see takeReplaced; the pump's
-	counted      bool                             // prepare has read the summary, and looked for orphans; the pump's
-	replayed     atomic.Bool                      // nothing comes any more that is older than what is in quarantine
-	replayedTo   atomic.Uint64                    // where the WAL ended when the session began; set with replayed
-	lacksOlder   atomic.Bool                      // after a restore; see awaitsOlder
-	full         atomic.Bool                      // nothing more is kept
-	beyond       atomic.Bool                      // what is in flight is kept all the same
-	table        atomic.Uint32                    // the transaction under which rows of a table are published; 0: none are
+	// The pump's:
+	handled      map[checkpoint.Position]struct{} // positions that are dealt with
+	rows         map[[16]byte]int64               // rows that an operator has decided on
+	fromTable    map[[16]byte]bool                // those of rows that have no position
+	discarded    map[checkpoint.EventName]int64   // events that an operator has discarded
+	named        map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine
+	lostReplaces map[string][]sink.Replaced       // by their ids, until the replay is over; see takeReplaced
+	counted      bool                             // prepare has read the summary, and looked for orphans
 
-	mu           sync.Mutex
-	summary      checkpoint.QuarantineSummary
-	readAt       time.Time
-	nextRead     time.Time // when it is read again
-	events       int64     // events kept since readAt
-	bytes        int64
-	unasked      unasked                     // that were kept since readAt
+	// Guarded by census.mu:
 	leftOut      map[string]checkpoint.Group // groups that are held, and of which messages were left out
-	thereAtStart map[[16]byte]int64          // the events that were there when the session began
-	newestKept   pglogrepl.LSN               // commit of the newest event of the stream that this relay has set aside
+	thereAtStart map[[16]byte]int64          // the events that were there when the term began
+	newestKept   pglogrepl.LSN               // commit of the newest event of the stream that this term has set aside
 	passed       checkpoint.Position         // older events may come after newer ones of their keys
 
 	// What is being released, as one transaction of the tracker.
@@ -141,10 +136,9 @@ type quarantine struct {
 	releaseTopicHeld atomic.Bool     // the topic takes nothing: the group has to wait
 	refusedKeys      map[string]bool // keys of which one was refused; for keep
 	releaseSettled   chan struct{}
-	resets           atomic.Uint64 // how often the relay began as a new process: what is being released is read again then
-	// For run alone:
-	round    uint64                 // of resets, when run last looked what is due
-	wentBack bool                   // the database does not know of a release: nothing is released before a new session has looked what Kafka has
+
+	// For releaseDue alone:
+	wentBack bool                   // the database does not know of a release: this term releases nothing more
 	turns    uint64                 // of the pump, at the last look
 	askedAt  time.Time              // whether something is due, while it is empty
 	topics   map[string]*topicPause // topics that are not tried again yet
@@ -154,14 +148,32 @@ type quarantine struct {
 	flowing  map[string]bool        // see noteFlowing
 }
 
+func newQuarantine(t *term) *quarantine {
+	return &quarantine{
+		env: t.env, census: &t.census, term: t, tracker: t.tracker, status: t.status, confirmer: t.confirmer, compare: &t.compare, sink: t.kafka,
+		releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time), flowing: make(map[string]bool),
+	}
+}
+
+// census counts what is in quarantine. It outlives the terms, so that status stays known between them.
+type census struct {
+	exists atomic.Bool
+
+	mu       sync.Mutex
+	summary  checkpoint.QuarantineSummary
+	readAt   time.Time
+	nextRead time.Time // when it is read again
+	events   int64     // kept since readAt
+	bytes    int64
+	unasked  unasked // kept since readAt
+}
+
 // gatherTime is how long the slot's position may wait because of events that go into quarantine one by one.
 const gatherTime = 200 * time.Millisecond
 
 // prepare reads what is in quarantine before anything is read from the stream. It fills in what the sink needs of it.
 func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
-	q.on.Store(false)
-	q.handled, q.rows, q.fromTable, q.discarded, q.named, q.lostReplaces = nil, nil, nil, nil, nil, nil
-	if q.opt.Quarantine.Store == nil || q.sink == nil || q.recovery.disabled() {
+	if q.opt.Quarantine.Store == nil || q.sink == nil || q.term.checkpointer.disabled() {
 		q.exists.Store(false)
 		return nil, nil
 	}
@@ -194,10 +206,8 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 		return nil, err
 	}
 	q.handled, q.rows, q.fromTable, q.discarded, q.named = in.Known, in.Decided, in.FromTable, in.Discarded, in.Named
-	q.replayed.Store(false)
 	q.mu.Lock()
-	q.passed, q.leftOut = checkpoint.Position{Commit: walEnd}, nil // they may come once more
-	q.newestKept = 0
+	q.passed = checkpoint.Position{Commit: walEnd} // they may come once more
 	q.mu.Unlock()
 	*forSink = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
 	if !q.opt.Polls { // polling reads on only when all that it has read is settled
@@ -296,7 +306,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 		delivered, needed := q.sink.DeliveredDigest(o.Digest), true
 		if !delivered && (o.Remade || replaced[o.ID]) && wentBack {
 			var was *checkpoint.Quarantined
-			err := q.within(ctx, func(ctx context.Context) (err error) {
+			err := callStore(ctx, func(ctx context.Context) (err error) {
 				was, err = q.opt.Quarantine.Store.Waiting(ctx, o.ID)
 				return err
 			})
@@ -588,9 +598,9 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	err := q.opt.Quarantine.Store.Keep(ctx, entries)
 	switch {
 	case errors.Is(err, checkpoint.ErrTakenOver):
-		q.recovery.takenOver(&TakenOverError{err})
+		q.takenOver(&TakenOverError{err})
 	case errors.Is(err, checkpoint.ErrGone):
-		q.recovery.takenOver(err) // a new session would claim it, and waits for these events
+		q.takenOver(err) // a new session would claim it, and waits for these events
 	}
 	if err == nil {
 		err = q.confirmer.noteStandbyRow(ctx)
@@ -628,26 +638,26 @@ func retryIn(reason string, attempts int) time.Duration {
 }
 
 // snapshot gives what is known of the quarantine; nil: there is none.
-func (q *quarantine) snapshot() *checkpoint.QuarantineSummary {
-	if !q.exists.Load() {
+func (c *census) snapshot() *checkpoint.QuarantineSummary {
+	if !c.exists.Load() {
 		return nil
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	s := q.summary
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.summary
 	return &s
 }
 
 // tellLeft says at the end of a relay what it leaves in quarantine.
-func (q *quarantine) tellLeft() {
-	if !q.exists.Load() {
+func (c *census) tellLeft(log *zap.Logger) {
+	if !c.exists.Load() {
 		return
 	}
-	q.mu.Lock()
-	left := q.summary.Events + q.events
-	q.mu.Unlock()
+	c.mu.Lock()
+	left := c.summary.Events + c.events
+	c.mu.Unlock()
 	if left > 0 {
-		q.log.Warn("events are left in quarantine: no other tool that takes the slot publishes them", zap.Int64("events", left),
+		log.Warn("events are left in quarantine: no other tool that takes the slot publishes them", zap.Int64("events", left),
 			zap.String("hint", `"walpost quarantine list" shows them; "walpost quarantine retry --all --offline" publishes them without a relay`))
 	}
 }

@@ -15,22 +15,16 @@ func (q *quarantine) awaitsOlder(ctx context.Context) (bool, error) {
 	if !q.lacksOlder.Load() {
 		return false, nil
 	}
-	if !q.confirmer.onProvenStream() || !q.replayed.Load() || q.replayInFlight() {
+	if !q.confirmer.onProvenStream() || q.term.replaying() {
 		return true, nil
 	}
 	if q.opt.Polls { // those of a slot kept their positions, and Keep has ordered them
-		if err := q.within(ctx, q.opt.Quarantine.Store.Reorder); err != nil {
+		if err := callStore(ctx, q.opt.Quarantine.Store.Reorder); err != nil {
 			return true, err
 		}
 	}
 	q.lacksOlder.Store(false)
 	return false, nil
-}
-
-// replayInFlight says that events are not settled yet which were committed before the session began. The stream has passed them all.
-func (q *quarantine) replayInFlight() bool {
-	_, events, _ := q.tracker.Pending()
-	return events > 0 && uint64(q.tracker.Mark()) < q.replayedTo.Load()
 }
 
 // keptUpTo is the commit of the newest event that this relay has set aside from the stream; zero: there is none.

@@ -27,16 +27,16 @@ const (
 )
 
 // skipTarget is where the stream goes on after a session that ended with cause; zero: nothing is passed over.
-func (r *Relay) skipTarget(ctx context.Context, cause error) pglogrepl.LSN {
-	at := r.unpublishedAt(cause)
+func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.LSN {
+	at := r.unpublishedAt(t, cause)
 	end, _ := r.publication.unpublishedUpTo(ctx, at) // without an answer it is asked again
-	if end <= r.tracker.Mark() || r.opt.Polls || r.keepsRows(ctx) {
+	if end <= t.tracker.Mark() || r.opt.Polls || r.keepsRows(ctx) {
 		return end
 	}
 	r.status.set(r.now(), Holding, "publication", cause)
 	r.log.Info("rows may be deleted from the outbox: looking for the first position from which PostgreSQL can send events again",
 		zap.Stringer("from_lsn", at), zap.Stringer("to_lsn", end))
-	first, err := firstReadable(max(at, r.pump.newest.commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })
+	first, err := firstReadable(max(at, t.pump.newest.Commit), end, func(from pglogrepl.LSN) (bool, error) { return r.readable(ctx, from, end) })
 	if err != nil {
 		r.log.Warn("that position was not found, and nothing is passed over", zap.Error(err))
 	}
@@ -45,13 +45,13 @@ func (r *Relay) skipTarget(ctx context.Context, cause error) pglogrepl.LSN {
 
 // keepsRows says that the server counts deleted rows, and that it has counted only those of walpost's cleanup.
 func (r *Relay) keepsRows(ctx context.Context) bool {
-	if r.opt.Store == nil || r.gaps.update(ctx) != nil {
+	if r.opt.Store == nil || r.gaps.Sync(ctx) != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	d, err := r.opt.Store.Deleted(ctx, r.publication.current().OIDs())
-	return err == nil && d.In != "" && d.Rows <= 0 && !slices.ContainsFunc(r.gaps.all(), func(g checkpoint.Gap) bool { return g.Deletes })
+	return err == nil && d.In != "" && d.Rows <= 0 && !slices.ContainsFunc(r.gaps.Open(), func(g checkpoint.Gap) bool { return g.Deletes })
 }
 
 // firstReadable halves the range between a position that is not readable and one that is, until it has room for only one commit.
@@ -107,7 +107,7 @@ func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, er
 		case c.Kind == decoder.KindInsert && c.Relation != nil && c.Transaction != nil:
 			ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 			defer cancel()
-			_, hidden := errors.AsType[*leftOutError](r.pump.leftOut(ctx, c))
+			_, hidden := errors.AsType[*leftOutError](r.current().pump.leftOut(ctx, c))
 			return !hidden, nil
 		}
 	}

@@ -21,8 +21,8 @@ import (
 type recent struct {
 	commit atomic.Uint64 // of the newest event that was handed over
 	xid    atomic.Uint64 // with the number of its table in the upper half
-	next   writtenBy     // waits until it is published; guarded by recovery.writeLock
-	list   []string      // "xid schema.table"; guarded by recovery.writeLock
+	next   writtenBy     // waits until it is published; guarded by checkpointer.writeLock
+	list   []string      // "xid schema.table"; guarded by checkpointer.writeLock
 	rows   newestRows
 }
 
@@ -91,11 +91,19 @@ func (n *newestRows) saw(c *decoder.Change, table uint32) {
 	}
 }
 
-// numbered gives them; column names the one that has the numbers of a table, empty: there is none.
-func (n *newestRows) numbered(tables []string, column func(table string) string) (list []string) {
+func (n *newestRows) copies() []newestRow {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for i, row := range n.list {
+	list := slices.Clone(n.list)
+	for i := range list {
+		list[i].ends, list[i].values = slices.Clone(list[i].ends), slices.Clone(list[i].values)
+	}
+	return list
+}
+
+// numbered gives them; column names the one that has the numbers of a table, empty: there is none.
+func (n *newestRows) numbered(tables []string, column func(table string) string) (list []string) {
+	for i, row := range n.copies() { // column may query the server, and the pump takes the mutex for each event
 		if row.relation == nil || i >= len(tables) {
 			continue
 		}

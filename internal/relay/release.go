@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
@@ -36,91 +37,95 @@ const (
 	roundTime = 5 * time.Second
 )
 
-// run releases what can be published again.
-func (q *quarantine) run(delivery, intake context.Context) {
+// releaser is what the releasing goroutine remembers from round to round.
+type releaser struct {
+	broken    bool      // the last release has failed
+	forgotten time.Time // when old published events were last deleted
+}
+
+// releaseQuarantine lets the current term release what can be published again.
+func (r *Relay) releaseQuarantine(delivery, intake context.Context) {
 	tick := time.NewTicker(quarantineInterval)
 	defer tick.Stop()
-	broken := false // the last release has failed
-	var forgotten time.Time
+	var state releaser
 	for {
 		select {
 		case <-intake.Done():
 			return
 		case <-tick.C:
 		}
-		resets := q.resets.Load()
-		if q.wentBack = q.wentBack && resets == q.round; q.wentBack {
-			if q.confirmer.onProvenStream() { // else it has ended for this, and what it sent is awaited
-				q.recovery.restartSession(&startOverError{back: true, slotKnown: true, why: checkpoint.ErrWentBack.Error()})
-			}
-			continue
-		}
-		if !q.on.Load() {
-			continue
-		}
-		q.round = resets
-		// After a start, the relay publishes an event once more if it cannot tell whether Kafka has
-		// it. That must come before newer events of its key.
-		older, err := q.awaitsOlder(delivery)
-		if err != nil {
-			q.log.Warn("events stay in quarantine", zap.Error(err))
-		}
-		if older || !q.confirmer.onProvenStream() || !q.replayed.Load() && !q.stuck() {
-			if err := q.look(delivery, false); err != nil { // what an operator discards makes room all the same
-				q.log.Debug("quarantine not read", zap.Error(err))
-			}
-			continue
-		}
-		due, err := q.due(delivery, broken)
-		if err == nil && q.now().Sub(forgotten) > forgetInterval {
-			forgotten = q.now()
-			err = q.within(delivery, q.opt.Quarantine.Store.Forget)
-		}
-		if err != nil {
-			q.log.Debug("quarantine not read", zap.Error(err))
-			continue
-		}
-		broken = false
-		var until time.Time
-		for _, groups := range batches(due) {
-			switch {
-			case groups[0].All:
-			case until.IsZero():
-				until = time.Now().Add(roundTime)
-			case time.Now().After(until):
-				continue
-			}
-			if err := q.releaseAll(delivery, intake, groups, until); err != nil && intake.Err() == nil {
-				if errors.Is(err, checkpoint.ErrTakenOver) {
-					q.recovery.takenOver(&TakenOverError{err})
-					return
-				}
-				broken = true // the server may have done what it did not answer
-				q.log.Warn("events stay in quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
-			}
-		}
-		if len(due) > 0 {
-			q.mu.Lock()
-			q.nextRead, q.readAt = time.Time{}, time.Time{}
-			q.mu.Unlock()
+		if err := r.current().quarantine.releaseDue(delivery, intake, &state); err != nil {
+			r.takenOver(&TakenOverError{err})
+			return
 		}
 	}
+}
+
+// releaseDue is one round. Its only error is checkpoint.ErrTakenOver.
+func (q *quarantine) releaseDue(delivery, intake context.Context, state *releaser) error {
+	if q.wentBack {
+		if q.confirmer.onProvenStream() { // else the session has ended for this, and what it sent is awaited
+			q.restartSession(&continuity.StartOverError{WentBack: true, SlotKnown: true, Why: checkpoint.ErrWentBack.Error()})
+		}
+		return nil
+	}
+	if !q.on.Load() {
+		return nil
+	}
+	// After a start, the relay publishes an event once more if it cannot tell whether Kafka has
+	// it. That must come before newer events of its key.
+	older, err := q.awaitsOlder(delivery)
+	if err != nil {
+		q.log.Warn("events stay in quarantine", zap.Error(err))
+	}
+	if older || !q.confirmer.onProvenStream() || !q.term.replayed.Load() && !q.stuck() {
+		if err := q.look(delivery, false); err != nil { // what an operator discards makes room all the same
+			q.log.Debug("quarantine not read", zap.Error(err))
+		}
+		return nil
+	}
+	due, err := q.due(delivery, state.broken)
+	if err == nil && q.now().Sub(state.forgotten) > forgetInterval {
+		state.forgotten = q.now()
+		err = callStore(delivery, q.opt.Quarantine.Store.Forget)
+	}
+	if err != nil {
+		q.log.Debug("quarantine not read", zap.Error(err))
+		return nil
+	}
+	state.broken = false
+	var until time.Time
+	for _, groups := range batches(due) {
+		switch {
+		case groups[0].All:
+		case until.IsZero():
+			until = time.Now().Add(roundTime)
+		case time.Now().After(until):
+			continue
+		}
+		if err := q.releaseAll(delivery, intake, groups, until); err != nil && intake.Err() == nil {
+			if errors.Is(err, checkpoint.ErrTakenOver) {
+				return err
+			}
+			state.broken = true // the server may have done what it did not answer
+			q.log.Warn("events stay in quarantine", zap.String("topic", groups[0].Topic), zap.Error(err))
+		}
+	}
+	if len(due) > 0 {
+		q.mu.Lock()
+		q.nextRead, q.readAt = time.Time{}, time.Time{}
+		q.mu.Unlock()
+	}
+	return nil
 }
 
 // stuck says that the stream waits for room in a full quarantine, and so does not get to where nothing comes
 // again. What is in quarantine is older than where it waits, and makes room when it is released.
 func (q *quarantine) stuck() bool {
-	turns, blocked := q.pumpState()
+	turns, blocked := q.term.pump.turns.Load(), q.term.pump.blocked.Load()
 	is := q.full.Load() && blocked && turns == q.turns
 	q.turns = turns
 	return is
-}
-
-// within calls the store, for a limited time.
-func (q *quarantine) within(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	return call(ctx)
 }
 
 // due are the groups whose time has come, or that an operator wants released, and the topics
@@ -139,7 +144,7 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 		q.askedAt = now
 	}
 	q.partitionsBack(ctx, partly)
-	if err := q.within(ctx, func(ctx context.Context) (err error) {
+	if err := callStore(ctx, func(ctx context.Context) (err error) {
 		due, err = q.opt.Quarantine.Store.Due(ctx)
 		return err
 	}); err != nil {
@@ -177,7 +182,7 @@ func (q *quarantine) look(ctx context.Context, broken bool) error {
 	}
 	behind, err := q.count(ctx)
 	if err == nil && (broken || behind > 0) {
-		err = q.within(ctx, q.opt.Quarantine.Store.Orphans)
+		err = callStore(ctx, q.opt.Quarantine.Store.Orphans)
 		q.mu.Lock()
 		q.nextRead = q.now().Add(readAgainIn(q.now().Sub(began)))
 		q.mu.Unlock()
@@ -194,7 +199,7 @@ func (q *quarantine) count(ctx context.Context) (behind int64, err error) {
 	kept, messages := q.events, q.unasked
 	q.mu.Unlock()
 	var summary *checkpoint.QuarantineSummary
-	err = q.within(ctx, func(ctx context.Context) (err error) {
+	err = callStore(ctx, func(ctx context.Context) (err error) {
 		summary, err = q.opt.Quarantine.Store.Quarantine(ctx)
 		return err
 	})
@@ -594,7 +599,7 @@ func (q *quarantine) acked(a *sink.Ack) bool {
 // no session ends in peace, before it is settled.
 func (q *quarantine) beginRelease(events int) (tx uint32, ok bool) {
 	q.confirmer.whileProven(func() {
-		if q.ending.Load() || q.wentBack || q.round != q.resets.Load() {
+		if q.ending.Load() || q.wentBack || q.term.ended() {
 			return
 		}
 		tx, ok = q.tracker.Begin(0, q.now()), true

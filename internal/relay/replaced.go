@@ -21,25 +21,10 @@ import (
 // So it takes the new form from Kafka. Where the event is in quarantine, replaceAgain does that at the start. Where the database went
 // back even further, the event comes from the stream or the table once more, and takeReplaced does it then.
 
-type replacedSink interface {
-	TakeReplaced() []sink.Replaced
-}
-
-type replacedStore interface {
-	ReplaceAgain(context.Context, []checkpoint.ReplacedBefore) (ids []int64, err error)
-	WithoutEntry(ctx context.Context, ids [][]byte) ([][]byte, error)
-	NoteReplaced(context.Context, *checkpoint.Quarantined) error
-}
-
 // replaceAgain gives events in quarantine the form in which Kafka has them, and says which it has changed.
 func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuarantine) (changed map[int64]bool, err error) {
-	kafka, tells := q.sink.(replacedSink)
-	store, keeps := q.opt.Quarantine.Store.(replacedStore)
-	if !tells || !keeps {
-		return nil, nil
-	}
-	records := kafka.TakeReplaced()
-	if err = q.expectReplaced(ctx, store, records); err != nil {
+	records := q.sink.TakeReplaced()
+	if err = q.expectReplaced(ctx, records); err != nil {
 		return nil, err
 	}
 	var forms []checkpoint.ReplacedBefore
@@ -52,8 +37,8 @@ func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuaranti
 		return nil, nil
 	}
 	var ids []int64
-	if err = q.within(ctx, func(ctx context.Context) (err error) {
-		ids, err = store.ReplaceAgain(ctx, forms)
+	if err = callStore(ctx, func(ctx context.Context) (err error) {
+		ids, err = q.opt.Quarantine.Store.ReplaceAgain(ctx, forms)
 		return err
 	}); err != nil || len(ids) == 0 {
 		return nil, err
@@ -75,7 +60,7 @@ func formOf(r sink.Replaced) checkpoint.Quarantined {
 }
 
 // expectReplaced remembers the replaced records of which the quarantine knows nothing.
-func (q *quarantine) expectReplaced(ctx context.Context, store replacedStore, records []sink.Replaced) error {
+func (q *quarantine) expectReplaced(ctx context.Context, records []sink.Replaced) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -83,8 +68,8 @@ func (q *quarantine) expectReplaced(ctx context.Context, store replacedStore, re
 	for i, r := range records {
 		ids[i] = r.EventID
 	}
-	if err := q.within(ctx, func(ctx context.Context) (err error) {
-		ids, err = store.WithoutEntry(ctx, ids)
+	if err := callStore(ctx, func(ctx context.Context) (err error) {
+		ids, err = q.opt.Quarantine.Store.WithoutEntry(ctx, ids)
 		return err
 	}); err != nil {
 		return err
@@ -119,8 +104,7 @@ func (q *quarantine) takeReplaced(ctx context.Context, r *sink.Record, row bool)
 	}
 	id := route.EventID(nil, r.Headers)
 	at := slices.IndexFunc(q.lostReplaces[id], func(replaced sink.Replaced) bool { return standsFor(replaced, r, row) })
-	store, keeps := q.opt.Quarantine.Store.(replacedStore)
-	if at < 0 || !keeps {
+	if at < 0 {
 		return false, nil
 	}
 	entry, name := formOf(q.lostReplaces[id][at]), q.eventName(r, row)
@@ -134,7 +118,7 @@ func (q *quarantine) takeReplaced(ctx context.Context, r *sink.Record, row bool)
 	if !row && bytes.Equal(entry.Key, r.Key) {
 		entry.Partition = r.Partition
 	}
-	if err := q.within(ctx, func(ctx context.Context) error { return store.NoteReplaced(ctx, &entry) }); err != nil {
+	if err := callStore(ctx, func(ctx context.Context) error { return q.opt.Quarantine.Store.NoteReplaced(ctx, &entry) }); err != nil {
 		return false, err
 	}
 	q.log.Info("an operator had replaced an event, and the database has lost that: it gets the form that Kafka has", zap.String("event_id", name.ID))

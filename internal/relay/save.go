@@ -5,182 +5,243 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/sink"
 )
 
 // save writes a checkpoint, unless almost nothing has changed since the last one.
-func (r *recovery) save(ctx context.Context) error {
-	if r.sink == nil || r.disabled() || !r.confirmer.onProvenStream() || r.confirmer.publicationError() != nil {
+func (c *checkpointer) save(ctx context.Context) error {
+	if c.kafka == nil || c.disabled() || !c.confirmer.onProvenStream() || c.confirmer.publicationError() != nil {
 		return nil
 	}
-	if err := r.writeLock.LockContext(ctx); err != nil {
+	if err := c.writeLock.LockContext(ctx); err != nil {
 		return err
 	}
-	defer r.writeLock.Unlock()
-	if r.pendingClaim != nil || r.ending {
+	defer c.writeLock.Unlock()
+	t := c.current()
+	if t.claim.later != nil || c.ending {
 		return nil // the sink keeps its progress until it can be written
 	}
-	r.followLocked()
-	mark := r.tracker.Mark()
-	grown := r.sink.Progress(uint64(mark))
-	if !r.mayWrite || !r.changed(mark, grown) {
+	c.followLocked()
+	mark := t.tracker.Mark()
+	grown := c.kafka.Progress(uint64(mark))
+	if !t.claim.held || len(t.claim.unsaved) == 0 && !c.changed(mark, grown) {
 		return nil
 	}
-	err := r.writeLocked(ctx, mark, grown)
+	err := c.writeLocked(ctx, mark, grown)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		r.disable(err)
+		c.disable(err)
 		return nil
 	}
 	return err
 }
 
-// follow notes that the standby of the last session has come to a newer timeline, while the relay read its slot.
-func (r *recovery) follow() {
-	if r.opt.Follows != nil && r.opt.Follows() > 0 {
-		r.writeLock.Lock()
-		defer r.writeLock.Unlock()
-		r.followLocked()
+// follow notes that the standby of the last session has reached a newer timeline while the relay read its slot.
+func (c *checkpointer) follow() {
+	if c.opt.Follows != nil && c.opt.Follows() > 0 {
+		c.writeLock.Lock()
+		defer c.writeLock.Unlock()
+		c.followLocked()
 	}
 }
 
-func (r *recovery) followLocked() {
-	if follows := r.opt.Follows; follows != nil && r.status.follow(follows()) {
-		r.otherTimeline = true
+func (c *checkpointer) followLocked() {
+	if follows := c.opt.Follows; follows != nil && c.status.follow(follows()) {
+		c.otherTimeline = true
 	}
 }
 
-// changed says whether the stored checkpoint lacks something that the next relay needs. The caller
+// changed reports whether the stored checkpoint lacks something that the next relay needs. The caller
 // holds writeLock.
-func (r *recovery) changed(mark pglogrepl.LSN, grown map[sink.Partition]int64) bool {
-	saved := pglogrepl.LSN(r.saved.Load())
-	return r.otherTimeline ||
-		len(grown) > 0 || len(r.unsaved) > 0 ||
+func (c *checkpointer) changed(mark pglogrepl.LSN, grown map[sink.Partition]int64) bool {
+	saved := pglogrepl.LSN(c.saved.Load())
+	return c.otherTimeline ||
+		len(grown) > 0 ||
 		mark >= saved+checkpointBytes ||
-		r.oneMoreSave && mark > saved ||
-		r.now().Sub(r.savedAt) >= waitingInterval && r.backlog.eventsWait() ||
-		r.publication.hasPassed(saved, mark) ||
-		!slices.Equal(r.savedTables, r.tables.entries()) ||
-		r.savedPublication != "" && r.savedPublication != r.publication.state()
+		c.oneMoreSave && mark > saved ||
+		c.now().Sub(c.savedAt) >= waitingInterval && c.backlog.eventsWait() ||
+		c.publication.hasPassed(saved, mark) ||
+		!slices.Equal(c.savedTables, c.tables.entries()) ||
+		c.savedPublication != "" && c.savedPublication != c.publication.state()
 }
 
-// write saves offsets and whatever could not be saved before.
-func (r *recovery) write(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
-	if err := r.writeLock.LockContext(ctx); err != nil {
+// write saves offsets, and whatever the term could not save before.
+func (c *checkpointer) write(ctx context.Context, t *term, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
+	return c.locked(ctx, t, func() error { return c.writeLocked(ctx, mark, offsets) })
+}
+
+// writeProgress saves the term's mark, and the offsets up to it.
+func (c *checkpointer) writeProgress(ctx context.Context, t *term) error {
+	return c.locked(ctx, t, func() error {
+		mark := t.tracker.Mark()
+		return c.writeLocked(ctx, mark, c.kafka.Progress(uint64(mark)))
+	})
+}
+
+// locked runs a write for a term. One that has ended may not write: another relay may have published since,
+// and newer offsets would hide those events from the next scan.
+func (c *checkpointer) locked(ctx context.Context, t *term, write func() error) error {
+	if err := c.writeLock.LockContext(ctx); err != nil {
 		return err
 	}
-	defer r.writeLock.Unlock()
-	if r.ending {
-		return nil // mark may be older than that of the last checkpoint
+	defer c.writeLock.Unlock()
+	switch {
+	case t.ended():
+		return errNotOurs
+	case c.ending:
+		return nil // the mark may be older than that of the last checkpoint
 	}
-	return r.writeLocked(ctx, mark, offsets)
+	return write()
 }
 
-// writeLocked is write for a caller that holds writeLock.
-func (r *recovery) writeLocked(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
-	// Read before the gaps are looked at: a change that is noted from here on is found again by the next relay.
-	publication, publicationMark := r.publication.state(), r.publication.mark()
-	if r.gaps.unwritten() {
-		// The gap is written before the position moves. From the old position, the next relay
-		// would find the gap again. From a newer one it would not.
-		if err := r.gaps.update(ctx); err != nil {
+// writeLocked writes for the current term. The caller holds writeLock.
+func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
+	// Read before the gaps are: the next relay finds a change again that is noted from here on.
+	publication, publicationMark := c.publication.state(), c.publication.mark()
+	if c.gaps.Unwritten() {
+		// From the old position the next relay would find the gap again. From a newer one it would not.
+		if err := c.gaps.Sync(ctx); err != nil {
 			return fmt.Errorf("checkpoint: %w", err)
 		}
 	}
-	if r.unsaved == nil {
-		r.unsaved = map[checkpoint.Partition]int64{}
-	}
-	for p, offset := range offsets {
-		if was, ok := r.unsaved[checkpoint.Partition(p)]; !ok || was < offset {
-			r.unsaved[checkpoint.Partition(p)] = offset
-		}
-	}
-	if !r.mayWrite {
+	claim := &c.current().claim
+	claim.add(offsets)
+	if !claim.held {
 		return errNotOurs
 	}
-	if err := r.keepAdvanced(ctx); err != nil {
+	if err := c.keepAdvanced(ctx); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	for _, p := range r.sink.Foreign() {
-		r.foreign = append(r.foreign, checkpoint.Partition(p))
+	for _, p := range c.kafka.Foreign() {
+		c.foreign = append(c.foreign, checkpoint.Partition(p))
 	}
-	r.foreign = slices.DeleteFunc(r.foreign, func(p checkpoint.Partition) bool {
-		_, registered := r.unsaved[p] // since a write that failed
+	c.foreign = slices.DeleteFunc(c.foreign, func(p checkpoint.Partition) bool {
+		_, registered := claim.unsaved[p] // since a write that failed
 		return registered
 	})
-	h := r.status.history()
-	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
-	saving := r.unsaved
-	if mark == 0 && !r.otherHistory { // the rest is progress, and waits for its position
-		saving = make(map[checkpoint.Partition]int64, len(offsets))
-		for p, offset := range offsets {
-			saving[checkpoint.Partition(p)] = offset
-		}
+	saving := claim.unsaved
+	if mark == 0 && !c.otherHistory { // the rest is progress, and waits for its position
+		saving = storedOffsets(offsets)
 	}
-	progress, tables := len(saving) > 0, r.tables.entries()
-	ahead := int64(r.opt.Reserve)
-	if r.ending {
+	progress, tables, h := len(saving) > 0, c.tables.entries(), c.status.history()
+	ahead := int64(c.opt.Reserve)
+	if c.ending {
 		ahead = 0
 	}
-	err := r.opt.Store.Save(call, checkpoint.Checkpoint{
-		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: r.cluster, Offsets: maps.Clone(saving), Foreign: r.foreign,
-		Producers: r.producers, Publication: publicationMark, Tables: tables, Ahead: &ahead, Unpublished: r.backlog.unpublished(), Recent: r.recent.settled(mark, r.opt.Translator.Tables()),
-	}, r.otherHistory)
-	if err != nil {
-		err = fmt.Errorf("checkpoint: %w", err)
-		if errors.Is(err, checkpoint.ErrGone) {
-			r.restartSession(errRegained) // the next session claims the checkpoint; until then the relay goes on without it
-			return fmt.Errorf("%w: %w", checkpoint.ErrNoStore, err)
-		}
-		if errors.Is(err, checkpoint.ErrTakenOver) {
-			err = &TakenOverError{err}
-			if !r.ending { // else that is in order: we have given the slot away
-				r.takenOver(err)
-			}
-		}
-		return err
+	next := checkpoint.Checkpoint{
+		SystemID: h.SystemID, Timeline: h.Timeline, LSN: mark, KafkaCluster: c.cluster, Offsets: maps.Clone(saving), Foreign: c.foreign,
+		Producers: c.producers, Publication: publicationMark, Tables: tables, Ahead: &ahead, Unpublished: c.backlog.unpublished(), Recent: c.recent.settled(mark, c.opt.Translator.Tables()),
 	}
-	r.noteWritten()
+	if err := callStore(ctx, func(ctx context.Context) error { return c.opt.Store.Save(ctx, next, c.otherHistory) }); err != nil {
+		return c.notSaved(fmt.Errorf("checkpoint: %w", err))
+	}
+
+	c.noteWritten()
 	if progress {
-		r.topicIDs.due.Store(true)
+		c.topicIDs.due.Store(true)
 	}
-	maps.DeleteFunc(r.unsaved, func(p checkpoint.Partition, offset int64) bool {
+	maps.DeleteFunc(claim.unsaved, func(p checkpoint.Partition, offset int64) bool {
 		saved, ok := saving[p]
 		return ok && saved == offset
 	})
-	r.otherHistory, r.foreign, r.savedTables, r.savedPublication = false, nil, tables, publication
-	r.otherTimeline, r.oneMoreSave, r.savedAt = false, progress, r.now()
-	if mark > 0 && !r.ending {
-		r.saved.Store(uint64(mark))
-		r.confirmLimit.Store(uint64(mark + r.opt.Reserve))
-		r.confirmer.confirm()
+	c.otherHistory, c.foreign, c.savedTables, c.savedPublication = false, nil, tables, publication
+	c.otherTimeline, c.oneMoreSave, c.savedAt = false, progress, c.now()
+	if mark > 0 && !c.ending {
+		c.saved.Store(uint64(mark))
+		c.confirmLimit.Store(uint64(mark + c.opt.Reserve))
+		c.confirmer.confirm()
 	}
 	return nil
 }
 
-// limit is the newest position that may be confirmed. It is not far beyond the checkpoint.
-// Otherwise the next relay could not tell whether we have confirmed the slot's position, or
-// whether the slot was created again.
-func (r *recovery) limit() pglogrepl.LSN {
-	if r.gaps.unwritten() && !r.disabled() {
-		return confirmNone // a gap is made durable before the slot passes it
+// notSaved reacts to a checkpoint that is gone or another relay's.
+func (c *checkpointer) notSaved(err error) error {
+	switch {
+	case errors.Is(err, checkpoint.ErrGone):
+		c.restartSession(errRegained) // the next term claims it; until then the relay goes on without
+		return fmt.Errorf("%w: %w", checkpoint.ErrNoStore, err)
+	case errors.Is(err, checkpoint.ErrTakenOver):
+		err = &TakenOverError{err}
+		if !c.ending { // else we have given the slot away
+			c.takenOver(err)
+		}
 	}
-	if at := r.confirmLimit.Load(); at != noLimit && !r.disabled() {
-		return pglogrepl.LSN(at)
-	}
-	return math.MaxUint64
+	return err
 }
 
-// durable is where a successor would begin, at least.
-func (r *recovery) durable() pglogrepl.LSN {
-	if r.disabled() {
-		return r.tracker.Mark()
+func (c *claim) add(offsets map[sink.Partition]int64) {
+	if c.unsaved == nil {
+		c.unsaved = map[checkpoint.Partition]int64{}
 	}
-	return pglogrepl.LSN(r.saved.Load())
+	for p, offset := range offsets {
+		if was, ok := c.unsaved[checkpoint.Partition(p)]; !ok || was < offset {
+			c.unsaved[checkpoint.Partition(p)] = offset
+		}
+	}
+}
+
+func storedOffsets(offsets map[sink.Partition]int64) map[checkpoint.Partition]int64 {
+	stored := make(map[checkpoint.Partition]int64, len(offsets))
+	for p, offset := range offsets {
+		stored[checkpoint.Partition(p)] = offset
+	}
+	return stored
+}
+
+// noteDelivered saves that everything below lsn, where a new slot begins, is delivered. Without that the
+// next relay begins with the same rows. final says that none of these events can come again, so the next
+// scan need not cover them.
+func (c *checkpointer) noteDelivered(ctx context.Context, t *term, lsn pglogrepl.LSN, final bool) {
+	if c.kafka == nil || c.disabled() {
+		return
+	}
+	var grown map[sink.Partition]int64
+	if final {
+		grown = c.kafka.Progress(uint64(lsn) + 1)
+	}
+	if err := c.write(ctx, t, lsn, grown); err != nil && ctx.Err() == nil {
+		c.log.Warn("checkpoint not written", zap.Error(err))
+	}
+}
+
+// register is called by the sink before it first writes to partitions.
+func (t *term) register(ctx context.Context, offsets map[sink.Partition]int64) error {
+	c := t.checkpointer
+	for p := range offsets {
+		c.noteTopic(p.Topic)
+	}
+	// Between sessions it is not known whether the server still has the WAL of our position. Then the
+	// mark is zero, and the stored one stays.
+	var mark pglogrepl.LSN
+	if t.confirmer.onProvenStream() {
+		mark = t.tracker.Mark()
+	}
+	err := c.write(ctx, t, mark, offsets)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		c.disable(err) // privileges were revoked
+		return nil
+	}
+	if err != nil && c.goOnWithout(err) {
+		return nil
+	}
+	return err
+}
+
+// registerProducers is called by the sink before it first writes under a producer id or epoch, and when
+// the older ones need not be known any more.
+func (c *checkpointer) registerProducers(ctx context.Context, producers []sink.Producer) error {
+	if err := c.writeLock.LockContext(ctx); err != nil {
+		return err
+	}
+	c.producers = nil
+	for _, p := range producers {
+		c.producers = append(c.producers, checkpoint.Producer(p))
+	}
+	c.writeLock.Unlock()
+	return c.current().register(ctx, nil)
 }

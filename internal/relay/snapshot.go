@@ -51,8 +51,8 @@ type Snapshot struct {
 	Timeline      int32
 	SlotStreaming bool  // this instance has the slot's stream
 	blocked       bool  // the relay reads nothing of the stream, as while there is no room in the sink
-	undated       bool  // see Relay.undated
-	unread        error // see recovery.unread
+	undated       bool  // see backlog.undated
+	unread        error // see checkpointer.unread
 
 	Received  pglogrepl.LSN // newest position seen on the stream
 	LowWater  pglogrepl.LSN // everything below is settled

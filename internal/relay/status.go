@@ -18,6 +18,7 @@ import (
 // rest.
 type status struct {
 	*env
+	received  atomic.Uint64 // events that were handed to the sink
 	published atomic.Uint64 // events that Kafka has acknowledged
 
 	mu      sync.Mutex

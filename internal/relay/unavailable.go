@@ -32,7 +32,7 @@ func (q *quarantine) partitionsBack(ctx context.Context, topics []string) {
 			}
 			q.probed[topic], most = now, 1
 		}
-		if err := q.within(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.TryAgain(call, topic, most) }); err != nil {
+		if err := callStore(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.TryAgain(call, topic, most) }); err != nil {
 			q.log.Warn("events stay in quarantine", zap.String("topic", topic), zap.Error(err))
 		}
 	}

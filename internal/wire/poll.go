@@ -63,7 +63,7 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	opt.Store = cursorStore{w.store}
 	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
 	opt.Reserve, opt.Polls, opt.Marks = math.MaxInt64/4, true, MarksOf(w.opt.Config)
-	opt.Initial, opt.Refill, opt.TablesSmall, opt.GrowingColumn, opt.CountMissing, opt.Timed = nil, nil, nil, nil, nil, false
+	opt.Initial, opt.Backfill, opt.CountMissing, opt.Timed = nil, nil, nil, false
 }
 
 // CheckCursor says why a relay with this configuration would not begin to poll.

@@ -9,22 +9,25 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
 
-// refillFunc is nil where nothing is delivered.
-func (w *wiring) refillFunc() func(context.Context, string) (relay.Missing, error) {
+// backfillSource is nil where nothing is delivered.
+func (w *wiring) backfillSource() backfill.Source {
 	if w.opt.Config.Sink == config.SinkStdout {
 		return nil
 	}
-	return w.refill
+	return outboxSource{w}
 }
 
-// refill gives the rows that were written since a gap began.
-func (w *wiring) refill(ctx context.Context, since string) (_ relay.Missing, err error) {
+// outboxSource implements backfill.Source.
+type outboxSource struct{ *wiring }
+
+func (w outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, err error) {
 	at := w.hosts.Config()
 	defer func() { w.failed(at, err) }()
 	conn, err := pg.Connect(ctx, at, w.name)
@@ -58,7 +61,7 @@ func (w *wiring) refill(ctx context.Context, since string) (_ relay.Missing, err
 		s.Close(context.WithoutCancel(ctx))
 		return nil, err
 	}
-	return &missing{Snapshot: s, tables: tables, cfg: w.opt.Config, all: make(map[uint32]bool)}, nil
+	return &missing{Snapshot: s, tables: tables, cfg: w.opt.Config}, nil
 }
 
 // former gives the tables that had the name of an outbox table before a dump.
@@ -75,8 +78,7 @@ func (w *wiring) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Defi
 	return nil, nil
 }
 
-// growing implements relay.Options.GrowingColumn.
-func (w *wiring) growing(ctx context.Context, table string) (column string, err error) {
+func (w outboxSource) GrowingColumn(ctx context.Context, table string) (column string, err error) {
 	name, err := slot.ParseTable(table)
 	if err != nil {
 		return "", err
@@ -98,8 +100,7 @@ type missing struct {
 	*slot.Snapshot
 	tables  []*slot.Definition
 	cfg     *config.Config
-	emptied []*slot.Error   // what Rows has left out, for each table
-	all     map[uint32]bool // tables that still have all, by OID
+	emptied []*slot.Error // what Rows has left out, for each table
 }
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
@@ -118,7 +119,7 @@ func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row 
 	return m.Snapshot.Rows(ctx, def, each)
 }
 
-// Emptied implements relay.Missing.
+// Emptied implements backfill.Rows.
 func (m *missing) Emptied() *slot.Error {
 	if len(m.emptied) == 0 {
 		return nil
@@ -131,60 +132,13 @@ func (m *missing) Emptied() *slot.Error {
 	return all
 }
 
-// Kept implements relay.Missing.
-func (m *missing) Kept(ctx context.Context, recent []string, same bool, newTables func(*slot.Definition) bool) (slot.Kept, error) {
-	k := slot.Kept{Older: true, All: true, Whole: true}
-	for _, def := range m.tables {
-		if newTables != nil && !newTables(def) {
-			continue
-		}
-		one, err := m.Snapshot.Kept(ctx, def, recent, same)
-		if err != nil {
-			return k, err
-		}
-		one.Whole = one.Whole || newTables != nil && def.Partitioned // that its partitions are there is looked at as well
-		m.all[def.OID] = one.All
-		k.Emptied = k.Emptied || len(m.tables) > 1 && !one.All && !one.Whole && !def.Partitioned
-		k.Older, k.All, k.Whole = k.Older && one.Older, k.All && one.All, k.Whole && one.Whole
-		k.Sampled, k.Counted, k.Reloaded = k.Sampled || one.Sampled, k.Counted || one.Counted, k.Reloaded || one.Reloaded
-	}
-	return k, nil
-}
-
-// Narrow implements relay.Missing.
-func (m *missing) Narrow(ctx context.Context, by slot.Narrowing) (known slot.Narrowed, unknown []string, err error) {
+// Narrow adds the configured time column.
+func (m *missing) Narrow(ctx context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
 	by.TimeColumn = m.cfg.Retention.TimeColumn
-	proven := true // for each table, that it has rows from before
-	for _, def := range m.tables {
-		if by.From.IsZero() && slices.ContainsFunc(m.tables, func(former *slot.Definition) bool { return former.Was == def.Table }) {
-			continue // all of it is newer than what was published last
-		}
-		one, err := m.Snapshot.Narrow(ctx, def, by)
-		if err != nil {
-			return 0, nil, err
-		}
-		if known = max(known, one); one == slot.Unknown {
-			unknown = append(unknown, def.String())
-		}
-		proven = proven && (one == slot.ByNumber || m.all[def.OID])
-	}
-	if known == slot.ByNumber && !proven {
-		known = slot.ByID
-	}
-	return known, unknown, nil
+	return m.Snapshot.Narrow(ctx, def, by)
 }
 
-// Holes implements relay.Missing.
-func (m *missing) Holes(ctx context.Context, recent []string, all bool) error {
-	for _, def := range m.tables {
-		if err := m.Snapshot.Holes(ctx, def, recent, all); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Unread implements relay.Missing.
+// Unread implements backfill.Rows.
 func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
 	return m.Snapshot.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
@@ -254,8 +208,7 @@ select coalesce(sum(pg_table_size(p.relid)) <= $2, false) and coalesce(bool_and(
   from unnest($1::bigint[]) as t (oid)
  cross join lateral (select t.oid::oid::regclass as relid union select relid from pg_partition_tree(t.oid::oid::regclass)) p`
 
-// awaitOlder implements relay.Options.AwaitOlder.
-func (w *wiring) awaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error) {
+func (w outboxSource) AwaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error) {
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return xid, err
@@ -283,18 +236,17 @@ func (w *wiring) awaitOlderOn(ctx context.Context, conn *pgx.Conn, xid string, w
 			return xid, nil
 		}
 		if time.Since(began) >= wait {
-			return xid, relay.ErrOlder
+			return xid, backfill.ErrOlder
 		}
 		select {
-		case <-time.After(relay.UntilEnded / 50):
+		case <-time.After(backfill.UntilEnded / 50):
 		case <-ctx.Done():
 			return xid, context.Cause(ctx)
 		}
 	}
 }
 
-// small says whether the outbox tables can be read, and within seconds.
-func (w *wiring) small(ctx context.Context) (small bool, err error) {
+func (w outboxSource) Small(ctx context.Context) (small bool, err error) {
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return false, err
@@ -314,6 +266,6 @@ func (w *wiring) small(ctx context.Context) (small bool, err error) {
 	if !small {
 		return false, nil
 	}
-	_, err = w.awaitOlderOn(ctx, conn, "", relay.UntilEnded)
+	_, err = w.awaitOlderOn(ctx, conn, "", backfill.UntilEnded)
 	return true, err
 }

@@ -163,11 +163,8 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		NewSink:          w.sink,
 		NewMonitor:       w.monitor,
 		Initial:          w.initial,
-		Refill:           w.refillFunc(),
-		TablesSmall:      w.small,
-		AwaitOlder:       w.awaitOlder,
+		Backfill:         w.backfillSource(),
 		Messages:         w.opt.Config.Messages(),
-		GrowingColumn:    w.growing,
 		CountMissing:     w.lackingFunc(),
 		KeepRows:         w.keepRows,
 		InDatabase:       w.inDatabase,
@@ -190,7 +187,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	case config.SourcePoll:
 		w.polls(&options, instance)
 	case config.SourceMessage: // no table has the events
-		options.Initial, options.Refill, options.TablesSmall, options.GrowingColumn, options.CountMissing = nil, nil, nil, nil, nil
+		options.Initial, options.Backfill, options.CountMissing = nil, nil, nil
 	}
 	r, err := relay.New(options)
 	if err != nil {

@@ -1,4 +1,4 @@
-package relay
+package ctxlock
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 
 func TestMutexWaitEnds(t *testing.T) {
 	t.Parallel()
-	m := newMutex()
+	m := New()
 	m.Lock()
 	ctx, cancel := context.WithCancelCause(t.Context())
 	late := errors.New("too late")

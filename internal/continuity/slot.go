@@ -1,0 +1,149 @@
+package continuity
+
+import (
+	"fmt"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/slot"
+)
+
+// Parked returns the last position that a relay confirms at a clean stop. end is the end of a WAL record.
+//
+// The relay leaves the slot past everything in the database, its own checkpoint included, because
+// pg_upgrade refuses a slot with unread changes. So that position cannot be in the checkpoint, and the
+// next relay must still notice if an operator has moved the slot. The position itself shows it: records
+// and all positions that the server reports are multiples of eight, and this one is not.
+func Parked(end pglogrepl.LSN) pglogrepl.LSN { return end - 3 }
+
+// IsParked reports whether a relay left the slot at this position.
+func IsParked(lsn pglogrepl.LSN) bool { return lsn%8 == 5 }
+
+// formerAhead is how far a slot can be ahead of a checkpoint that an older release wrote.
+const formerAhead = 64 << 20
+
+// notOurSlot returns why a slot that is ahead of the checkpoint cannot be the one that a relay confirmed,
+// or "" if it can. The reason is slot_missing where no operator can have meant to skip events.
+func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
+	c := b.Stored
+	if c.SavedAt.IsZero() || b.gapKnown(found) {
+		return "", "", nil // an older release kept none of these rules; or the gap is known
+	}
+	promoted, younger, err := createdAfterPromotion(c.Timeline, found)
+	switch {
+	case err != nil:
+		return "", "", err
+	case younger:
+		return checkpoint.SlotMissing, pastPromotion(found, promoted), nil
+	case b.LostQuarantine >= c.LSN:
+		// The relay confirmed these events because they were in quarantine. A standby's slot can have that position without the entries.
+		return checkpoint.SlotMissing, "the database has lost entries of the quarantine, and the slot may have passed their events", nil
+	case IsParked(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
+		// A relay writes its last checkpoint, with Ahead zero, before it parks the slot.
+		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {
+			return "", "", err
+		}
+		return checkpoint.SlotMoved, "the slot is newer than the checkpoint of the relay that has left it, as after a restore", nil
+	case IsParked(found.Slot):
+		return "", "", nil
+	case c.Timeline != found.Timeline && found.Synced:
+		return "", "", nil // the old primary's slot, which may be ahead of the replicated checkpoint
+	case c.Timeline != found.Timeline && (c.Ahead == nil || found.Slot > c.LSN+pglogrepl.LSN(*c.Ahead)):
+		// An operator may have created the slot on the standby in advance.
+		return checkpoint.SlotMissing, "the server was promoted, and nothing tells whether its slot is a copy of the old primary's", nil
+	case c.Timeline != found.Timeline:
+		return "", "", nil // a relay confirms nothing on a new timeline before the checkpoint has it
+	case b.Restored:
+		return checkpoint.SlotMissing, "the server was restored, and nothing tells whether its slot is the one of before", nil
+	case b.MaxConfirmed > 0 && b.Alone():
+		if found.Slot > b.MaxConfirmed {
+			return checkpoint.SlotMoved, fmt.Sprintf("slot %s was moved or made anew while this instance was the only one", found.Slot), nil
+		}
+		return "", "", nil
+	case c.Ahead == nil && found.Slot > c.LSN+formerAhead, c.Ahead != nil && *c.Ahead > 0 && found.Slot > c.LSN+pglogrepl.LSN(*c.Ahead):
+		return checkpoint.SlotMoved, "the slot is further than any relay has confirmed it", nil
+	case c.Ahead != nil && *c.Ahead == 0 && found.Slot > c.LSN:
+		return checkpoint.SlotMoved, "the slot was advanced or made anew while no relay was running", nil
+	case found.Slot <= b.BackfilledTo:
+		return "", "", nil // a backfill writes the checkpoint without reading the slot, which looks unused after a server crash
+	}
+	if unused, err := found.Unused(c.SavedAt); err != nil || !unused {
+		return "", "", err
+	}
+	return checkpoint.SlotMoved, "the slot was made after the last event was published", nil
+}
+
+// unproven reports whether nothing shows that a relay moved the slot from the checkpoint to its position.
+func (b *Prior) unproven(found slot.Found) (bool, error) {
+	c := b.Stored
+	switch {
+	case b.Alone() && b.LostQuarantine == 0: // it was this process
+		return false, nil
+	case c.SavedAt.IsZero(): // an older release wrote the checkpoint
+		return false, nil
+	case b.gapKnown(found):
+		return false, nil
+	case !IsParked(found.Slot): // the last relay was killed
+		return true, nil
+	// A relay parked the slot. But a promoted or restored server may have the slot of a later relay than
+	// the one that wrote this checkpoint, and then the position belongs to other WAL.
+	case c.Timeline != 0 && c.Timeline != found.Timeline:
+		return true, nil
+	case found.Started == nil:
+		return false, nil
+	}
+	return found.Started(c.SavedAt)
+}
+
+// createdAfterPromotion reports whether a slot is beyond the end of a timeline. Then it did not exist on
+// that timeline, or the standby did not replay all WAL that the slot had passed, as with a recovery target.
+func createdAfterPromotion(timeline int32, found slot.Found) (promoted pglogrepl.LSN, is bool, err error) {
+	if timeline == found.Timeline || timeline == 0 {
+		return 0, false, nil
+	}
+	promoted, ok, err := found.Ended(timeline)
+	return promoted, err == nil && ok && found.Slot > promoted, err
+}
+
+// pastPromotion describes such a slot.
+func pastPromotion(found slot.Found, promoted pglogrepl.LSN) string {
+	how := "was made after"
+	if found.Synced {
+		how = "was synchronized further than the WAL that was replayed when"
+	}
+	return fmt.Sprintf("the slot %s the server was promoted at %s", how, promoted)
+}
+
+// LeftOverGap returns the gap of a slot that did not move while another server was the primary, or nil.
+// The session begins at from.
+//
+// A primary keeps its slot when it becomes a standby, and still has it when it is promoted again. If the
+// primary in between ran with wal_level = replica, its WAL has no rows for logical decoding. PostgreSQL 16
+// and later invalidate the slot for that. Older versions silently send nothing of that WAL (I9).
+func (b *Prior) LeftOverGap(found slot.Found, from pglogrepl.LSN) (*checkpoint.Gap, error) {
+	if b.Stored == nil || found.Info == nil || found.Info.ServerVersion >= 160000 {
+		return nil, nil
+	}
+	if b.Timeline == found.Timeline || b.Stored.Timeline == found.Timeline {
+		return nil, nil // a relay has decided it
+	}
+	// The previous timeline lies between the ends of the last two.
+	var ends []pglogrepl.LSN
+	for timeline := found.Timeline - 1; timeline > 0 && len(ends) < 2; timeline-- {
+		end, ancestor, err := found.Ended(timeline)
+		if err != nil {
+			return nil, err
+		}
+		if ancestor {
+			ends = append(ends, end)
+		}
+	}
+	if len(ends) < 2 || found.Slot > ends[1] || from >= ends[0] {
+		return nil, nil
+	}
+	gap := b.gapUntil(found, checkpoint.SlotMissing, fmt.Sprintf(
+		"another server was the primary from %s on, and the slot did not move meanwhile; if that one had wal_level = replica, PostgreSQL sends none of its events", ends[1]))
+	gap.To = ends[0]
+	return gap, nil
+}

@@ -1,0 +1,42 @@
+// Package gapkind is the one table that says what each reason of a gap means for recovery.
+package gapkind
+
+// Kind is what follows from a gap's reason.
+type Kind struct {
+	// Automatic gaps are backfilled without an operator: nobody can have caused them on purpose, and
+	// transaction ids show which rows are affected.
+	Automatic bool
+	// SlotGone says that events have been waiting for a slot, so their order is worth a longer wait
+	// for the backfill's snapshot.
+	SlotGone bool
+	// SlotIntact says that the slot did not fail, so the stream resumes where it was after the backfill.
+	SlotIntact bool
+	// WasPublished says that Kafka once had the events. They can be of any age, and the topic or
+	// cluster may be new on purpose.
+	WasPublished bool
+	// FromDump says that the rows came from another cluster, where transaction ids and OIDs were different.
+	FromDump bool
+	// HistoryLost says that walpost's own tables are gone, with the list of topics and the delete counter.
+	HistoryLost bool
+	// OtherServer says that only another server has the events.
+	OtherServer bool
+}
+
+// The keys are stored in walpost.gap.reason. Package checkpoint has a constant for each.
+var kinds = map[string]Kind{
+	"slot_missing":        {Automatic: true, SlotGone: true},
+	"slot_lost":           {Automatic: true, SlotGone: true},
+	"released":            {Automatic: true, SlotGone: true},
+	"upgraded":            {Automatic: true},
+	"table_unknown":       {Automatic: true},
+	"publication_changed": {Automatic: true, SlotIntact: true},
+	"slot_moved":          {}, // an operator may have skipped the events on purpose
+	"another_cluster":     {FromDump: true},
+	"another_kafka":       {WasPublished: true},
+	"kafka_lost":          {WasPublished: true},
+	"checkpoint_missing":  {HistoryLost: true},
+	"old_primary":         {OtherServer: true},
+}
+
+// Of returns the kind of a reason. A reason written by a newer release waits for an operator.
+func Of(reason string) Kind { return kinds[reason] }

@@ -1,0 +1,279 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// backfill runs the next due backfill in a term of its own, before the stream. If the relay is killed
+// meanwhile, the next one runs it again, and finds in Kafka what this one has sent.
+func (r *Relay) backfill(intake, delivery context.Context) error {
+	if len(r.backfills.Due()) == 0 {
+		return nil
+	}
+	streamed := r.current()
+	if ready, err := r.readyForBackfill(intake, delivery, streamed); !ready {
+		return err
+	}
+	defer r.backfills.Begin()()
+	if err := r.gaps.Reload(intake); err != nil { // for partitions that were first written a moment ago
+		return err
+	}
+	plan, due := backfill.Next(r.backfills.Due())
+	if !due {
+		return nil
+	}
+	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
+
+	t := r.nextTerm(nil)
+	provenTo, err := t.runBackfill(intake, delivery, plan)
+	if t.pending() {
+		return err // the relay stops without waiting for these events
+	}
+	r.nextTerm(func(o *outcome) {
+		if provenTo > 0 {
+			o.backfilledTo = provenTo
+		}
+		if now := r.status.history(); resumes && now.SystemID == history.SystemID && now.Timeline == history.Timeline {
+			o.resume = new(streamed.pump.newest)
+		}
+	})
+	return err
+}
+
+// errFull postpones a backfill: an event in flight waits for room in quarantine, and only a streaming relay makes room.
+var errFull = errors.New("the quarantine is full, and an event waits for room; the stream goes on meanwhile")
+
+// readyForBackfill waits until nothing is in flight, Kafka answers, and PostgreSQL can give a snapshot. If it
+// returns false without an error, the stream goes on for the time being.
+func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (bool, error) {
+	settling, cancel := context.WithCancelCause(delivery)
+	go func() {
+		for retry.Wait(settling, 100*time.Millisecond) == nil {
+			if t.quarantine.full.Load() {
+				cancel(errFull)
+			}
+		}
+	}()
+	err := t.settle(intake, settling)
+	cancel(nil)
+	if errors.Is(err, errFull) {
+		r.log.Warn("the gap is not refilled yet", zap.Error(err), zap.String("hint", `"walpost status" says what makes room`))
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	// An open snapshot stops vacuum in the whole database, and Kafka can be down for days.
+	r.status.set(r.now(), CatchingUp, "", nil) // in this state, readiness shows what the sink waits for
+	if _, err := r.kafka.ClusterID(intake); err != nil {
+		return false, err
+	}
+	naming, stopNaming := r.status.whileNaming(intake)
+	defer stopNaming()
+	if err = r.backfills.AwaitOlder(naming, backfill.UntilEnded); errors.Is(err, backfill.ErrOlder) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// runBackfill publishes the plan's rows, and closes its gaps or records why they stay open. provenTo is the
+// position up to which Kafka is then known to have every row, or zero.
+func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan) (provenTo pglogrepl.LSN, err error) {
+	naming, stopNaming := t.status.whileNaming(intake)
+	rows, err := t.opt.Backfill.Open(naming, plan.Since)
+	stopNaming()
+	if _, definite := errors.AsType[*slot.Error](err); definite && !errors.Is(err, slot.ErrInUse) {
+		return 0, t.cannotBackfill(intake, plan.Gaps, err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer rows.Close(context.WithoutCancel(intake))
+	if plan.Gaps, err = t.sinceLastLook(intake, plan, rows); err != nil {
+		return 0, err
+	}
+	end := rows.History().LSN
+	t.log.Info("publishing what may be missing from the table", zap.Int("gaps", len(plan.Gaps)), zap.Stringer("up_to_lsn", end))
+	t.status.connecting(t.now(), rows.History())
+
+	job, err := backfill.Prepare(intake, plan, rows, backfill.Options{Store: t.opt.Store, Kafka: t.kafka, Topics: t.opt.Topics, Log: t.log, Now: t.now})
+	if err != nil {
+		return 0, t.backfillFailed(intake, plan.Gaps, err)
+	}
+	result, err := t.publishMissing(intake, delivery, rows, job)
+	if err != nil {
+		return 0, t.backfillFailed(intake, plan.Gaps, err)
+	}
+	verdict, err := job.Conclude(intake, result)
+	if err != nil {
+		return 0, err
+	}
+	if doubt := verdict.Doubt; doubt != nil {
+		t.log.Warn("gap refilled in part", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("missing", doubt.Text))
+		return 0, t.leaveOpen(intake, plan.Gaps, &slot.Error{Text: verdict.Summary + "; " + doubt.Text, HintText: doubt.HintText})
+	}
+	t.log.Info("gap refilled", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("complete", verdict.Proof))
+	if plan.Complete() {
+		provenTo = end
+	}
+	filled := slices.Clone(plan.Gaps)
+	for i := range filled {
+		filled[i].To = max(filled[i].To, end) // the rows were compared up to there
+	}
+	because := verdict.Summary + ": those that were missing, and later ones of their aggregates; " + verdict.Proof
+	return provenTo, t.gaps.Change(intake, func(ctx context.Context) error { return t.opt.Store.Refilled(ctx, filled, because) })
+}
+
+// publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
+func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Rows, job *backfill.Job) (backfill.Result, error) {
+	before := t.status.published.Load()
+	stop := t.reportProgress(intake)
+	result, err := t.pump.snapshot(intake, delivery, rows, job.Selection, job.Scan)
+	stop()
+	t.kafka.Blocking(true) // the stream waits for them
+	defer t.kafka.Blocking(false)
+	if settled := t.settle(intake, delivery); err == nil {
+		err = settled
+	}
+	result.Published = t.status.published.Load() - before
+	return result, err
+}
+
+// reportProgress stores every second how many rows were read, for the operator who waits.
+func (t *term) reportProgress(ctx context.Context) (stop func()) {
+	quit, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(time.Second)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+			case <-quit:
+				return
+			}
+			if err := callStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, int64(t.pump.turns.Load())) }); err != nil {
+				t.log.Debug("progress not noted", zap.Error(err))
+			}
+		}
+	}()
+	return func() {
+		close(quit)
+		<-done
+	}
+}
+
+// sinceLastLook runs before a backfill overwrites the checkpoint's description of the publication, which alone
+// shows what changed while no relay ran. A partial backfill keeps that description for the next session. A
+// full one makes up for every change but one, a table swapped under an outbox's name, which it adds to a gap.
+func (t *term) sinceLastLook(ctx context.Context, plan backfill.Plan, rows backfill.Rows) ([]checkpoint.Gap, error) {
+	t.publication.keepUncompared("")
+	gaps := slices.Clone(plan.Gaps)
+	at := slices.IndexFunc(gaps, func(g checkpoint.Gap) bool {
+		return t.publication.current() == nil || !plan.Partial() && g.Reason != checkpoint.PublicationChanged
+	})
+	if at < 0 {
+		return gaps, nil
+	}
+	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	stored, err := t.opt.Store.Load(call)
+	if err != nil || stored == nil || stored.SystemID != rows.History().SystemID {
+		return gaps, err
+	}
+	if plan.Partial() {
+		t.publication.keepUncompared(stored.Publication)
+		return gaps, nil
+	}
+	tables, err := rows.Replaced(ctx, stored.Publication, rows.Tables())
+	if err != nil || len(tables) == 0 {
+		return gaps, err
+	}
+	more := gaps[at]
+	more.Lengthened, more.Tables = true, replacedIn(&slot.ReplacedError{Tables: tables}) // no new gap
+	if err := t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.NoteGap(ctx, more) }); err != nil {
+		return nil, err
+	}
+	for _, table := range tables {
+		gaps[at].Replaced = append(slices.Clip(gaps[at].Replaced), table.String())
+	}
+	for _, g := range t.gaps.Open() {
+		if g.ID == more.ID {
+			gaps[at].Others = g.Others
+		}
+	}
+	return gaps, nil
+}
+
+// backfillFailed leaves the gaps to the operator if another attempt would fail alike. Otherwise it returns err.
+func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err error) error {
+	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
+		return t.leaveOpen(ctx, gaps, undecided.Doubt)
+	}
+	if errors.Is(err, slot.ErrTable) || classify(err).reason == "mapping" {
+		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
+	}
+	if silent, ok := errors.AsType[*sink.UnreadError](err); ok { // all events of these partitions would be sent again
+		return t.cannotBackfill(ctx, gaps, &slot.Error{Text: silent.Error(), HintText: `then "walpost recover". ` + sink.WithoutLeader})
+	}
+	return err
+}
+
+// cannotBackfill records why nothing could be published. The stream goes on.
+func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err error) error {
+	hint := pg.Hint(err, "mend that")
+	if !strings.Contains(hint, "walpost recover") { // the relay does not try again by itself
+		hint += `; then "walpost recover"`
+	}
+	t.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", hint))
+	return t.leaveOpen(ctx, gaps, &slot.Error{Text: "what is missing cannot be published: " + err.Error(), HintText: hint})
+}
+
+// leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.
+func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
+	why := cause.Error()
+	if h := pg.Hint(cause, ""); h != "" {
+		why += "; " + h
+	}
+	return t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.RefillFailed(ctx, gaps, why) })
+}
+
+// checkGaps returns backfill.ErrDue if a gap has to be filled before the stream goes on.
+func (p *parts) checkGaps(ctx context.Context) error {
+	if p.checkpointer.disabled() {
+		return nil
+	}
+	return p.backfills.Check(ctx)
+}
+
+// scheduling implements backfill.Relay.
+type scheduling struct{ *parts }
+
+func (s scheduling) QuarantineFull() bool { return s.current().quarantine.full.Load() }
+func (s scheduling) Starting() bool       { return s.current().starting() }
+
+func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
+	t := s.current()
+	mark := t.tracker.Mark()
+	if g.To > mark && !t.readsReplacement.Load() && replaced(s.tables.entries(), s.publication.current()) {
+		return true // only the stream has the events of the replaced table, which are older
+	}
+	if good := s.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
+		return false // the gap came with a dump, and this server's WAL may never reach it
+	}
+	return g.Reason == checkpoint.PublicationChanged && (g.From > max(mark, pglogrepl.LSN(t.taken.Load())) || s.publication.passesOver())
+}

@@ -1,0 +1,335 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/ctxlock"
+	"github.com/walpost/walpost/internal/pg"
+)
+
+const (
+	// checkpointInterval is how often the checkpoint is written while events flow.
+	checkpointInterval = time.Second
+	// checkpointBytes is how far the mark may move without an event before it is written all the same.
+	// The checkpoint's own WAL must not make the next checkpoint necessary.
+	checkpointBytes = 1 << 20
+	// reserve is the default of Options.Reserve.
+	reserve = 2 * checkpointBytes
+	// waitingInterval is how often it is written while Kafka takes no events, to record how old they are.
+	waitingInterval = time.Minute
+	// checkpointTimeout bounds a call of the store.
+	checkpointTimeout = 10 * time.Second
+	// checkpointPatience is how long delivery waits for a checkpoint that cannot be written.
+	checkpointPatience = 30 * time.Second
+	// regainInterval is how often the relay checks whether a disabled checkpoint is usable again.
+	regainInterval = 5 * time.Second
+)
+
+// Values of checkpointer.confirmLimit that are no positions.
+const (
+	noLimit     = 0
+	confirmNone = 1 // below every position
+)
+
+// checkpointer reads and writes the checkpoint, and knows what the stored one says. Whether it may write
+// is the current term's claim. If the checkpoint cannot be used, delivery goes on without it (I10).
+type checkpointer struct {
+	*parts
+
+	saved         atomic.Uint64                    // the position that this process wrote last
+	confirmLimit  atomic.Uint64                    // no position beyond it may be confirmed; or noLimit, or confirmNone
+	lastClaim     atomic.Pointer[continuity.Claim] // nil: this process has made none
+	historyHidden atomic.Bool                      // earlier relays left a checkpoint that this role may not read
+	noting        atomic.Bool                      // a loss is on its way from the sink to the gap book
+	hasPublished  bool                             // a relay has published from this slot; the supervisor's
+
+	mu            sync.Mutex
+	topics        map[string]bool // written by this process, or found in a checkpoint
+	off           string          // why no checkpoint is written; empty: it is
+	offHint       string
+	askedAt       time.Time // when regain last checked
+	failingSince  time.Time // since when writes fail; zero: they do not
+	withoutReason string    // why delivery goes on without waiting for the checkpoint; empty: it waits
+
+	writeLock        ctxlock.Mutex // held while a checkpoint is written; guards the rest, and term.claim
+	advanced         advanced
+	cluster          string                 // the id of the Kafka cluster
+	producers        []checkpoint.Producer  // that may have written after the offsets
+	foreign          []checkpoint.Partition // the stored checkpoint has them, and need not
+	otherHistory     bool                   // the stored checkpoint is of another history, and is replaced
+	otherTimeline    bool                   // the server is on another timeline than the checkpoint says
+	oneMoreSave      bool                   // write again when the mark has moved, to cover the last events
+	ending           bool                   // the last checkpoint is being written, or is written
+	savedAt          time.Time
+	savedTables      []string
+	savedPublication string
+}
+
+// claim is a term's right to write the checkpoint.
+type claim struct {
+	held bool
+	// later claims the checkpoint for a term that had to start without; else nil.
+	later func(context.Context) error
+	// unsaved are offsets that the stored checkpoint lacks.
+	unsaved map[checkpoint.Partition]int64
+}
+
+// turn is the checkpointer's chore.
+func (c *checkpointer) turn(ctx context.Context) {
+	err := c.claimLater(ctx)
+	if err == nil {
+		err = c.regain(ctx)
+	}
+	if err == nil {
+		err = c.save(ctx)
+	}
+	if err != nil && ctx.Err() == nil && !c.goOnWithout(err) {
+		c.log.Warn("checkpoint not written", zap.Error(err))
+	}
+}
+
+// load reads the checkpoint before a session. Without one, or without its tables, the relay starts from
+// the slot alone.
+func (c *checkpointer) load(ctx context.Context) (*checkpoint.Checkpoint, error) {
+	if c.opt.Store == nil {
+		return nil, nil
+	}
+	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	stored, err := c.opt.Store.Load(call)
+	c.hasPublished = c.hasPublished || stored != nil && stored.LSN > 0
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, c.beginWithout(call, nil, err)
+	}
+	if err != nil && c.current().started.Load() { // the term knows enough to go on
+		c.log.Warn("checkpoint not read", zap.Error(err))
+		return nil, nil
+	}
+	return stored, err
+}
+
+// unchanged reads the checkpoint again before a gap is noted for a slot that is too far ahead of it.
+// Another instance may have gone on, and stopped, between the two reads.
+func (c *checkpointer) unchanged(ctx context.Context, left *checkpoint.Checkpoint, gap *checkpoint.Gap) error {
+	if gap == nil || gap.Reason != checkpoint.SlotMoved && gap.Reason != checkpoint.SlotMissing || left == nil || c.opt.Store == nil {
+		return nil
+	}
+	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	now, err := c.opt.Store.Load(call)
+	if err != nil {
+		return err
+	}
+	same := now != nil && now.LSN == left.LSN && now.Owner == left.Owner && now.SavedAt.Equal(left.SavedAt) &&
+		(now.Ahead == nil) == (left.Ahead == nil) && (now.Ahead == nil || *now.Ahead == *left.Ahead)
+	if !same {
+		return errCheckpointMoved
+	}
+	return nil
+}
+
+// beginWithout disables the checkpoint. It refuses if events may wait in a quarantine that this role may
+// not read, because later events would pass them. read is what could be read of the checkpoint, or nil.
+func (c *checkpointer) beginWithout(ctx context.Context, read *checkpoint.Checkpoint, why error) error {
+	if !c.current().started.Load() {
+		hidden, err := c.opt.Store.Hidden(ctx)
+		if err != nil {
+			return err
+		}
+		if hidden.Quarantine && c.opt.Quarantine.Store != nil {
+			return &hiddenError{why}
+		}
+		c.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == pgerrcode.InsufficientPrivilege)
+	}
+	c.disable(why)
+	return nil
+}
+
+// hiddenError says that events may be in a quarantine that the relay cannot read.
+type hiddenError struct{ error }
+
+func (e *hiddenError) Error() string {
+	return "events may wait in quarantine, and the relay cannot read it: " + e.error.Error()
+}
+
+func (e *hiddenError) Unwrap() error { return e.error }
+
+// unread returns the error of a relay that cannot see whether there is a gap, or nil (I9).
+func (c *checkpointer) unread() error {
+	if !c.historyHidden.Load() {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return &pg.Error{Text: checkpoint.UnreadText, HintText: c.offHint}
+}
+
+func (c *checkpointer) disable(err error) {
+	c.mu.Lock()
+	first := c.off == ""
+	c.off, c.offHint = err.Error(), pg.Hint(err, "")
+	c.mu.Unlock()
+	if first {
+		c.log.Warn("no checkpoint: what is in flight when this process is killed comes again, a slot that was made anew or moved is not noticed, and a restart forgets a gap", zap.Error(err),
+			zap.String("hint", hint(err)))
+	}
+}
+
+func (c *checkpointer) disabled() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.opt.Store == nil || c.off != ""
+}
+
+// whyOff says why no checkpoint is written, or is empty.
+func (c *checkpointer) whyOff() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.opt.Store == nil:
+		return "not configured"
+	case c.off == "" && c.withoutReason != "":
+		return c.withoutReason + "; " + notWritten
+	case c.offHint != "":
+		return c.off + "; " + c.offHint
+	}
+	return c.off
+}
+
+// errRegained ends a term that started without the checkpoint. The next one starts with it.
+var errRegained = errors.New("the checkpoint can be used again")
+
+// regain checks whether a disabled checkpoint is usable again, as after a grant.
+func (c *checkpointer) regain(ctx context.Context) error {
+	now, t := c.now(), c.current()
+	c.mu.Lock()
+	due := c.off != "" && now.Sub(c.askedAt) >= regainInterval
+	if due {
+		c.askedAt = now
+	}
+	c.mu.Unlock()
+	if !due || c.opt.Store == nil || c.kafka == nil || t.starting() || !c.confirmer.onProvenStream() {
+		return nil
+	}
+	err := callStore(ctx, c.opt.Store.Usable)
+	switch {
+	case err == nil && t.withoutCheckpoint.Load():
+		c.restartSession(errRegained)
+	case err == nil: // the term's claim still holds
+		if err = c.gaps.Reload(ctx); err == nil {
+			err = c.writeProgress(ctx, t)
+		}
+	}
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		c.disable(err) // the reason may have changed
+		return nil
+	}
+	return err
+}
+
+var errNotOurs = errors.New("checkpoint: it is not ours yet")
+
+// goOnWithout is called when the checkpoint cannot be written. It reports whether delivery goes on all
+// the same. The next write includes what could not be written.
+func (c *checkpointer) goOnWithout(err error) bool {
+	if _, takenOver := errors.AsType[*TakenOverError](err); takenOver || errors.Is(err, context.Canceled) {
+		return false
+	}
+	now := c.now()
+	c.mu.Lock()
+	if c.failingSince.IsZero() {
+		c.failingSince = now
+	}
+	over := now.Sub(c.failingSince) >= checkpointPatience
+	first := over && c.withoutReason == ""
+	if over && !errors.Is(err, errNotOurs) { // errNotOurs has a reason that is known already
+		c.withoutReason = err.Error()
+	}
+	c.mu.Unlock()
+	if first {
+		c.log.Warn("going on without the checkpoint: what is in flight when this process is killed may come again, and PostgreSQL keeps the WAL until it is written",
+			zap.Error(err), zap.String("hint", notWritten))
+	}
+	return over
+}
+
+// notWritten is the hint for a checkpoint that cannot be written.
+const notWritten = "end what keeps walpost from writing the tables walpost.checkpoint and walpost.checkpoint_offset, such as a lock or a full disk"
+
+// noteWritten is called when the checkpoint was written.
+func (c *checkpointer) noteWritten() {
+	c.mu.Lock()
+	before := c.withoutReason + c.off
+	c.failingSince, c.withoutReason, c.off, c.offHint = time.Time{}, "", "", ""
+	c.mu.Unlock()
+	if before != "" {
+		c.log.Info("the checkpoint is written again")
+	}
+}
+
+// claimLater claims the checkpoint for a term that started without.
+func (c *checkpointer) claimLater(ctx context.Context) error {
+	if err := c.writeLock.LockContext(ctx); err != nil {
+		return err
+	}
+	defer c.writeLock.Unlock()
+	claim := &c.current().claim
+	if claim.later == nil || !c.confirmer.onProvenStream() { // without the slot, it may be another relay's
+		return nil
+	}
+	if err := claim.later(ctx); err != nil {
+		return err
+	}
+	claim.later, claim.held = nil, true
+	return nil
+}
+
+func (c *checkpointer) noteTopic(topic string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.topics == nil {
+		c.topics = make(map[string]bool)
+	}
+	c.topics[topic] = true
+}
+
+// timelineChanged holds back confirmations until the checkpoint has the new timeline.
+func (c *checkpointer) timelineChanged() {
+	c.confirmLimit.Store(confirmNone)
+	c.writeLock.Lock()
+	defer c.writeLock.Unlock()
+	c.otherTimeline = true
+}
+
+// limit is the newest position that may be confirmed. It is not far beyond the checkpoint: otherwise the
+// next relay could not tell a confirmed position from that of a recreated slot.
+func (c *checkpointer) limit() pglogrepl.LSN {
+	const unlimited = ^pglogrepl.LSN(0)
+	switch at := c.confirmLimit.Load(); {
+	case c.disabled():
+		return unlimited
+	case c.gaps.Unwritten():
+		return confirmNone // a gap is made durable before the slot passes it
+	case at != noLimit:
+		return pglogrepl.LSN(at)
+	}
+	return unlimited
+}
+
+// durable is where the next relay would begin, at least.
+func (c *checkpointer) durable() pglogrepl.LSN {
+	if c.disabled() {
+		return c.current().tracker.Mark()
+	}
+	return pglogrepl.LSN(c.saved.Load())
+}

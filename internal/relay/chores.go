@@ -1,0 +1,107 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/ctxlock"
+)
+
+// chores is the relay's background work. One goroutine runs the chores in turn, because they share the
+// store's connection. Each keeps its own state and interval, and returns at once when it is not due.
+type chores struct {
+	*parts
+	deletions deletions
+
+	turnLock ctxlock.Mutex // held during a turn
+	finished atomic.Bool
+}
+
+// run takes a turn every second until ctx ends. Its error says that another relay has taken over.
+func (c *chores) run(ctx context.Context) error {
+	tick := time.NewTicker(checkpointInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			select {
+			case err := <-c.takeover: // while the relay was stopping
+				return err
+			default:
+				return nil
+			}
+		case err := <-c.takeover:
+			return err
+		case <-tick.C:
+		}
+		c.turn(ctx)
+	}
+}
+
+func (c *chores) turn(ctx context.Context) {
+	c.turnLock.Lock()
+	defer c.turnLock.Unlock()
+	if c.finished.Load() {
+		return
+	}
+	c.watchKafka(ctx) // before the checkpoint, whose offsets would hide a loss
+	c.checkpointer.turn(ctx)
+	if c.publication.hasPassed(0, c.checkpointer.durable()) {
+		c.restartSession(errPassed)
+	}
+	if c.checkpointer.disabled() || c.status.history().SystemID == "" {
+		return
+	}
+	c.noteInVain(ctx)
+	c.keepTopicIDs(ctx)
+	c.watchTopicIDs(ctx)
+	c.maintenance.look(ctx, c.env)
+	c.countDeleted(ctx)
+	c.syncGaps(ctx)
+	if c.backfills.Poll(ctx) {
+		c.restartSession(backfill.ErrDue)
+	}
+}
+
+// syncGaps writes and reads the gaps, and lets the slot pass those that have become durable.
+func (c *chores) syncGaps(ctx context.Context) {
+	unwritten := c.gaps.Unwritten()
+	err := c.gaps.Sync(ctx)
+	switch {
+	case err == nil || ctx.Err() != nil:
+	case unwritten && errors.Is(err, checkpoint.ErrNoStore):
+		c.checkpointer.disable(err) // the checkpoint stays before the gap, which only this process knows
+	case errors.Is(err, checkpoint.ErrNoStore):
+		// An idle relay writes nothing, so only this read shows that its tables are gone.
+		if err := callStore(ctx, c.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
+			c.checkpointer.disable(err)
+		}
+	default:
+		c.log.Debug("gaps not read", zap.Error(err))
+	}
+	if unwritten && err == nil || c.confirmer.standbyRowUnknown() {
+		if err := c.confirmer.noteStandbyRow(ctx); err != nil {
+			c.log.Debug("not known where the gap's row is", zap.Error(err))
+		}
+	}
+	if unwritten {
+		c.confirmer.confirm()
+	}
+}
+
+// finish stops the chores before the slot is parked: a later write would be an unread change in the slot.
+// It waits a moment for a turn that is under way.
+func (c *chores) finish(ctx context.Context) {
+	c.finished.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer cancel()
+	if c.turnLock.LockContext(ctx) == nil {
+		c.turnLock.Unlock()
+	}
+}

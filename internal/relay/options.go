@@ -1,0 +1,212 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Stream is the part of slot.Stream that the relay uses.
+type Stream interface {
+	Receive() (slot.Message, error)
+	Confirm(pglogrepl.LSN)
+	Positions() (received, flushed pglogrepl.LSN, lastSeen time.Time)
+	History() slot.History
+	Published() *slot.Published
+	WALEnd() pglogrepl.LSN
+	Close(context.Context) error
+	Abort()
+	Done() <-chan struct{} // closed when the connection is gone
+}
+
+// Monitor is the part of slot.Monitor that the relay uses.
+type Monitor interface {
+	Run(context.Context) error
+	Latest() slot.Observation
+	Expect(now *slot.Published, before *slot.Info)
+	Outlast(slot.PublicationChange)
+	LookBehind(context.Context, pglogrepl.LSN) error
+	Root(ctx context.Context, oid uint32) (root slot.Table, published, ok bool, err error)
+}
+
+// Store is the part of checkpoint.Store that the relay uses.
+type Store interface {
+	continuity.Store
+	backfill.Store
+
+	Load(context.Context) (*checkpoint.Checkpoint, error)
+	Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error)
+	Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) error
+	Usable(context.Context) error
+	Hidden(context.Context) (checkpoint.Hidden, error)
+	HeldBack() error
+	WrittenUpTo(context.Context) (pglogrepl.LSN, error)
+	StandbysNeed(context.Context) (pglogrepl.LSN, error)
+	Close(context.Context)
+
+	Refilling(ctx context.Context, rows int64) error
+	Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error
+	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error
+	KeepDeleted(context.Context, checkpoint.Deletions) error
+	NoteAdvanced(context.Context, *checkpoint.Gap) error
+
+	Unpublished(ctx context.Context, at pglogrepl.LSN) ([]checkpoint.Gap, error)
+	NoteUnpublished(ctx context.Context, list []byte) error
+	LeftOut(ctx context.Context, xid, table uint32, columns int) (bool, error)
+
+	TopicsWithoutID(ctx context.Context, cluster string) ([]string, error)
+	TopicIDs(ctx context.Context, cluster string) (map[string]string, error)
+	KeepTopicIDs(ctx context.Context, cluster string, ids map[string]string) error
+	WaitedInVain(ctx context.Context, what []string) error
+	CompareTo(context.Context, pglogrepl.LSN) error
+	NoteKafkaOnly(context.Context, []checkpoint.KafkaOnly) error
+	KafkaOnly(context.Context) (checkpoint.KafkaOnlySummary, error)
+	Maintenance(context.Context) (*checkpoint.Maintenance, error)
+}
+
+// Kafka is what the relay uses of sink.Kafka beyond sink.Sink. The sink that only prints has none of it.
+type Kafka interface {
+	backfill.Kafka
+	quarantiningSink
+
+	ClusterID(context.Context) (string, error)
+	LookAhead(topics []string)
+	Recover(context.Context, sink.Recovery) error
+	ReplayOver(commit uint64)
+	Progress(settled uint64) map[sink.Partition]int64
+	Foreign() []sink.Partition
+
+	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)
+	Compared()
+
+	LookAtEnds(context.Context)
+	FindLost(context.Context) bool
+	Lost() map[sink.Partition]int64
+	TopicIDs(ctx context.Context, names []string) (map[string]string, error)
+	MadeAnew(topic string)
+}
+
+var _ Kafka = (*sink.Kafka)(nil)
+
+// Initial is the rows that are published before the first stream.
+type Initial interface {
+	backfill.Snapshot
+	// MakeSlot creates the slot once everything is delivered. An earlier slot would claim that it is.
+	MakeSlot(context.Context) error
+}
+
+// Metrics receives counts as they happen; safe for concurrent use.
+type Metrics interface {
+	EventReceived(n int)
+	EventIgnored(reason string, n int)
+	EventsAcked(topic string, n int, latency time.Duration)
+	TransactionEvents(n int)
+	StreamConnect(result string)
+	StreamDisconnect(reason string)
+	DecodeError(reason string)
+}
+
+// Options of a Relay. SlotName, Open, NewSink, NewMonitor, Translator and Metrics
+// are required.
+type Options struct {
+	SlotName string
+	Instance string
+	// Locate finds the server for the next session, before anything else is asked of
+	// one. May be nil.
+	Locate func(context.Context) error
+	// CommitsElsewhere says whether events may be committed on a server that is not streamed
+	// from. May be nil.
+	CommitsElsewhere func() error
+	// Follows is the timeline of a standby that is streamed from, if it has followed a new primary since the
+	// stream began; else zero. May be nil.
+	Follows func() int32
+	// Cleanup says why published rows have not been deleted for long, or get no marks. May be nil.
+	Cleanup func() error
+	// Open starts a replication session where begin says. The publication must be as
+	// expected, if that is not nil.
+	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error)
+	// Initial gives, before the first session, the rows that are to be published
+	// before the stream; nil when there are none. May be nil itself.
+	Initial func(context.Context) (Initial, error)
+	// Quarantine takes events that would hold everything after them.
+	Quarantine QuarantineOptions
+	// InitialOnly ends the relay when those rows are delivered.
+	InitialOnly bool
+	// Backfill reads the tables to fill gaps. Nil: gaps cannot be filled.
+	Backfill backfill.Source
+	// Messages says that events are logical messages, so that no table has them.
+	Messages bool
+	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the
+	// id before or by a later one; empty: since about that time. It waits until everything is confirmed that is committed
+	// now, and gives ErrNotConfirmed where that takes long. May be nil.
+	CountMissing func(ctx context.Context, since time.Time, before string) (missing int64, err error)
+	// KeepRows keeps every cleanup from deleting rows until release is called. May be nil.
+	KeepRows func(context.Context) (release func(), err error)
+	// InDatabase says which events the database has; certain is false where that cannot be told
+	// of the others, because the outbox tables may not be read. May be nil.
+	InDatabase func(context.Context, []sink.Unmatched) (there []bool, certain bool, err error)
+	// Timed says that no record's time is before its commit.
+	Timed bool
+	// NewSink makes the sink, which reports settled records to acked.
+	NewSink func(acked func([]sink.Ack)) (sink.Sink, error)
+	// NewMonitor makes the monitor, which tells what happens to the publication and
+	// to the server.
+	NewMonitor func(Watcher) Monitor
+	// Predecessor says where another tool, which kept no checkpoint of ours, may
+	// have left events that come again; nil: nowhere. It is looked at after
+	// Initial. May be nil itself.
+	Predecessor func() *sink.Since
+	// Narrow leaves topics out in which no event can be that comes again. It is asked before Predecessor's topics are
+	// looked at, while the relay has the slot. May be nil.
+	Narrow func(context.Context, *sink.Since) *sink.Since
+	// Topics are those in which events may be, where nothing tells which were written. May be nil.
+	Topics func(name string) bool
+	// CopyDetector finds relays of copies of the database. May be nil.
+	CopyDetector CopyDetector
+	// Store keeps the checkpoint; nil is a relay without one.
+	Store Store
+	// Reserve is how far the source may be confirmed beyond the checkpoint: after a crash the relay
+	// cannot tell whether it did that, or an operator. Default 2 MB.
+	Reserve pglogrepl.LSN
+	// Polls says that the source is a query, and no slot. Then only an operator fills gaps, and walpost's tables are read
+	// twice a minute while nothing is open in them: a relay with nothing to do is to ask the server for little.
+	Polls bool
+	// Marks are those of the rows, where they have any.
+	Marks checkpoint.Marks
+	// Heartbeat makes a record now and then; nil: none.
+	Heartbeat *Heartbeat
+	// Translator makes the records.
+	Translator route.Translator
+	Metrics    Metrics
+	// ConfirmNothing leaves the slot where it is, for looking without taking.
+	ConfirmNothing bool
+	// DrainTimeout bounds a soft stop. Default 20 s.
+	DrainTimeout time.Duration
+	Log          *zap.Logger
+	Now          func() time.Time // default time.Now
+}
+
+// Watcher is what the monitor calls.
+type Watcher struct {
+	Broken   func(error)                  // the publication does not publish the tables any more
+	Changed  func(slot.PublicationChange) // the publication publishes the tables, and may not have done so for a while
+	Shutdown func()                       // the server is about to stop
+}
+
+// Heartbeat is a record that says that the relay is there. It stands for no
+// change, and nothing waits for its delivery. It is sent with the next message
+// of the server after it is due, which asks for one every few seconds.
+type Heartbeat struct {
+	Every time.Duration
+	// Record makes it; false: there is none. Nil: only something else is done as often.
+	Record func(now time.Time, rec *sink.Record) (bool, error)
+}

@@ -1,0 +1,231 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// scanFacts decide where a term's deduplication scan looks in Kafka, and whose records count.
+type scanFacts struct {
+	history    slot.History
+	stored     *checkpoint.Checkpoint
+	kafkaMoved bool
+	// older are a backfill's offsets, from before the checkpoint's.
+	older map[checkpoint.Partition]int64
+	// unstored are this process's producers, which a restored checkpoint may lack.
+	unstored []checkpoint.Producer
+}
+
+// scanPlan is the scan, and what follows from it for the stored checkpoint.
+type scanPlan struct {
+	sink.Recovery
+	// producers are those of the checkpoint, if it counts.
+	producers []checkpoint.Producer
+	// otherHistory says that the checkpoint is of another server or Kafka cluster, and is to be replaced.
+	otherHistory bool
+	// keepOffsets says that its offsets hold all the same.
+	keepOffsets bool
+}
+
+// planScan is a pure function of the facts.
+func planScan(f scanFacts) scanPlan {
+	plan := scanPlan{Recovery: sink.Recovery{Offsets: map[sink.Partition]int64{}, Inherited: map[sink.Partition]bool{}}}
+	c := f.stored
+	if c != nil {
+		plan.InVain.Coordinator, plan.InVain.Leader = slices.Contains(c.InVain, noCoordinator), slices.Contains(c.InVain, noLeader)
+		plan.InVain.Topics = c.MissingTopics()
+	}
+	switch {
+	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID:
+		plan.otherHistory = true
+	case c != nil:
+		for p, offset := range c.Offsets {
+			plan.Offsets[sink.Partition(p)] = offset
+		}
+		plan.producers = c.Producers
+		// A position that the server does not have must not stay until the WAL has grown to it.
+		plan.otherHistory = c.LSN > f.history.LSN
+		plan.keepOffsets = plan.otherHistory
+	}
+	for _, p := range slices.Concat(plan.producers, f.unstored) {
+		plan.Producers = append(plan.Producers, sink.Producer(p))
+	}
+	for p, offset := range f.older {
+		if own, ok := plan.Offsets[sink.Partition(p)]; !ok || offset < own {
+			plan.Offsets[sink.Partition(p)] = offset
+			if !sink.Complete(plan.Producers) {
+				plan.Inherited[sink.Partition(p)] = true
+			}
+		}
+	}
+	return plan
+}
+
+// adoptScan plans the scan, and lets the term write checkpoints from here on.
+func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(context.Context) error) scanPlan {
+	c, stored := t.checkpointer, facts.stored
+	c.writeLock.Lock()
+	defer c.writeLock.Unlock()
+	if t.inherited.suspicion.restored {
+		facts.unstored = c.producers
+	}
+	plan := planScan(facts)
+	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID {
+		t.log.Warn("the checkpoint is of another database cluster and not used", zap.String("system_id", stored.SystemID))
+	}
+	c.otherHistory = c.otherHistory || plan.otherHistory
+	// The next term scans what a backfill sends, so it needs the backfill's offsets in place of the dropped ones.
+	if plan.keepOffsets || c.otherHistory && len(facts.older) > 0 {
+		t.claim.unsaved = storedOffsets(plan.Offsets)
+	}
+	if stored != nil && stored.Timeline != facts.history.Timeline {
+		c.otherTimeline = true
+		c.confirmLimit.Store(confirmNone)
+	}
+	switch {
+	case cluster != "":
+		c.cluster = cluster
+	case stored != nil && c.cluster == "":
+		c.cluster = stored.KafkaCluster // it may get its id later, and be another one
+	}
+	t.claim.held, t.claim.later, c.producers = claimLater == nil, claimLater, plan.producers
+	return plan
+}
+
+// widening adds partitions to a scan.
+type widening struct {
+	since *sink.Since // nil: none
+	// lower says that an offset replaces a higher one of the checkpoint, and raise a lower one.
+	lower, raise bool
+	// anyProducer says that the records of other producers count there.
+	anyProducer bool
+	// strict refuses partitions that cannot be read. Otherwise their events may be sent again.
+	strict bool
+}
+
+// widenScan adds the partitions that the checkpoint does not cover: those of another tool that had the
+// slot, of a backfill, and those that a restored checkpoint has forgotten.
+func (t *term) widenScan(ctx context.Context, plan *scanPlan, facts scanFacts, wanted backfill.Scan) error {
+	anyProducer := facts.kafkaMoved || wanted.AnyProducer || !sink.Complete(plan.Producers)
+	for _, w := range append(t.afterOtherTool(ctx, plan, facts.stored),
+		widening{since: wanted.Whole, lower: true, anyProducer: anyProducer, strict: true},
+		widening{since: t.forgottenTopics(facts), anyProducer: anyProducer},
+	) {
+		if err := t.widen(ctx, &plan.Recovery, w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// afterOtherTool covers the events that another tool, such as Debezium, has published and not confirmed.
+func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *checkpoint.Checkpoint) []widening {
+	if t.opt.Predecessor == nil {
+		return nil
+	}
+	since, published := t.opt.Predecessor(), lsnOf(stored) > 0
+	if since == nil || published && len(plan.producers) > 0 && !since.All {
+		return nil // in the second case a relay has come to the end of what the tool left
+	}
+	// A takeover leaves no producers: the other tool has published since our offsets, which may be weeks
+	// old. What comes again is after both offsets, so the higher one will do.
+	outdated := published && len(stored.Producers) == 0
+	looks := []*sink.Since{since}
+	if t.opt.Narrow != nil {
+		if looks[0] = t.opt.Narrow(ctx, since); outdated {
+			looks = append(looks, leftOut(since, looks[0], plan.Offsets, t.now()))
+		}
+	}
+	var list []widening
+	for _, look := range looks {
+		if look != nil {
+			list = append(list, widening{since: look, lower: look.All || !published, raise: outdated && !look.All, anyProducer: true})
+		}
+	}
+	return list
+}
+
+// leftOut returns the topics of our offsets that Narrow has taken out of since, or nil. No event comes again
+// there, but they must not be read from offsets that may be weeks old.
+func leftOut(since, narrowed *sink.Since, ours map[sink.Partition]int64, now time.Time) *sink.Since {
+	topics := make(map[string]bool)
+	for p := range ours {
+		if since.Topics(p.Topic) && !narrowed.Topics(p.Topic) {
+			topics[p.Topic] = true
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	left := *since
+	left.Topics = func(name string) bool { return topics[name] }
+	if since.All {
+		left.All, left.Time = false, now
+	}
+	return &left
+}
+
+// clockDifference is how far the clocks of PostgreSQL and of the records' timestamps may be apart.
+const clockDifference = 5 * time.Minute
+
+// forgottenTopics covers the topics of a checkpoint that was restored or is of another Kafka cluster.
+func (t *term) forgottenTopics(facts scanFacts) *sink.Since {
+	if !t.inherited.suspicion.restored && !facts.kafkaMoved {
+		return nil
+	}
+	t.checkpointer.mu.Lock()
+	topics := maps.Clone(t.checkpointer.topics)
+	t.checkpointer.mu.Unlock()
+	since := &sink.Since{Topics: func(name string) bool { return topics[name] }}
+	if c := facts.stored; c != nil && !c.SavedAt.IsZero() {
+		since.Time = c.SavedAt.Add(-clockDifference)
+	}
+	return since
+}
+
+// widen adds offsets to the plan, and saves them: if this relay is killed during the replay, the next one needs them.
+func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error {
+	if w.since == nil {
+		return nil
+	}
+	found, err := t.kafka.OffsetsSince(ctx, *w.since)
+	if silent, ok := errors.AsType[*sink.UnreadError](err); ok && !w.strict {
+		for _, p := range silent.Partitions {
+			found[p] = 0 // they may be back when they are read
+		}
+	} else if err != nil {
+		return t.sinkError(ctx, err)
+	}
+	for p, offset := range found {
+		if own, ok := plan.Offsets[p]; !ok || w.lower && offset <= own || w.raise && offset > own {
+			plan.Offsets[p] = offset
+			if w.anyProducer {
+				plan.Inherited[p] = true
+			}
+		}
+	}
+	t.log.Info("looking for what another relay has delivered", zap.Int("partitions", len(found)), zap.Bool("all", w.since.All), zap.Time("since", w.since.Time))
+	c := t.checkpointer
+	if c.disabled() || len(found) == 0 {
+		return nil
+	}
+	if len(plan.Inherited) > 0 {
+		c.writeLock.Lock()
+		c.producers = nil // the next relay could not tell which partitions they are
+		c.writeLock.Unlock()
+	}
+	if err := c.write(ctx, t, t.tracker.Mark(), plan.Offsets); err != nil && !c.goOnWithout(err) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,210 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/failpoint"
+)
+
+// errStreamLost ends a pump that waits for something other than the stream.
+var errStreamLost = fmt.Errorf("the connection to PostgreSQL broke: %w", net.ErrClosed)
+
+// session runs one replication session of a term until it fails or intake ends; then it drains. It
+// returns nil only after a clean drain.
+func (r *Relay) session(intake, delivery context.Context, t *term) error {
+	if r.gaps.Unwritten() && !r.checkpointer.disabled() {
+		// Then this session begins with what is missing, and not with what came after it.
+		if err := r.gaps.Sync(intake); err != nil {
+			r.log.Warn("gaps not written", zap.Error(err))
+		}
+	}
+	loading := r.checkpointer.loading(intake)
+	defer loading.end()
+	if err := failpoint.Fail("relay.before-open"); err != nil {
+		return err
+	}
+	begin := &resume{term: t, loading: loading}
+	stream, err := r.opt.Open(intake, begin, r.publication.current())
+	if err != nil {
+		r.opt.Metrics.StreamConnect("error")
+		return err
+	}
+	left, err := loading.checkpoint()
+	if err == nil {
+		err = r.checkpointer.unchanged(intake, left, begin.answer.Gap)
+	}
+	if err != nil {
+		stream.Abort()
+		return err
+	}
+	r.opt.Metrics.StreamConnect("ok")
+	if left != nil && len(left.Gaps) > 0 { // known before anything reports that all is well
+		r.gaps.StreamBegan(stream.History().LSN)
+		if err := r.gaps.Sync(intake); err != nil {
+			r.log.Warn("gaps not read", zap.Error(err))
+		}
+	}
+	r.attach(t, stream, begin)
+	r.streamed = true
+	defer r.status.disconnected()
+	defer r.gaps.StreamBegan(0) // the next slot may be another one
+	defer r.confirmer.detach()
+
+	// If the relay is to stop, stream ends the session in good order.
+	if (left == nil || !replaced(left.Tables, stream.Published())) && errors.Is(r.checkGaps(intake), backfill.ErrDue) {
+		stream.Abort()
+		return backfill.ErrDue
+	}
+	if err := failpoint.Fail("relay.after-open"); err != nil {
+		stream.Abort()
+		return err
+	}
+	r.log.Info("streaming", zap.String("slot", r.opt.SlotName), zap.Stringer("lsn", stream.History().LSN),
+		zap.String("system_id", stream.History().SystemID), zap.Int32("timeline", stream.History().Timeline))
+	return r.stream(intake, delivery, t, stream, left)
+}
+
+// attach connects a new stream to the term and the other parts.
+func (r *Relay) attach(t *term, stream Stream, session *resume) {
+	h, answer := stream.History(), session.answer
+	t.attached = true
+	if r.publication.current() == nil {
+		r.publication.expect(stream.Published(), session)
+	}
+	limit := h.LSN
+	if answer.Proof && t.pump.newest.End > 0 {
+		limit = t.pump.newest.End
+	}
+	t.tracker.Rewind(limit)
+	t.pump.reconnected(h, stream.Published(), answer.Proof)
+	if !answer.Proof {
+		t.tracker.Idle(h.LSN)
+	}
+	r.gaps.StreamBegan(h.LSN)
+	r.publication.beganBehind(h.LSN)
+	if answer.Gap != nil {
+		r.gaps.Note(*answer.Gap)
+		r.backfills.Reconsider()
+	}
+	if before := r.status.history(); r.opt.Store != nil && r.kafka != nil && before.SystemID != "" && before.Timeline != h.Timeline {
+		r.backfills.Reconsider() // the new server may lack a request made on the old one
+		r.checkpointer.timelineChanged()
+	}
+	compares := r.beganAdvanced(session, h.LSN)
+	r.confirmer.attach(stream, t.tracker, session)
+	r.status.connected(r.now(), h)
+	r.status.began(r.now(), session.stored)
+	if compares { // after the status shows that we have the slot
+		select {
+		case r.maybeAdvanced <- struct{}{}:
+		default:
+		}
+	}
+	select {
+	case <-r.stopping: // that was the server before
+	default:
+	}
+	r.confirmer.confirm()
+	if r.confirmer.publicationError() != nil {
+		stream.Abort() // it was found broken before there was a stream to end
+	}
+}
+
+// stream runs the pump until the session ends.
+func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream, left *checkpoint.Checkpoint) error {
+	pumping, stopPump := context.WithCancelCause(delivery)
+	defer stopPump(errStopped)
+	ended := make(chan error, 1)
+	go func() { ended <- t.pump.run(intake, pumping, stream, left) }()
+	lost := stream.Done()
+	var stuck <-chan time.Time
+	for {
+		select {
+		case <-lost:
+			// A blocked pump would not notice until it has room again, and the next session would have to wait.
+			stopPump(errStreamLost)
+			lost = nil
+		case err := <-ended:
+			stream.Abort()
+			reason := classify(err).reason
+			if delivery.Err() != nil && !IsFenced(err) {
+				reason = "stopped" // by us; the error is no fault of either server
+			}
+			r.opt.Metrics.StreamDisconnect(reason)
+			return err
+		case why := <-r.restart:
+			stream.Abort()
+			stopPump(why)
+			<-ended
+			return why
+		case <-r.stopping:
+			// A blocked pump reads nothing, so the server could neither finish sending nor stop. A pump
+			// that is blocked only for a moment is left alone.
+			if t.pump.blocked.Load() {
+				stuck = time.After(time.Second)
+			}
+		case <-stuck:
+			if stuck = nil; t.pump.blocked.Load() {
+				r.log.Info("the server is stopping or ends the stream, closing it")
+				stream.Abort()
+			}
+		case <-intake.Done():
+			r.status.set(r.now(), Draining, "", nil)
+			complete := r.drain(delivery, t, stream)
+			if complete {
+				r.closeSession(intake, t, stream, ended)
+			}
+			stopPump(errStopped) // it may wait for room in the sink for ever
+			stream.Abort()
+			<-ended
+			if err := t.undelivered(); err != nil || complete {
+				return err
+			}
+			return fmt.Errorf("%w: the last position could not be confirmed", ErrDrainIncomplete)
+		}
+	}
+}
+
+// closeSession writes the last checkpoint and closes the stream, after a complete drain.
+func (r *Relay) closeSession(intake context.Context, t *term, stream Stream, pumpEnded chan error) {
+	failpoint.Hit("relay.drained")
+	closing, cancel := context.WithTimeout(context.WithoutCancel(intake), 2*time.Second)
+	defer cancel()
+	if err := r.finish(closing, t, stream); err != nil {
+		r.log.Warn("checkpoint not written", zap.Error(err))
+	}
+	failpoint.Hit("relay.before-close")
+	if err := closeStream(closing, stream, pumpEnded); err != nil {
+		r.log.Warn("replication stream not closed in good order", zap.Error(err))
+	}
+}
+
+// closeStream ends the stream in good order. Close waits for an answer of the server, which the pump
+// reads. The pump can end at any moment, as when another relay takes over. Then this function reads
+// in its place. The pump's result stays in pumpEnded.
+func closeStream(ctx context.Context, stream Stream, pumpEnded chan error) error {
+	if len(pumpEnded) > 0 {
+		return nil // the stream may be broken, or another relay's
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- stream.Close(ctx) }()
+	select {
+	case err := <-closed:
+		return err
+	case result := <-pumpEnded:
+		pumpEnded <- result
+	}
+	for {
+		if _, err := stream.Receive(); err != nil {
+			return <-closed
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// origin is where a term's events come from.
+type origin struct {
+	history slot.History
+	walEnd  pglogrepl.LSN
+	stored  *checkpoint.Checkpoint // as read before the slot or the snapshot was taken; nil: none
+	tables  bool                   // a snapshot is read, not the stream
+	scan    backfill.Scan
+}
+
+// begin is called by the pump before the first event of each session or snapshot. The first call starts the term.
+func (t *term) begin(ctx context.Context, from origin) error {
+	if t.kafka == nil {
+		t.started.Store(true)
+		return nil
+	}
+	if err := t.copies.check(ctx, from.history, from.stored); err != nil || t.started.Load() {
+		return err
+	}
+	t.attempted = true
+	if err := t.start(ctx, from); err != nil {
+		return err
+	}
+	failpoint.Hit("relay.recovered")
+	t.replayEnd = from.walEnd
+	t.started.Store(true)
+	return nil
+}
+
+// start claims the checkpoint, fences older instances off, finds out what they have delivered, and reads
+// the quarantine.
+func (t *term) start(ctx context.Context, from origin) error {
+	h := from.history
+	cluster, err := t.kafka.ClusterID(ctx)
+	if err != nil {
+		return t.sinkError(ctx, err)
+	}
+	stored, claimLater, err := t.claimAtStart(ctx, h, cluster, from.stored)
+	if err != nil {
+		return err
+	}
+	facts := scanFacts{history: h, stored: stored, older: from.scan.From, kafkaMoved: t.checkpointer.noteKafkaMoved(stored, cluster, h.LSN)}
+	scan := t.adoptScan(facts, cluster, claimLater)
+	plan := &scan.Recovery
+	plan.TransactionalID, plan.Holds, plan.Rows = t.transactionalID(h, from.stored), t.confirmer.onProvenStream, from.tables
+	if stored != nil {
+		t.inVain.set(stored.InVain)
+	}
+	t.prepareComparison(plan, h, from.walEnd, stored, cluster)
+	if !t.checkpointer.disabled() {
+		plan.Register, plan.RegisterProducers = t.register, t.checkpointer.registerProducers
+	}
+	if err := t.widenScan(ctx, &scan, facts, from.scan); err != nil {
+		return err
+	}
+	for p := range plan.Offsets {
+		t.checkpointer.noteTopic(p.Topic)
+	}
+
+	aside, err := t.fenceAndScan(ctx, *plan, from)
+	if err != nil {
+		return err
+	}
+	t.topicIDs.due.Store(true)
+	if !facts.kafkaMoved && stored != nil {
+		t.compareTopicIDs(ctx, stored.TopicIDs)
+	}
+	t.checkpointer.findLost(ctx, h.LSN)
+	t.quarantine.lacksOlder.Store(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
+	return t.quarantine.begin(ctx, aside)
+}
+
+// fenceAndScan runs the sink's recovery. The quarantine is read meanwhile, so a full one hardly delays a start.
+func (t *term) fenceAndScan(ctx context.Context, plan sink.Recovery, from origin) (*checkpoint.InQuarantine, error) {
+	var forSink sink.Quarantine
+	prepared := sync.OnceValues(func() (*checkpoint.InQuarantine, error) {
+		return t.quarantine.prepare(ctx, from.history.LSN, from.walEnd, &forSink)
+	})
+	go func() { _, _ = prepared() }()
+	plan.Quarantine = func() (sink.Quarantine, error) {
+		_, err := prepared()
+		return forSink, err
+	}
+	failed := t.kafka.Recover(ctx, plan)
+	aside, err := prepared()
+	switch {
+	case err != nil && !sink.IsFenced(failed):
+		return nil, err
+	case failed != nil:
+		return nil, t.sinkError(ctx, failed)
+	}
+	return aside, nil
+}
+
+// sinkError interprets an error of the sink. A fenced relay exits: if it took the transactional id back,
+// the two relays would fence each other for ever.
+func (t *term) sinkError(ctx context.Context, err error) error {
+	switch {
+	case sink.IsFenced(err):
+		t.takenOver(err)
+		return err
+	case ctx.Err() != nil:
+		return err // we were told to stop, or the stream is lost
+	}
+	return &kafkaError{err}
+}
+
+// errCheckpointMoved says that the predecessor saved a position after this session chose where to begin.
+// The stream could bring events that lie below the saved offsets, where the scan would not find them.
+var errCheckpointMoved = fmt.Errorf("the predecessor's checkpoint moved while the slot was taken: %w", net.ErrClosed)
+
+// errClaimedBetween says that another relay claimed the checkpoint between our read and our claim, as when
+// this process was frozen. It may have published events from beyond the WAL's end that this session knows.
+var errClaimedBetween = fmt.Errorf("another relay may have had the slot since this session began: %w", net.ErrClosed)
+
+// claimAtStart returns the checkpoint as claimed. If it has been unwritable for too long, the term starts
+// with the one read before, which is older but right, and later makes the claim.
+func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (stored *checkpoint.Checkpoint, later func(context.Context) error, err error) {
+	c := t.checkpointer
+	if c.disabled() {
+		t.withoutCheckpoint.Store(true)
+		return before, nil, nil
+	}
+	switch stored, err = t.claimCheckpoint(ctx, h, cluster, before); {
+	case err != nil && !c.goOnWithout(err):
+		return nil, nil, err
+	case err != nil:
+		c.confirmLimit.Store(uint64(max(h.LSN, lsnOf(before), confirmNone)))
+		return before, func(ctx context.Context) error {
+			_, err := t.claimCheckpoint(ctx, h, cluster, before)
+			return err
+		}, nil
+	case stored == nil:
+		return nil, nil, nil
+	case stored.LSN > 0:
+		c.confirmLimit.Store(uint64(max(h.LSN, stored.LSN) + t.opt.Reserve))
+	}
+	switch {
+	case stored.Epoch > epochOf(before)+1:
+		return nil, nil, errClaimedBetween
+	case stored.SystemID == h.SystemID && stored.LSN > h.LSN && stored.LSN > lsnOf(before):
+		return nil, nil, errCheckpointMoved
+	}
+	return stored, nil, nil
+}
+
+// claimCheckpoint takes the checkpoint, and reads it again: the predecessor went on until it lost the slot.
+// From here on, a predecessor that is frozen can register no partition, and so writes to no new one.
+func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (*checkpoint.Checkpoint, error) {
+	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	ahead := int64(t.opt.Reserve)
+	if before != nil && h.LSN > before.LSN && !t.gaps.Unwritten() {
+		ahead += int64(h.LSN - before.LSN) // the slot is there already, and rightly so
+	}
+	stored, err := t.opt.Store.Claim(call, checkpoint.Checkpoint{SystemID: h.SystemID, Timeline: h.Timeline, KafkaCluster: cluster, Ahead: &ahead}, t.opt.Instance)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		if err := t.checkpointer.beginWithout(ctx, before, err); err != nil {
+			return nil, err
+		}
+		t.withoutCheckpoint.Store(true)
+		return before, nil // we may still read what was left
+	}
+	if err != nil {
+		return nil, err
+	}
+	made := continuity.Claim{Instance: t.opt.Instance, Epoch: epochOf(stored), Uncontested: stored == nil || stored.Epoch == epochOf(before)+1}
+	if last := t.checkpointer.lastClaim.Load(); last != nil && stored == nil {
+		made.Epoch = last.Epoch
+	}
+	t.checkpointer.lastClaim.Store(&made)
+	t.checkpointer.historyHidden.Store(false)
+	return stored, nil
+}
+
+func epochOf(c *checkpoint.Checkpoint) int64 {
+	if c == nil {
+		return 0
+	}
+	return c.Epoch
+}
+
+func lsnOf(c *checkpoint.Checkpoint) pglogrepl.LSN {
+	if c == nil {
+		return 0
+	}
+	return c.LSN
+}

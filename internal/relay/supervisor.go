@@ -1,0 +1,267 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/slot"
+)
+
+// pacing is how long the supervisor waits between attempts.
+type pacing struct {
+	passing, permanent, costly retry.Backoff
+	// nothingDue says that the last session ended for a backfill that turned out not to be due.
+	nothingDue bool
+}
+
+// supervise makes one attempt after another until intake ends or an error needs a decision. It alone
+// starts and ends terms.
+func (r *Relay) supervise(intake, delivery context.Context) error {
+	pace := &pacing{
+		passing:   retry.Backoff{Min: 200 * time.Millisecond, Max: 30 * time.Second},
+		permanent: retry.Backoff{Min: 5 * time.Second, Max: 60 * time.Second},
+		costly:    retry.Backoff{Min: 10 * time.Minute, Max: time.Hour},
+	}
+	defer r.copies.leave()
+	var mark pglogrepl.LSN
+	for intake.Err() == nil {
+		began := r.now()
+		err := r.attempt(intake, delivery)
+		r.copies.sessionEnded(err)
+		if r.opt.Messages {
+			err = slot.WithoutTable(err)
+		}
+		before := mark
+		if mark = r.current().tracker.Mark(); mark > before || r.now().Sub(began) > time.Minute {
+			// Only after progress: a session that fails at its first message would be repeated without pause.
+			pace.passing.Reset()
+			pace.permanent.Reset()
+		}
+		if err == nil && r.initialDone && r.opt.InitialOnly {
+			return nil
+		}
+		if intake.Err() != nil || delivery.Err() != nil {
+			if NeedsDecision(err) || IsFenced(err) || errors.Is(err, ErrDrainIncomplete) {
+				return err
+			}
+			break // a stream that ends with us is no fault
+		}
+		wait, err := r.react(intake, delivery, err, pace)
+		if err != nil {
+			return err
+		}
+		if wait > 0 && r.pause(intake, wait) != nil {
+			break
+		}
+	}
+	return r.current().undelivered()
+}
+
+// attempt publishes the initial snapshot and the due backfill, each in a term of its own, and then streams.
+func (r *Relay) attempt(intake, delivery context.Context) error {
+	r.streamed = false
+	r.checkpointer.follow()
+	if r.opt.Locate != nil {
+		if err := r.opt.Locate(intake); err != nil {
+			return err
+		}
+	}
+	if err := r.confirmer.publicationError(); err != nil {
+		return err
+	}
+	if r.current().spent() {
+		r.nextTerm(nil)
+	}
+	if over, err := r.initial(intake, delivery); over || err != nil {
+		return err
+	}
+	if err := r.backfill(intake, delivery); err != nil {
+		return err
+	}
+	return r.session(intake, delivery, r.current())
+}
+
+// nextTerm ends the current term and begins another. Nothing may be in flight. amend, which may be nil,
+// adds to the outcome what only the caller knows.
+func (r *Relay) nextTerm(amend func(*outcome)) *term {
+	r.checkpointer.writeLock.Lock() // no checkpoint is written across the change
+	defer r.checkpointer.writeLock.Unlock()
+	o := r.current().outcome()
+	if amend != nil {
+		amend(&o)
+	}
+	t := newTerm(r.parts, o)
+	r.term.Store(t)
+	return t
+}
+
+// react handles the end of an attempt. It returns how long to wait before the next one, or the error with
+// which the relay exits.
+func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacing) (time.Duration, error) {
+	if errors.Is(cause, backfill.ErrDue) {
+		return r.prepareBackfill(intake, cause, pace), nil
+	}
+	pace.nothingDue = false
+	startOver, _ := errors.AsType[*continuity.StartOverError](cause)
+	switch {
+	case errors.Is(cause, errPassed):
+		return 0, nil
+	case errors.Is(cause, errAnotherKafka), errors.Is(cause, errRegained):
+		return 0, r.reclaim(intake, delivery, cause)
+	case startOver != nil:
+		return 0, r.startOver(intake, delivery, startOver)
+	}
+	if broken := r.confirmer.publicationError(); broken != nil {
+		r.publication.noteUnpublished(intake, cause) // the session may have found another table than the monitor did
+		cause = broken                               // the stream was closed for this
+		r.publication.noteUnpublished(intake, cause)
+	} else if r.publication.current() == nil {
+		r.publication.noteUnpublished(intake, cause)
+	}
+	t := r.current()
+	if t.skipTo = r.skipTarget(intake, t, cause); t.skipTo > t.tracker.Mark() {
+		t.took(t.skipTo) // the stream never brings what is before it
+		r.status.set(r.now(), Holding, "publication", cause)
+		return pace.passing.Next(), nil
+	}
+	return r.fail(intake, t, cause, pace)
+}
+
+// prepareBackfill requests the backfill for which a session has ended.
+func (r *Relay) prepareBackfill(ctx context.Context, cause error, pace *pacing) (wait time.Duration) {
+	r.backfills.Request(ctx)
+	if err := r.gaps.Reload(ctx); err != nil {
+		r.log.Warn("gaps not read", zap.Error(err))
+		return pace.passing.Next()
+	}
+	again := pace.nothingDue
+	if pace.nothingDue = len(r.backfills.Due()) == 0; pace.nothingDue && again {
+		wait = pace.passing.Next()
+		r.log.Warn("no replication stream", zap.String("reason", "gap"), zap.Error(cause), zap.String("hint", `"walpost status" shows the gap`), zap.Duration("retry_in", wait))
+	}
+	return wait
+}
+
+// reclaim begins a new term because another Kafka cluster answers, or the checkpoint is usable again.
+func (r *Relay) reclaim(intake, delivery context.Context, cause error) error {
+	t := r.current()
+	r.checkpointer.noteKafkaMoved(nil, r.sink.Status().Cluster, t.tracker.Mark()) // shown while the rest is delivered
+	if err := t.settleAll(intake, delivery); err != nil {
+		return err
+	}
+	r.nextTerm(nil)
+	if errors.Is(cause, errRegained) {
+		r.checkpointer.noteWritten()
+	}
+	return nil
+}
+
+// startOver begins a new term because the database may have been restored. Everything in flight is
+// delivered first: it was committed once, even if the server does not have it any more.
+func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.StartOverError) error {
+	t := r.current()
+	if err := t.settleAll(intake, delivery); err != nil {
+		return err
+	}
+	newest := zap.Time("newest_event", r.status.newestEvent())
+	if r.opt.Polls { // the cause speaks of positions, and those of a polled table are not in the WAL
+		r.log.Warn("beginning again at the stored cursor: another instance has moved it, or the database was restored and may lack events that are in Kafka", newest)
+		r.log.Debug("why the relay begins again", zap.Error(cause))
+	} else {
+		r.log.Warn("beginning again at the slot's own position: the database may lack events that are in Kafka", zap.Error(cause),
+			zap.Stringer("published_up_to", t.tracker.Mark()), newest)
+	}
+	r.backfills.Reconsider()
+	r.publication.set(nil) // it was restored too
+	r.initialFound = true
+	r.nextTerm(func(o *outcome) { o.startOver(cause) })
+	return nil
+}
+
+// fail shows why there is no stream, and decides between waiting and exiting.
+func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (wait time.Duration, err error) {
+	kind := classify(cause)
+	if r.publication.current() == nil && !r.initialFound && kind.setup && !r.checkpointer.hasPublished {
+		return 0, cause // nothing was ever published: the set-up is at fault
+	}
+	waiting := r.status.is(WaitingForSlot, kind.reason)
+	r.status.set(r.now(), kind.state, kind.reason, cause)
+	r.status.ended(r.streamed, failure{t.tracker.Mark(), kind.reason, cause})
+	switch kind.action {
+	case giveUp:
+		r.noteSlotGone(ctx, cause)
+		return 0, cause
+	case yield:
+		return 0, cause
+	case waitForSlot:
+		t.yielded = true
+		switch {
+		case waiting:
+		case kind.reason == onlyPrinted, kind.reason == anotherProgram:
+			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", hint(cause)))
+		default:
+			r.log.Info("waiting for the slot", zap.Error(cause))
+		}
+		return time.Second, nil
+	case hold, holdLong:
+		if wait = pace.permanent.Next(); kind.action == holdLong {
+			wait = pace.costly.Next()
+		} else if kind.setup && !r.streamed {
+			wait = min(wait, 10*time.Second) // such an attempt costs little, and no monitor sees the repair before the first stream
+		}
+		r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", hint(cause)), zap.Duration("retry_in", wait))
+	default:
+		if wait = pace.passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
+			wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
+		}
+		r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", hint(cause)), zap.Duration("retry_in", wait))
+	}
+	return wait, nil
+}
+
+// noteSlotGone records the gap of a missing or invalidated slot before the relay exits. A new slot would hide it.
+func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
+	reason := continuity.SlotGoneReason(cause)
+	if reason == "" || r.opt.Store == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
+	defer cancel()
+	c, err := r.opt.Store.Load(ctx)
+	if err != nil || !c.Known() {
+		return // nothing shows that there was a slot, or nothing can be written
+	}
+	detail := cause.Error()
+	if !r.opt.Polls && uint64(c.LSN) < r.checkpointer.saved.Load() { // the next relay cannot know that
+		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
+		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
+			zap.String("hint", `after "walpost recover", "walpost kafka-only" names them; "walpost verify" shows them as unknown`))
+	}
+	r.gaps.StreamBegan(0)
+	r.gaps.Note(continuity.SlotGone(c, reason, detail))
+	if err := r.gaps.Sync(ctx); err != nil {
+		r.log.Warn("the gap could not be noted in the database", zap.Error(err))
+	}
+}
+
+// pause waits before the next attempt, or until the publication is repaired.
+func (r *Relay) pause(ctx context.Context, wait time.Duration) error {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-r.publication.mended:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

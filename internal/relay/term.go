@@ -1,0 +1,192 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/failpoint"
+)
+
+// term is one claim of the checkpoint, one fence and one deduplication scan. It owns the positions, the
+// pump and its view of the quarantine, and outlives a reconnect. It is never reset: when what it knows
+// stops being valid, the supervisor ends it and hands its outcome to a new one.
+type term struct {
+	*parts
+	inherited outcome
+
+	tracker    *checkpoint.Tracker
+	pump       *pump
+	quarantine *quarantine
+	claim      claim // guarded by checkpointer.writeLock
+	compare    comparison
+
+	started           atomic.Bool // start has succeeded
+	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
+	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already. It is
+	// written before started, and read after it.
+	replayEnd        pglogrepl.LSN
+	replayed         atomic.Bool   // the stream has passed replayEnd
+	taken            atomic.Uint64 // the stream has brought everything below
+	readsReplacement atomic.Bool   // the next rows are of a table that replaced another
+
+	// The supervisor uses the rest, and the pump while the supervisor waits for it.
+	attempted bool          // start was called
+	attached  bool          // a stream was opened
+	yielded   bool          // another instance has had the slot
+	skipTo    pglogrepl.LSN // where the next session begins, in a gap or at its end; zero: see continuity.Prior.Decide
+	gapEnd    pglogrepl.LSN // see continuity.Prior
+}
+
+// outcome lists all that a term passes on to the next one.
+type outcome struct {
+	// suspicion is passed on until a term has started with it.
+	suspicion suspicion
+	// These are positions in the server's WAL. See the fields of term, and continuity.Prior.
+	taken, skipTo, gapEnd, backfilledTo pglogrepl.LSN
+	// resume is set after a backfill that the slot had no part in. The stream then continues at this
+	// transaction, not at the slot's older position: a compacted topic may have dropped the events in
+	// between, and they would come again after newer ones from the table.
+	resume *continuity.Transaction
+	// replacement are offsets that must replace those of a checkpoint from another history.
+	replacement map[checkpoint.Partition]int64
+}
+
+// suspicion is what the relay has seen of a database that went back in time.
+type suspicion struct {
+	restored  bool // the checkpoint may lack topics and producers that were used since
+	slotKnown bool // the slot is the same one nevertheless
+	wentBack  bool // the server lacks WAL that this process has read
+	// lostQuarantine says that the quarantine lacks entries. quarantinedTo is the commit of the newest
+	// event that the last started term put there.
+	lostQuarantine bool
+	quarantinedTo  pglogrepl.LSN
+}
+
+// startOver drops the positions of a history that the server does not have any more.
+func (o *outcome) startOver(cause *continuity.StartOverError) {
+	o.taken, o.skipTo, o.backfilledTo = 0, 0, 0
+	s := &o.suspicion
+	s.restored, s.slotKnown = !cause.Moved, cause.SlotKnown
+	s.wentBack, s.lostQuarantine = s.wentBack || cause.WentBack, s.lostQuarantine || cause.LostQuarantine
+}
+
+func newTerm(p *parts, inherited outcome) *term {
+	t := &term{
+		parts: p, inherited: inherited, tracker: checkpoint.NewTracker(0), claim: claim{unsaved: inherited.replacement},
+		skipTo: inherited.skipTo, gapEnd: inherited.gapEnd,
+	}
+	t.taken.Store(uint64(inherited.taken))
+	t.quarantine = newQuarantine(t)
+	t.pump = newPump(t)
+	if inherited.resume != nil {
+		t.pump.newest = *inherited.resume
+	}
+	return t
+}
+
+// outcome ends a term. The caller holds checkpointer.writeLock.
+func (t *term) outcome() outcome {
+	if _, events, _ := t.tracker.Pending(); events > 0 {
+		panic(fmt.Sprintf("relay: a term ends with %d events pending", events))
+	}
+	o := outcome{
+		suspicion: t.suspicion(),
+		taken:     pglogrepl.LSN(t.taken.Load()), skipTo: t.skipTo, gapEnd: t.gapEnd, backfilledTo: t.inherited.backfilledTo,
+	}
+	if t.checkpointer.otherHistory { // else they are dropped: the next term may begin before their position
+		o.replacement = t.claim.unsaved
+	}
+	return o
+}
+
+// suspicion returns what no start has accounted for yet.
+func (t *term) suspicion() suspicion {
+	if t.started.Load() {
+		return suspicion{quarantinedTo: t.quarantine.keptUpTo()}
+	}
+	return t.inherited.suspicion
+}
+
+// ended reports whether the supervisor has begun another term.
+func (t *term) ended() bool { return t.current() != t }
+
+// starting reports whether the term has yet to find out what Kafka has.
+func (t *term) starting() bool { return t.kafka != nil && !t.started.Load() }
+
+// spent reports whether the term cannot have another session: its start failed, or another instance has
+// had the slot. With events in flight it is too late for a new term; Kafka refuses them, and the relay exits.
+func (t *term) spent() bool {
+	// The sink counts heartbeats too, which the tracker does not know.
+	return t.attempted && !t.started.Load() || t.yielded && !t.pending() && t.sink.Status().InFlightRecords == 0
+}
+
+func (t *term) pending() bool {
+	_, events, _ := t.tracker.Pending()
+	return events > 0
+}
+
+// undelivered is ErrDrainIncomplete if anything is in flight or was delivered in part. The pump must have ended.
+func (t *term) undelivered() error {
+	if _, events, _ := t.tracker.Pending(); events > 0 || t.pump.partial() {
+		return fmt.Errorf("%w: %d events are pending; they are published at the next start", ErrDrainIncomplete, events)
+	}
+	return nil
+}
+
+// took notes that the stream has brought everything below lsn.
+func (t *term) took(lsn pglogrepl.LSN) { t.taken.Store(max(t.taken.Load(), uint64(lsn))) }
+
+// reached is called by the pump with the stream's position. It notices the end of the replay.
+func (t *term) reached(lsn pglogrepl.LSN) {
+	if t.replayed.Load() || t.kafka == nil || !t.started.Load() || lsn < t.replayEnd {
+		return
+	}
+	t.replayed.Store(true)
+	t.quarantine.lostReplaces, t.quarantine.fromTable = nil, nil // none of these events can come any more
+	t.kafka.ReplayOver(uint64(t.replayEnd))
+	failpoint.Hit("relay.replay-over")
+}
+
+// replaying reports whether events committed before the start are still to come, or in flight.
+func (t *term) replaying() bool {
+	return !t.replayed.Load() || t.pending() && t.tracker.Mark() < t.replayEnd
+}
+
+// settleAll is settle before a term ends for good. Without a stream nothing leaves the quarantine, so a
+// full one takes what is in flight all the same. That is no more than the relay has in memory.
+func (t *term) settleAll(intake, delivery context.Context) error {
+	t.quarantine.beyond.Store(true)
+	defer t.quarantine.beyond.Store(false)
+	return t.settle(intake, delivery)
+}
+
+// settle waits between sessions until nothing is in flight. After intake has ended, it waits no longer
+// than a stop may take.
+func (t *term) settle(intake, delivery context.Context) error {
+	if t.pending() {
+		t.status.connecting(t.now(), t.status.history()) // from here on the reason is Kafka's, not the last session's
+	}
+	if t.kafka != nil {
+		t.kafka.Settling(true)
+		defer t.kafka.Settling(false)
+	}
+	ctx, cancel := context.WithCancelCause(delivery)
+	defer cancel(nil)
+	defer context.AfterFunc(intake, func() {
+		time.AfterFunc(t.opt.DrainTimeout, func() { cancel(ErrDrainIncomplete) })
+	})()
+	for t.pending() {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-t.confirmer.progress: // without a session, nothing else receives from it
+		}
+	}
+	return nil
+}
