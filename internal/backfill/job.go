@@ -158,7 +158,9 @@ func (j *Job) narrow(ctx context.Context) error {
 	for i := range j.tables {
 		t := &j.tables[i]
 		if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *slot.Definition) bool { return former.Was == t.def.Table }) {
-			continue // it replaced the table that was published last, so all its rows are newer
+			// It replaced the table that was published last, so all its rows are newer than that table's anchor.
+			t.Anchored = t.Anchored || t.NeverTruncated
+			continue
 		}
 		switch known, err := j.rows.Narrow(ctx, t.def, by); {
 		case err != nil:

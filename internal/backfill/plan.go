@@ -91,6 +91,9 @@ func (p Plan) fromDump() bool     { return slices.ContainsFunc(p.Gaps, checkpoin
 
 // oldest returns the gap that begins first. Only the rows published before it precede all the gaps.
 func (p Plan) oldest() checkpoint.Gap {
+	if p.Since == "" {
+		return p.Gaps[0] // a gap without a transaction id, such as that of a dump, may have begun last
+	}
 	return p.Gaps[slices.IndexFunc(p.Gaps, func(g checkpoint.Gap) bool { return g.PublishedBefore == p.Since })]
 }
 
