@@ -58,12 +58,12 @@ func TestI9DeletedBeforeTheServerForgot(t *testing.T) {
 	})
 }
 
-// TestI9DeletionsNotCountedYet: a session tells the server what it has deleted only between its transactions. While it
-// is in one, the server's number proves nothing, and the numbers of the rows have to.
+// TestI9DeletionsNotCountedYet: a session reports what it has deleted only between its transactions. While it is
+// in one, the server's count proves nothing, and the rows published last have to.
 func TestI9DeletionsNotCountedYet(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
-	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq between 11 and 15`} {
+	for name, job := range map[string]string{"reads": `select 1`, "deletes": `delete from outbox_events where seq <= 15`} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := newOutbox(t, 0)
@@ -135,23 +135,23 @@ func TestI9TruncatedAndReloaded(t *testing.T) {
 	o.dropSlot()
 	o.statements(`alter table outbox_events disable trigger user; truncate outbox_events; insert into outbox_events overriding system value select * from kept`)
 	o.insertMany("order", 16, 2, 3)
-	o.says(3, "lacks the numbers 11 to 15", "recover", "--offline")
+	o.says(3, "what was deleted from it may be missing", "recover", "--offline")
 }
 
-// TestI9DeletedWhileAway: no relay runs, the server begins to count again, and the slot is lost. What
-// was deleted before it was published leaves the gap open, though no relay ever saw a deletion, and so
-// does an insert that was rolled back: it leaves the same hole. Without a hole the gap is closed.
+// TestI9DeletedWhileAway: no relay runs, the server's counter is reset, and the slot is lost. A cleanup that
+// has passed the rows published last leaves the gap open, though no relay ever saw a deletion. While those
+// rows are there, the gap closes, also after a rollback.
 func TestI9DeletedWhileAway(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, promoted := range []bool{false, true} {
 		server := testkit.PrivatePostgres(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
-		cases := []struct{ name, sql, lacks string }{
+		cases := []struct{ name, sql, doubt string }{
 			{"kept", `select 1`, ""},
-			{"deleted", `delete from outbox_events where (payload->>'n')::int between 11 and 15`, "11 to 15"},
+			{"deleted", `delete from outbox_events where (payload->>'n')::int <= 15`, "nothing tells how many rows were deleted"},
 			{"rolled_back", `do $$ begin
 				insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values (gen_random_uuid(), 'order', '1', 'E', '{}', now());
-				raise 'no'; exception when raise_exception then null; end $$`, "21 to 21"},
+				raise 'no'; exception when raise_exception then null; end $$`, ""},
 		}
 		if promoted {
 			cases = cases[:2]
@@ -175,11 +175,11 @@ func TestI9DeletedWhileAway(t *testing.T) {
 		}
 		for i, tc := range cases {
 			o := outboxes[i].at(now)
-			o.insertMany("order", 26, 5, 3) // the server may have skipped numbers before them
+			o.insertMany("order", 26, 5, 3)
 			o.exec(`select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1`, o.slot)
 			o.recoverAlone()
 			r := o.start()
-			if tc.lacks == "" {
+			if tc.doubt == "" {
 				o.heals(r, "slot_missing")
 				r.stop()
 				continue
@@ -188,10 +188,7 @@ func TestI9DeletedWhileAway(t *testing.T) {
 				return query[bool](o, `select problem <> '' or closed_at is not null from walpost.gap`)
 			})
 			problem := query[string](o, `select problem from walpost.gap`)
-			numbers := strings.Contains(problem, "column seq of public.outbox_events lacks the numbers "+tc.lacks+": ") && strings.Contains(problem, "rolled back")
-			// A standby may know that rows were deleted, and not how many.
-			counted := promoted && strings.Contains(problem, "nothing tells how many rows were deleted")
-			if !numbers && !counted || !strings.Contains(problem, "--give-up") {
+			if !strings.Contains(problem, tc.doubt) || !strings.Contains(problem, "--give-up") {
 				t.Errorf("promoted %t, %s: %q", promoted, tc.name, problem)
 			}
 			r.awaitReason("gap")
@@ -201,7 +198,7 @@ func TestI9DeletedWhileAway(t *testing.T) {
 }
 
 // TestI9DeletionsOutlastACrash: the relay has counted rows that were deleted in a gap. Then a crash takes the server's
-// number away, and the hole looks like the numbers that a sequence skips. The gap stays open.
+// number away, and the rows published last are still there. The gap stays open.
 func TestI9DeletionsOutlastACrash(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()

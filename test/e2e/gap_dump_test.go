@@ -44,7 +44,10 @@ func TestI9RestoredBesideTheOld(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	onMajors(t, func(t *testing.T, major int) {
-		old := afterTen(t, major)
+		old := newOutbox(t, major)
+		first := old.publishTen()
+		old.awaitNewest()
+		first.stop()
 		restored := *old
 		o := &restored
 		o.dsn, o.slot = testkit.Postgres(t, major).NewDB(t), testkit.Unique("restored")
@@ -90,6 +93,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 		old.exec(`select pg_logical_emit_message(true, 'time', repeat('x', 1000000))`)
 		return query[bool](old, `select published_before is not null from walpost.checkpoint where slot = $1`, old.slot)
 	})
+	old.awaitNewest() // after a dump, only that row shows that nothing was deleted
 	r.stop()
 	old.insertMany("order", 51, 10, 3) // nothing publishes them before the dump
 
