@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -19,7 +20,9 @@ import (
 // comparing has the parts of a relay that checkAdvancedSlot uses.
 func comparing(opt Options) *Relay {
 	e := &env{opt: opt, log: zap.NewNop(), now: time.Now}
-	return &Relay{env: e, gaps: &gaps{env: e}, publication: &publication{env: e}, recovery: &recovery{env: e}}
+	p := &parts{env: e, gaps: continuity.NewBook(continuity.BookOptions{Log: e.log, Now: e.now}), publication: &publication{env: e}}
+	p.checkpointer = &checkpointer{parts: p}
+	return &Relay{parts: p}
 }
 
 // TestRowsStayWhileTheyAreCompared: no row is deleted before it is known whether the slot was advanced, also
@@ -88,7 +91,7 @@ func TestI9NothingCompared(t *testing.T) {
 				}
 				return Snapshot{Ready: true}
 			})
-			gaps := r.gaps.all()
+			gaps := r.gaps.Open()
 			if len(gaps) != tt.gaps || over != tt.over || tries <= 100 || tt.gaps > 0 && !strings.Contains(gaps[0].Detail, tt.then.Error()) {
 				t.Errorf("%s: over %t after %d tries, gaps %+v", name, over, tries, gaps)
 			}
@@ -102,7 +105,7 @@ func TestMissingEventsProveNoAdvance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := comparing(Options{CountMissing: func(context.Context, time.Time, string) (int64, error) { return 3, nil }})
 		r.checkAdvancedSlot(t.Context(), checkpoint.Gap{From: 50, To: 100, Reason: checkpoint.SlotMoved}, func() Snapshot { return Snapshot{Ready: true} })
-		if gaps := r.gaps.all(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
+		if gaps := r.gaps.Open(); len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "advanced") || !strings.Contains(gaps[0].Detail, "Kafka has lost them") {
 			t.Errorf("gaps %+v, want one that names both causes", gaps)
 		}
 	})
@@ -166,7 +169,7 @@ func TestWhatIsCompared(t *testing.T) {
 		c.PublishedBefore, c.Advanced = before, pending
 		return c
 	}
-	killed := sessionStart{maybeAdvanced: true}
+	killed := continuity.Start{MaybeAdvanced: true}
 	for _, tt := range []struct {
 		name    string
 		session resume
@@ -183,7 +186,7 @@ func TestWhatIsCompared(t *testing.T) {
 	} {
 		since := ""
 		if r.beganAdvanced(&tt.session, 100) {
-			since = r.recovery.advanced.gap.PublishedBefore
+			since = r.checkpointer.advanced.gap.PublishedBefore
 		}
 		if since != tt.since {
 			t.Errorf("%s: compared since transaction %q, want %q", tt.name, since, tt.since)

@@ -15,7 +15,7 @@ import (
 // transactions of 100. The quarantine is empty, or off.
 func loop(t testing.TB, quarantine bool) (next func()) {
 	b := setup(t)
-	r, ctx := b.relay, context.Background()
+	r, ctx := b.relay.current(), context.Background()
 	if quarantine {
 		r.quarantine.on.Store(true)
 		r.quarantine.handled, r.quarantine.rows = map[checkpoint.Position]struct{}{}, map[[16]byte]int64{}

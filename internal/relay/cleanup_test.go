@@ -34,7 +34,7 @@ func TestI9CleanupWaits(t *testing.T) {
 		_, at := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(at)
 		b.await("a cleanup that may go on", waits(""))
-		if b.relay.recovery.cleanupWaits(&sink.Status{Lost: true}) == "" {
+		if b.relay.current().cleanupWaits(&sink.Status{Lost: true}) == "" {
 			t.Error("it does not wait for a loss that only the sink knows")
 		}
 
@@ -65,8 +65,8 @@ func TestNothingIsWrittenAfterTheLastCheckpoint(t *testing.T) {
 		b.awaitConfirmed(end)
 		b.stop(nil)
 		must.OK(t, b.result())
-		b.relay.gaps.note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost}) // a turn would write it
-		b.relay.recovery.turn(t.Context())
+		b.relay.gaps.Note(checkpoint.Gap{From: 100, To: 200, Reason: checkpoint.SlotLost}) // a turn would write it
+		b.relay.chores.turn(t.Context())
 		if len(l.gaps) > 0 {
 			t.Error("the relay has written after its last checkpoint")
 		}

@@ -25,7 +25,7 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 	t.Parallel()
 	const id = "4c55df18-b104-476a-a8ef-fee08ab7a99a"
 	for polls, want := range map[bool]string{false: "replacement", true: "row"} {
-		q := setup(t).relay.quarantine
+		q := setup(t).relay.current().quarantine
 		q.opt.Polls, q.opt.Quarantine.Store = polls, replacedEvent{id: id}
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
 		q.rows = map[[16]byte]int64{{1}: 7}

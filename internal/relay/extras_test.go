@@ -34,7 +34,7 @@ func TestBeside(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t)
-				b.relay.pump.extras = marks{}
+				b.relay.current().pump.extras = marks{}
 				b.start()
 				const commit, end = 500, 508
 				messages := [][]byte{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -423,6 +424,40 @@ func setup(t testing.TB) *bench {
 	must.OK(t, err)
 	return b
 }
+
+// rebuild replaces the relay, which has not started, with one that has its changed options.
+func (b *bench) rebuild() {
+	b.t.Helper()
+	var err error
+	b.relay, err = New(b.relay.opt)
+	must.OK(b.t, err)
+}
+
+func (b *bench) useStore(store Store) {
+	b.relay.opt.Store = store
+	b.rebuild()
+}
+
+// useKafka turns the sink that only takes records into a Kafka.
+func (b *bench) useKafka(rest Kafka) {
+	b.relay.opt.NewSink = func(acked func([]sink.Ack)) (sink.Sink, error) {
+		b.kafka.acked = acked
+		return struct {
+			*kafka
+			Kafka
+		}{b.kafka, rest}, nil
+	}
+	b.rebuild()
+}
+
+// useRows lets backfills read the given snapshots.
+func (b *bench) useRows(open func() backfill.Rows) {
+	b.relay.opt.Backfill = source(open)
+	b.rebuild()
+}
+
+// starting reports whether the current term has yet to scan Kafka.
+func (b *bench) starting() bool { return b.relay.current().starting() }
 
 // start runs the relay until the test ends.
 func (b *bench) start() {

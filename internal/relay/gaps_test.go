@@ -22,13 +22,13 @@ func TestI9GapThatCannotBeWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{}
 		b := withLeft(t, l)
-		b.relay.opt.Store = gapless{l}
+		b.useStore(gapless{l})
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
-		r := b.relay.recovery
-		r.gaps.note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
-		b.await("that the checkpoint is off", func() bool { return r.whyOff() != "" })
+		r := b.relay
+		r.gaps.Note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
+		b.await("that the checkpoint is off", func() bool { return r.checkpointer.whyOff() != "" })
 		l.mu.Lock()
 		saved := len(l.saved)
 		l.mu.Unlock()

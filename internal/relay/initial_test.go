@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -18,7 +19,7 @@ func TestSettledWaitsForTheLastAck(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
-		r := b.relay
+		r := b.relay.current()
 		r.confirmer.progress = make(chan struct{}, 1)
 		began := time.Now()
 		tx := r.tracker.Begin(500, began)
@@ -29,7 +30,7 @@ func TestSettledWaitsForTheLastAck(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			err = r.awaitSettled(t.Context(), t.Context())
+			err = r.settle(t.Context(), t.Context())
 		}()
 		for range 2 {
 			synctest.Wait()
@@ -52,13 +53,13 @@ func TestSettledIsBoundedAfterAStop(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
-		r := b.relay
+		r := b.relay.current()
 		r.confirmer.progress = make(chan struct{}, 1)
 		r.tracker.Add(r.tracker.Begin(500, time.Now()))
 		intake, stop := context.WithCancel(t.Context())
 		stop()
 		began := time.Now()
-		err := r.awaitSettled(intake, t.Context())
+		err := r.settle(intake, t.Context())
 		if took := time.Since(began); !errors.Is(err, ErrDrainIncomplete) || took != r.opt.DrainTimeout {
 			t.Errorf("settled: %v after %s", err, took)
 		}
@@ -98,14 +99,14 @@ func TestI2RowOfTheTableIsSetAsideAfterOlderOnes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
-		r := b.relay
+		r := b.relay.current()
 		r.confirmer.progress = make(chan struct{}, 1)
 		aside := refusing{settled: make(chan string)}
 		r.quarantine.sink = &aside
 		r.quarantine.on.Store(true)
 		done := make(chan error, 1)
 		go func() {
-			_, err := r.pump.initial(t.Context(), t.Context(), withoutID{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 500}}, t, r}})
+			_, err := r.pump.snapshot(t.Context(), t.Context(), withoutID{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 500}}, t, b.relay}}, backfill.Selection{}, backfill.Scan{})
 			done <- err
 		}()
 		synctest.Wait()

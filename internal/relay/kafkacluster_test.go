@@ -24,7 +24,7 @@ func TestKafkaGetsItsIDLate(t *testing.T) {
 			b.kafka.mu.Lock()
 			b.kafka.status.Cluster = c.later
 			b.kafka.mu.Unlock()
-			if got := b.relay.recovery.kafkaChanged(); got != c.changed {
+			if got := b.relay.checkpointer.clusterChanged(); got != c.changed {
 				t.Errorf("before %q, later %q: changed is %t", c.before, c.later, got)
 			}
 		}

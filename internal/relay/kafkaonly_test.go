@@ -17,29 +17,29 @@ func TestSignsThatTheDatabaseWentBack(t *testing.T) {
 	t.Parallel()
 	saved := time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
-		change func(*checkpoint.Checkpoint, *recovery)
+		change func(*checkpoint.Checkpoint, *term)
 		newest time.Duration // in Kafka, after the checkpoint
 		want   bool
 	}{
 		"a relay was killed":             {nil, 2 * time.Second, false},
-		"it lacks WAL that we have read": {func(_ *checkpoint.Checkpoint, r *recovery) { r.wentBack = true }, 0, true},
-		"another timeline":               {func(c *checkpoint.Checkpoint, _ *recovery) { c.Timeline = 4 }, 0, true},
-		"not finished":                   {func(c *checkpoint.Checkpoint, _ *recovery) { c.CompareTo = 50 }, 0, true},
+		"it lacks WAL that we have read": {func(_ *checkpoint.Checkpoint, r *term) { r.inherited.suspicion.wentBack = true }, 0, true},
+		"another timeline":               {func(c *checkpoint.Checkpoint, _ *term) { c.Timeline = 4 }, 0, true},
+		"not finished":                   {func(c *checkpoint.Checkpoint, _ *term) { c.CompareTo = 50 }, 0, true},
 		"the checkpoint is much older":   {nil, time.Hour, true},
-		"a base backup without the slot": {func(_ *checkpoint.Checkpoint, r *recovery) {
-			r.gaps.note(checkpoint.Gap{From: 90, Reason: checkpoint.SlotMissing})
+		"a base backup without the slot": {func(_ *checkpoint.Checkpoint, r *term) {
+			r.gaps.Note(checkpoint.Gap{From: 90, Reason: checkpoint.SlotMissing})
 		}, 5 * time.Second, true},
 		"the slot is there": {nil, 5 * time.Second, false},
-		"records have times of their own": {func(_ *checkpoint.Checkpoint, r *recovery) {
+		"records have times of their own": {func(_ *checkpoint.Checkpoint, r *term) {
 			r.opt.Timed = false
 		}, time.Hour, false},
-		"another cluster": {func(c *checkpoint.Checkpoint, r *recovery) { r.wentBack, c.SystemID = true, "1" }, time.Hour, false},
-		"another Kafka":   {func(c *checkpoint.Checkpoint, r *recovery) { r.wentBack, c.KafkaCluster = true, "l" }, time.Hour, false},
+		"another cluster": {func(c *checkpoint.Checkpoint, r *term) { r.inherited.suspicion.wentBack, c.SystemID = true, "1" }, time.Hour, false},
+		"another Kafka":   {func(c *checkpoint.Checkpoint, r *term) { r.inherited.suspicion.wentBack, c.KafkaCluster = true, "l" }, time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &left{}
 			b := withLeft(t, l)
-			r := b.relay.recovery
+			r := b.relay.current()
 			r.opt.Timed = true
 			stored := leftAt(90, 0)
 			stored.Timeline, stored.SavedAt = 5, saved

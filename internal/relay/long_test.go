@@ -97,10 +97,10 @@ func TestRowTooLargeIsKept(t *testing.T) {
 	} {
 		b := setup(t)
 		store := &partStore{parts: map[int][]byte{}, err: test.store}
-		q := b.relay.quarantine
+		q := b.relay.current().quarantine
 		q.opt.Quarantine.Store, q.opt.Quarantine.MaxBytes, q.bytes = store, test.most, test.before
 		q.on.Store(true)
-		p := b.relay.pump
+		p := b.relay.current().pump
 		p.reconnected(slot.History{}, &slot.Published{}, false)
 		for _, before := range [][]byte{beginMessage(500), relationMessage()} {
 			if _, err := p.decode(t.Context(), &slot.Message{WALStart: 500, Data: before}); err != nil {
@@ -167,8 +167,8 @@ func (a *asked) Waiting(context.Context, int64) (*checkpoint.Quarantined, error)
 func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
 	t.Parallel()
 	var store asked
-	r := withLeft(t, &left{}).relay
-	r.recovery.compare.to = 1 // the database was restored, too, and may not know what was published
+	r := withLeft(t, &left{}).relay.current()
+	r.compare.to = 1 // the database was restored, too, and may not know what was published
 	q, read := r.quarantine, 0
 	q.opt.Quarantine.Store, q.sink = &store, &hasValues{}
 	q.opt.Quarantine.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) {

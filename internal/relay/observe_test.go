@@ -159,7 +159,7 @@ func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 		l := &left{}
 		b := withLeft(t, l)
 		b.kafka.auto = false
-		r := b.relay.recovery
+		r := b.relay.checkpointer
 		b.start()
 		b.commit(row{"1", "a", "one"})
 		b.awaitRecords(1)
@@ -187,7 +187,7 @@ func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
-	b.relay.recovery.disable(errors.New("no right"))
+	b.relay.checkpointer.disable(errors.New("no right"))
 	b.relay.opt.Cleanup = func() error { return errors.New("a lock") }
 	if s := b.relay.Snapshot(); s.CheckpointOff == "" || s.CleanupErr == nil {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.CleanupErr)

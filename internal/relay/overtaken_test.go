@@ -43,7 +43,7 @@ func TestI2Overtaken(t *testing.T) {
 	open[10].At.Commit = 200                     // committed after the restore
 	open[7].At.Commit, open[11].At.Commit = 0, 0 // they came from the table
 	has := inKafka{2: true, 6: true, 9: true}
-	q := withLeft(t, &left{}).relay.quarantine
+	q := withLeft(t, &left{}).relay.current().quarantine
 	q.sink = &withTail{records: []sink.Unmatched{
 		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
 		record("young", 103, then), record("refilled", 104, then),
@@ -67,7 +67,7 @@ func TestI2Overtaken(t *testing.T) {
 func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
 	t.Parallel()
 	var store forgotten
-	q := withLeft(t, &left{}).relay.quarantine
+	q := withLeft(t, &left{}).relay.current().quarantine
 	q.opt.Quarantine.Store = &store
 	was := checkpoint.Quarantined{ID: 7, Topic: "t", Reason: checkpoint.NewerInKafka}
 	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.unreleased, []int64{7}) {

@@ -10,15 +10,18 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 )
 
 // TestHintOfAPolledGap: the log and /readyz name the commands that work where the relay polls, also before the gap is written.
 func TestHintOfAPolledGap(t *testing.T) {
 	t.Parallel()
-	r := withLeft(t, &left{}).relay
-	r.opt.Polls = true
-	r.gaps.note(checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
-	for _, g := range r.gaps.all() {
+	b := withLeft(t, &left{})
+	b.relay.opt.Polls = true
+	b.rebuild()
+	r := b.relay
+	r.gaps.Note(checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
+	for _, g := range r.gaps.Open() {
 		if hint := g.Hint(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, "recover --source poll --give-up") {
 			t.Errorf("hint: %s", hint)
 		}
@@ -53,7 +56,7 @@ func TestDiscardedAndNewAgain(t *testing.T) {
 		for _, polls := range []bool{true, false} {
 			b := withLeft(t, &left{})
 			b.relay.opt.Polls = polls
-			q := b.relay.quarantine
+			q := b.relay.current().quarantine
 			q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
 			b.start()
 			_, end := b.commit(row{"1", "a", "x"}, row{"2", "a", "y"})
@@ -102,8 +105,8 @@ func TestPolledRowWithoutATime(t *testing.T) {
 			if err := b.result(); err != nil {
 				t.Error(err)
 			}
-			b.relay.recovery.restored = true
-			if b.relay.priorState(nil).restored {
+			next := b.relay.nextTerm(func(o *outcome) { o.startOver(&continuity.StartOverError{}) })
+			if next.prior(nil).Restored {
 				t.Errorf("%s: the cursor counts as lost", name)
 			}
 		}

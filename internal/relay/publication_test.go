@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -33,10 +34,10 @@ func TestI9NewTableHidesNoChange(t *testing.T) {
 		before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
 		now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: []slot.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
 		r.publication.expect(now, &resume{
-			relay: r, found: slot.Found{SystemID: "7000", WALEnd: 0x900},
+			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked)},
 		})
-		gaps := r.gaps.all()
+		gaps := r.gaps.Open()
 		if len(gaps) != 2 {
 			t.Errorf("%s: gaps %+v", name, gaps)
 			continue
@@ -85,10 +86,10 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 			Table: slot.Table{Schema: "public", Name: "b"}, OID: 12, Always: true, Made: 695,
 		})}
 		r.publication.expect(now, &resume{
-			relay: r, found: slot.Found{SystemID: "7000", WALEnd: 0x900},
+			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Info{CurrentLSN: 0x200, OldestXID: "690", NextXID: "700"})},
 		})
-		if gaps := r.gaps.all(); (len(gaps) == 0) != adopts {
+		if gaps := r.gaps.Open(); (len(gaps) == 0) != adopts {
 			t.Errorf("with a connector %v: gaps %+v", adopts, gaps)
 		}
 	}
@@ -144,7 +145,7 @@ func TestI9HeldRowsAreNotJumped(t *testing.T) {
 		l.loaded.Tables = []string{"16999 public.former"}
 		b := withLeft(t, l)
 		store := unpublished{l, []checkpoint.Gap{changedIn(100, 1<<20)}}
-		b.relay.opt.Store = store
+		b.useStore(store)
 		b.monitor.roots = map[uint32]string{16999: "former"}
 		b.start()
 		b.raw(beginMessage(500))
@@ -183,7 +184,7 @@ func TestI9NewTableJumpsNothing(t *testing.T) {
 		b := withLeft(t, l)
 		added := checkpoint.Gap{From: 100, To: 1 << 20, Reason: checkpoint.PublicationChanged, Tables: []string{"public.outbox_v2"}}
 		store := unpublished{l, []checkpoint.Gap{added}}
-		b.relay.opt.Store = store
+		b.useStore(store)
 		b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
 		b.unreadableRow(500)
 		b.start()
@@ -204,7 +205,7 @@ func TestI9BehindTheNearestGap(t *testing.T) {
 		b := withLeft(t, l)
 		b.kafka.auto = false
 		store := unpublished{l, []checkpoint.Gap{changedIn(800, 900), changedIn(400, 600)}}
-		b.relay.opt.Store = store
+		b.useStore(store)
 		b.commit(row{"1", "a", "before"})
 		b.unreadableRow(500)
 		behind := func() bool {
@@ -239,11 +240,11 @@ func TestUndecodableBehindASkippedGap(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	gone := &slot.Error{Kind: slot.ErrPublication, At: 500}
-	if at := b.relay.unpublishedAt(gone); at != 500 {
+	if at := b.relay.unpublishedAt(b.relay.current(), gone); at != 500 {
 		t.Errorf("the stream lacks rows at %s", at)
 	}
 	b.relay.status.connected(time.Now(), slot.History{LSN: 600})
-	if at := b.relay.unpublishedAt(gone); at != 600 {
+	if at := b.relay.unpublishedAt(b.relay.current(), gone); at != 600 {
 		t.Errorf("a session that began at 0/258 lacks rows at %s", at)
 	}
 }
@@ -272,7 +273,7 @@ func TestI9HiddenColumns(t *testing.T) {
 				l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 				b := withLeft(t, l)
 				store := withoutColumns{unpublished{l, []checkpoint.Gap{tc.gap}}}
-				b.relay.opt.Store = store
+				b.useStore(store)
 				b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}
 				b.commitAt(500, row{"1", "a", "hidden"})
 				b.commitAt(650, row{"2", "a", "behind"})
@@ -283,19 +284,6 @@ func TestI9HiddenColumns(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// TestLengthenedBeforeItIsWritten: the gap of a new table gets another end before it is in the database. It is still one of
-// this table alone.
-func TestLengthenedBeforeItIsWritten(t *testing.T) {
-	t.Parallel()
-	r := setup(t).relay
-	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, Tables: []string{"12 public.b"}, Only: true})
-	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x300, Reason: checkpoint.PublicationChanged, Lengthened: true})
-	gaps := r.gaps.all()
-	if len(gaps) != 1 || !gaps[0].Only || !gaps[0].OfAnyAge() || gaps[0].To != 0x300 {
-		t.Errorf("gaps %+v", gaps)
 	}
 }
 
@@ -363,17 +351,19 @@ func (n *noting) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) 
 // the new one only when the gap is written: a relay that is killed in between leaves the change to the next one.
 func TestI9ChangeWhileACheckpointIsWritten(t *testing.T) {
 	t.Parallel()
-	r := withLeft(t, &left{}).relay
+	store := &noting{left: &left{}}
+	b := withLeft(t, store.left)
+	b.useStore(store)
+	r := b.relay
 	before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
 	now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: before.Tables}
-	store := &noting{left: r.opt.Store.(*left)}
 	store.meanwhile = func() {
 		r.publication.changed(slot.PublicationChange{Err: before.Changed(now), Before: &slot.Info{CurrentLSN: 0x300}, After: 0x400, Now: now})
 	}
-	r.opt.Store, r.recovery.mayWrite, r.publication.expected = store, true, before
-	r.gaps.note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged})
+	r.current().claim.held, r.publication.expected = true, before
+	r.gaps.Note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged})
 	for range 2 {
-		must.OK(t, r.recovery.write(t.Context(), 0x500, nil))
+		must.OK(t, r.write(t.Context(), 0x500, nil))
 	}
 	if diff := cmp.Diff([]string{before.Mark(), now.Mark()}, store.marks); diff != "" {
 		t.Errorf("the publication in the checkpoints (-want +got):\n%s", diff)
@@ -401,25 +391,20 @@ func (twoTables) Rows(_ context.Context, def *slot.Definition, each func([][]byt
 	return each([][]byte{[]byte(def.Name), []byte("order"), []byte("a"), []byte("Created"), []byte("of " + def.Name)}, nil)
 }
 
-// Above implements Missing.
 func (twoTables) Above(_ context.Context, table string) (string, error) {
 	name, _ := strings.CutSuffix(table, "_p1")
 	return name, nil
 }
 
-// Kept implements Missing: the first table may lack rows, and nothing was ever deleted from the second one.
-func (two twoTables) Kept(_ context.Context, _ []string, _ bool, newTables func(*slot.Definition) bool) (slot.Kept, error) {
-	return slot.Kept{All: newTables != nil && !newTables(two.Tables()[0]) && newTables(two.Tables()[1])}, nil
+// Anchor says that the first table may lack rows, and the second one was never truncated.
+func (twoTables) Anchor(_ context.Context, def *slot.Definition, _ []string) (slot.Anchor, error) {
+	return slot.Anchor{NeverTruncated: def.Name == "outbox_new"}, nil
 }
 
 // complete is a store whose server counts no deleted row. It keeps why a refill failed.
 type complete struct {
 	refilling
 	problem chan string
-}
-
-func (complete) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) {
-	return checkpoint.Deletions{In: "1", All: true}, nil
 }
 
 func (c complete) Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error {
@@ -447,11 +432,11 @@ func TestRefillOfANewTable(t *testing.T) {
 			must.OK(t, err)
 			b.relay.opt.Translator = route.NewRows(mapper, router)
 			store := complete{refilling{l}, make(chan string, 9)}
-			b.relay.opt.Store = store
-			b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-				return twoTables{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, missing != "public.outbox_new"}, nil
-			}
-			l.gaps = []checkpoint.Gap{{ID: 1, From: 100, To: 101, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{missing}}}
+			b.useStore(store)
+			b.useRows(func() backfill.Rows {
+				return twoTables{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, missing != "public.outbox_new"}
+			})
+			l.gaps = []checkpoint.Gap{{ID: 1, From: 100, To: 101, Reason: checkpoint.PublicationChanged, Requested: true, Tables: []string{missing}, CountedIn: "1"}}
 			b.start()
 			b.await("the end of the gap", func() bool { return len(store.problem) > 0 })
 			if why := <-store.problem; why != "" {
@@ -462,22 +447,4 @@ func TestRefillOfANewTable(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestNextGaps: gaps of rows of any age are filled by themselves. So are those of which an operator wants only newer rows.
-func TestNextGaps(t *testing.T) {
-	t.Parallel()
-	added := checkpoint.Gap{ID: 1, Reason: checkpoint.PublicationChanged, Tables: []string{"public.b"}}
-	changed := checkpoint.Gap{ID: 2, Reason: checkpoint.PublicationChanged, PublishedBefore: "700"}
-	lost := checkpoint.Gap{ID: 3, Reason: checkpoint.KafkaLost}
-	newer := changed
-	newer.ID, newer.Wanted.From = 4, time.Date(2026, 1, 1, 11, 0, 0, 0, time.UTC)
-	for _, tc := range []struct {
-		due  []checkpoint.Gap
-		want int64
-	}{{[]checkpoint.Gap{added, lost, changed}, 2}, {[]checkpoint.Gap{lost, added}, 1}, {[]checkpoint.Gap{lost}, 3}, {[]checkpoint.Gap{changed, newer}, 2}, {[]checkpoint.Gap{newer, changed}, 4}} {
-		if gaps, _ := nextGaps(tc.due); len(gaps) != 1 || gaps[0].ID != tc.want {
-			t.Errorf("%+v, want gap %d", gaps, tc.want)
-		}
-	}
 }

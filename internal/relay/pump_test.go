@@ -58,10 +58,10 @@ func TestSoftStopTakesNoMessageIn(t *testing.T) {
 		b.awaitRecords(2)
 		b.stop(nil)
 		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
-		seen := b.relay.pump.turns.Load()
+		seen := b.relay.current().pump.turns.Load()
 		late := b.message("after")
 		b.keepalive(0)
-		b.await("the message", func() bool { return b.relay.pump.turns.Load() >= seen+2 })
+		b.await("the message", func() bool { return b.relay.current().pump.turns.Load() >= seen+2 })
 		b.kafka.ack(0)
 		b.kafka.ack(1)
 		if err := b.result(); err != nil {
@@ -85,11 +85,11 @@ func TestNoReleaseAfterTheDrain(t *testing.T) {
 		b.start()
 		b.await("the stream", b.relay.confirmer.onProvenStream)
 		stream, _ := b.relay.confirmer.current()
-		if !b.relay.drain(t.Context(), stream) {
+		if !b.relay.drain(t.Context(), b.relay.current(), stream) {
 			t.Fatal("nothing is pending, and the drain is not complete")
 		}
-		if _, ok := b.relay.quarantine.beginRelease(1); ok {
-			t.Fatalf("a release begins, and the stop says: %v", b.relay.undelivered())
+		if _, ok := b.relay.current().quarantine.beginRelease(1); ok {
+			t.Fatalf("a release begins, and the stop says: %v", b.relay.current().undelivered())
 		}
 		b.stop(nil)
 		if err := b.result(); err != nil {
@@ -110,7 +110,9 @@ func TestDrainWaitsForTheMessageUnderWay(t *testing.T) {
 		b.message("one")
 		b.awaitRecords(1)
 		at := b.message("two")
-		b.await("the second message", func() bool { return b.relay.pump.inTransaction.Load() && b.relay.pump.blocked.Load() })
+		b.await("the second message", func() bool {
+			return b.relay.current().pump.inTransaction.Load() && b.relay.current().pump.blocked.Load()
+		})
 		b.kafka.ack(0)
 		b.stop(nil)
 		b.await("draining", func() bool { return b.relay.Snapshot().State == Draining })
@@ -153,7 +155,7 @@ func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 		b.raw(insert(20003, row{"1", "a", "one"}))
 		b.raw(commitMessage(500, 508))
 		<-s.asked
-		if !b.relay.pump.blocked.Load() {
+		if !b.relay.current().pump.blocked.Load() {
 			t.Error("the pump does not say that it waits")
 		}
 		b.stop(nil)
@@ -252,11 +254,11 @@ func TestI7AlteredTables(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.monitor.roots = map[uint32]string{7: "other"}
-	p := b.relay.pump
+	p := b.relay.current().pump
 	p.reconnected(slot.History{}, &slot.Published{}, false)
 	take := func(data []byte) {
 		t.Helper()
-		c, err := b.relay.pump.decoder.Decode(500, data)
+		c, err := b.relay.current().pump.decoder.Decode(500, data)
 		if err == nil {
 			err = p.change(t.Context(), t.Context(), c)
 		}

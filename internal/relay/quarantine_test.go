@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
@@ -37,6 +37,9 @@ func (tenRefused) Quarantine(context.Context) (*checkpoint.QuarantineSummary, er
 	return &checkpoint.QuarantineSummary{Events: 10}, nil
 }
 
+func (tenRefused) NoteOvertaken(context.Context, []checkpoint.Overtaken) (int64, error) {
+	return 0, nil
+}
 func (tenRefused) Due(context.Context) ([]checkpoint.Group, error) { return nil, nil }
 func (tenRefused) Forget(context.Context) error                    { return nil }
 
@@ -44,16 +47,17 @@ type nothingDelivered struct{ quarantiningSink }
 
 func (nothingDelivered) Delivered(r []*sink.Record) []bool { return make([]bool, len(r)) }
 func (nothingDelivered) SetAside()                         {}
-func (nothingDelivered) Settling(bool)                     {}
+func (nothingDelivered) Blocking(bool)                     {}
+func (nothingDelivered) TakeReplaced() []sink.Replaced     { return nil }
 
 // TestQuarantineIsShownBetweenSessions: an alarm must not end and come again because rows of the
 // table are published, or a session begins.
 func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
-	q := b.relay.quarantine
-	q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
+	b.relay.opt.Quarantine.Store = tenRefused{}
 	for session := range 2 {
+		q := b.relay.nextTerm(nil).quarantine
 		in, err := q.prepare(t.Context(), 0, 0, &sink.Quarantine{})
 		must.OK(t, err)
 		if s := q.snapshot(); session > 0 && (s == nil || s.Events != 10) {
@@ -72,7 +76,7 @@ func TestI2QuarantineOffWithEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for holds, store := range map[bool]QuarantineStore{true: tenRefused{}, false: &counted{}} {
 			b := withLeft(t, &left{})
-			b.relay.quarantine.sink, b.relay.opt.Quarantine = nothingDelivered{}, QuarantineOptions{Store: store, Off: true}
+			b.relay.opt.Quarantine = QuarantineOptions{Store: store, Off: true}
 			b.start()
 			b.commit(row{"1", "a", "x"})
 			b.await("one or the other", func() bool { return b.relay.Snapshot().Reason == "quarantine" || len(b.kafka.values()) > 0 })
@@ -118,7 +122,7 @@ func TestI2FoundBehindAMissingEvent(t *testing.T) {
 		{ID: 6, Digest: [16]byte{6}, Key: checkpoint.NameOf("t", []byte("m")), NoTable: true, At: checkpoint.Position{Commit: 10}},
 	}}
 	var store afterARestore
-	q := withLeft(t, &left{}).relay.quarantine
+	q := withLeft(t, &left{}).relay.current().quarantine
 	kafka := &has{digests: []byte{2, 3, 5}}
 	q.opt.Quarantine.Store, q.sink = &store, kafka
 	for _, restored := range []pglogrepl.LSN{0, 1} {
@@ -176,7 +180,7 @@ func TestI2ReplacedWhileItsTopicIsMissing(t *testing.T) {
 		"start": func(q *quarantine) error { return q.freed(t.Context(), &checkpoint.InQuarantine{Groups: topic}) },
 	} {
 		var u usable
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		q.sink, q.opt.Quarantine.Store = &u, &withKeyHeld{}
 		must.OK(t, goesOn(q))
 		if len(u.freed) != 1 || len(u.held) != 1 || string(u.held[0].Key) != "a" {
@@ -192,18 +196,19 @@ func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{}
 		b := withLeft(t, l)
-		q := b.relay.quarantine
-		q.opt.Quarantine.Store, q.sink = tenRefused{}, nothingDelivered{}
+		b.relay.opt.Quarantine.Store = tenRefused{}
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
-		if !q.on.Load() || !q.replayed.Load() {
+		if first := b.relay.current(); !first.quarantine.on.Load() || !first.replayed.Load() {
 			t.Fatal("the first session releases nothing")
 		}
 		b.refuse(slot.ErrInUse)
 		b.cut()
-		b.await("the look after the loss", b.relay.recovery.mustRecover)
-		b.await("nothing being released", func() bool { return !q.on.Load() && !q.replayed.Load() })
+		b.await("the look after the loss", b.starting)
+		if next := b.relay.current(); next.quarantine.on.Load() || next.replayed.Load() {
+			t.Error("events are released before the claim")
+		}
 		b.beginsAnew(l)
 	})
 }
@@ -214,13 +219,14 @@ func TestNothingIsReleasedWhileKafkaIsRead(t *testing.T) {
 	t.Parallel()
 	r := withLeft(t, &left{}).relay
 	r.confirmer.stream = &stream{}
-	tx, ok := r.quarantine.beginRelease(1)
+	q := r.current().quarantine
+	tx, ok := q.beginRelease(1)
 	if !ok {
 		t.Fatal("a session releases nothing")
 	}
-	r.tracker.Done(tx, 1)
-	r.resetPositions()
-	if _, ok := r.quarantine.beginRelease(1); ok {
+	q.tracker.Done(tx, 1)
+	r.nextTerm(nil)
+	if _, ok := q.beginRelease(1); ok {
 		t.Error("what the session before wanted to release is published")
 	}
 }
@@ -232,7 +238,7 @@ func TestLeftInQuarantine(t *testing.T) {
 		b := withLeft(t, &left{})
 		core, logs := observer.New(zap.WarnLevel)
 		b.relay.log = zap.New(core)
-		b.relay.opt.Quarantine.Store, b.relay.quarantine.sink = tenRefused{}, nothingDelivered{}
+		b.relay.opt.Quarantine.Store = tenRefused{}
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
@@ -254,7 +260,7 @@ func (u unsure) Unsure() error                                           { retur
 func TestI2RowWithoutAPlaceIsNotSetAside(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
-	b.relay.quarantine.on.Store(true)
+	b.relay.current().quarantine.on.Store(true)
 	c := &decoder.Change{Kind: decoder.KindInsert, Relation: &decoder.Relation{}, Transaction: &decoder.Transaction{}}
 	refused := errors.New("refused")
 	for name, test := range map[string]struct {
@@ -266,7 +272,7 @@ func TestI2RowWithoutAPlaceIsNotSetAside(t *testing.T) {
 		"a key that nobody knows":   {unsure{errors.New("no value")}, refused},
 		"a registry that is away":   {unsure{&event.Reject{Passing: true}}, &event.Reject{Passing: true}},
 	} {
-		if _, why := b.relay.pump.setAside(c, test.placed, refused); IsRegistryAway(why) != IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
+		if _, why := b.relay.current().pump.setAside(c, test.placed, refused); IsRegistryAway(why) != IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
 			t.Errorf("%s: the relay holds for %v, want %v", name, why, test.want)
 		}
 	}
@@ -288,7 +294,7 @@ func (k *keeping) Keep(_ context.Context, list []checkpoint.Quarantined) error {
 func TestKeptWithItsTopic(t *testing.T) {
 	t.Parallel()
 	var k keeping
-	q := withLeft(t, &left{}).relay.quarantine
+	q := withLeft(t, &left{}).relay.current().quarantine
 	q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 1, MaxBytes: 1}
 	q.refusedKeys, q.releaseBatch = make(map[string]bool), []checkpoint.Quarantined{{ID: 17, Attempts: 1}}
 	q.releaseTx.Store(7)
@@ -305,7 +311,7 @@ func TestRoomForWhatComesTogether(t *testing.T) {
 	t.Parallel()
 	for _, most := range []QuarantineOptions{{MaxEvents: 2, MaxBytes: 1000}, {MaxEvents: 1000, MaxBytes: 2}} {
 		var k keeping
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		most.Store = &k
 		q.opt.Quarantine = most
 		tx := q.tracker.Begin(10, time.Now())
@@ -331,9 +337,9 @@ func TestKeptUnderTheIDOfItsRow(t *testing.T) {
 	b.relay.opt.Translator = quoting{b.relay.opt.Translator}
 	b.relay.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
 	record := func(id string) *sink.Record {
-		return &sink.Record{Topic: "t", Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Tag: sink.Tag{Tx: b.relay.tracker.Begin(10, time.Now())}}
+		return &sink.Record{Topic: "t", Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Tag: sink.Tag{Tx: b.relay.current().tracker.Begin(10, time.Now())}}
 	}
-	must.OK(t, b.relay.quarantine.keep(t.Context(), []sink.Quarantined{{Record: record(`"a"`)}, {Record: record(`"b"`), Row: true}}))
+	must.OK(t, b.relay.current().quarantine.keep(t.Context(), []sink.Quarantined{{Record: record(`"a"`)}, {Record: record(`"b"`), Row: true}}))
 	if k.list[0].EventID != "a" || k.list[1].EventID != `"b"` {
 		t.Errorf("kept as %s and %s", k.list[0].EventID, k.list[1].EventID)
 	}
@@ -348,10 +354,10 @@ func TestTimeOfAKeptEvent(t *testing.T) {
 		dated, at := i%2 == 0, committed.Add(time.Duration(i/2)*time.Hour)
 		var k keeping
 		b := withLeft(t, &left{})
-		q := b.relay.quarantine
+		q := b.relay.current().quarantine
 		q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
-		of := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.tracker.Begin(10, committed)}}
-		table := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.tracker.Begin(20, committed)}}
+		of := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.current().tracker.Begin(10, committed)}}
+		table := &sink.Record{Topic: "t", Time: at, Dated: dated, Tag: sink.Tag{Tx: b.relay.current().tracker.Begin(20, committed)}}
 		q.table.Store(table.Tag.Tx)
 		must.OK(t, q.keep(t.Context(), []sink.Quarantined{{Record: of}, {Record: table}}))
 		for i := range k.list {
@@ -368,9 +374,9 @@ func TestI2KeptInTheOrderOfCommits(t *testing.T) {
 	t.Parallel()
 	var k keeping
 	b := withLeft(t, &left{})
-	q := b.relay.quarantine
+	q := b.relay.current().quarantine
 	q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 10, MaxBytes: 1000}
-	tx := b.relay.tracker.Begin(10, time.Now())
+	tx := b.relay.current().tracker.Begin(10, time.Now())
 	event := func(commit uint64, ordinal uint32, row bool) sink.Quarantined {
 		return sink.Quarantined{Record: &sink.Record{Topic: "t", Key: []byte("a"), Tag: sink.Tag{Tx: tx, Commit: commit, Ordinal: ordinal}}, Row: row}
 	}
@@ -408,7 +414,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 	committed := time.UnixMicro(1_700_000_000_123_456)
 	was := &checkpoint.Quarantined{ID: 1, Topic: "t", Time: committed.Truncate(time.Millisecond), Committed: committed}
 	for _, undated := range []bool{true, false} {
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		q.opt.Quarantine = QuarantineOptions{Store: changedTo{event: was}, Undated: undated}
 		made, _, err := q.made(t.Context(), was)
 		if err != nil || made.Dated == undated {
@@ -447,7 +453,7 @@ func (f failing) Published(context.Context, []int64, string) error { return f.wh
 func TestFoundUntilItIsNoted(t *testing.T) {
 	t.Parallel()
 	var f found
-	q := withLeft(t, &left{}).relay.quarantine
+	q := withLeft(t, &left{}).relay.current().quarantine
 	q.sink = &f
 	for want, why := range []error{errors.New("PostgreSQL does not answer"), nil} {
 		q.opt.Quarantine.Store = failing{why: why}
@@ -482,7 +488,7 @@ func TestReleaseLostByAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := withLeft(t, &left{}).relay
 		r.confirmer.stream = &stream{}
-		q := r.quarantine
+		q := r.current().quarantine
 		kafka := &taking{of: q}
 		q.sink, q.opt.Quarantine.Store = kafka, failing{why: checkpoint.ErrWentBack}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -491,18 +497,19 @@ func TestReleaseLostByAFailover(t *testing.T) {
 		if !errors.Is(err, checkpoint.ErrWentBack) || kafka.noted {
 			t.Errorf("send() = %v, noted: %t", err, kafka.noted)
 		}
-		if _, ok := r.quarantine.beginRelease(1); ok {
+		if _, ok := q.beginRelease(1); ok {
 			t.Error("more is released")
 		}
-		go q.run(ctx, ctx)
+		go r.releaseQuarantine(ctx, ctx)
 		select {
-		case why := <-r.recovery.restart:
-			if !isStartOver(why) {
-				t.Errorf("the session ends with %v", why)
+		case why := <-r.restart:
+			cause, ok := errors.AsType[*continuity.StartOverError](why)
+			if !ok {
+				t.Fatalf("the session ends with %v", why)
 			}
-			r.forgetPositions(why)
-			if b := r.priorState(nil); b.restored || !r.recovery.restored {
-				t.Errorf("the slot counts as another one: %t; what the checkpoint lacks is looked up: %t", b.restored, r.recovery.restored)
+			must.OK(t, r.startOver(ctx, ctx, cause))
+			if another, looksUp := r.current().prior(nil).Restored, r.current().suspicion().restored; another || !looksUp {
+				t.Errorf("the slot counts as another one: %t; what the checkpoint lacks is looked up: %t", another, looksUp)
 			}
 		case <-ctx.Done():
 			t.Error("the session goes on")
@@ -567,14 +574,14 @@ func TestFoundAsItWasPublished(t *testing.T) {
 	for _, wentBack := range []bool{true, false} {
 		var store forgotten
 		r := withLeft(t, &left{}).relay
-		q := r.quarantine
+		q := r.current().quarantine
 		q.opt.Quarantine.Store, q.sink = &store, &hasValues{has{digests: []byte{2, 4, 6}}, []string{"an event", "replaced", "newer"}}
 		q.opt.Quarantine.Remake = func(_ context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
 			return &sink.Record{Value: []byte("an event")}, string(was.Value) != "not needed", nil
 		}
 		want := []int64(nil)
 		if wentBack {
-			r.recovery.compare.to, want = 1, []int64{1, 2, 3, 4, 6}
+			q.compare.to, want = 1, []int64{1, 2, 3, 4, 6}
 		}
 		must.OK(t, q.begin(t.Context(), &checkpoint.InQuarantine{Open: open, Releasing: releasing}))
 		if !slices.Equal(store.found, want) || !slices.Equal(store.published, []int64{8}) || !slices.Equal(store.unreleased, []int64{7}) {
@@ -590,7 +597,7 @@ func TestRowThatCannotBeMadeStopsNoSession(t *testing.T) {
 	in := &checkpoint.InQuarantine{Releasing: []checkpoint.Quarantined{{ID: 1, Topic: "t", Key: []byte("a"), Row: true}}}
 	for _, why := range []*pg.Error{{Text: "permission denied", SQLState: "42501"}, {Text: "the server is starting", SQLState: "57P03"}} {
 		var store forgotten
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		q.opt.Quarantine.Store, q.sink = &store, &hasValues{}
 		q.opt.Quarantine.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) { return nil, false, why }
 		err := q.begin(t.Context(), in)
@@ -611,26 +618,19 @@ func (k *keepsTen) Keep(_ context.Context, list []checkpoint.Quarantined) error 
 	return nil
 }
 
-// settling is a sink that knows whether everything waits for what is in flight.
-type settling struct {
-	nothingDelivered
-	on atomic.Bool
-}
-
-func (s *settling) Settling(on bool) { s.on.Store(on) }
-
 // TestFullQuarantineTakesWhatIsInFlight: a session ends, and the next one begins only when everything in flight is settled. Kafka
 // refuses one event, and the quarantine is full. Nothing can be released without a session. The next one can be on a server that lacks
 // the event, and gives the position of a polled row to another.
 func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := withLeft(t, &left{})
+		l := &left{}
+		b := withLeft(t, l)
 		b.kafka.auto = false
-		r, kafka, store := b.relay, &settling{}, &keepsTen{}
+		r, store := b.relay, &keepsTen{}
 		r.opt.Polls = true
-		q := r.quarantine
-		q.opt.Quarantine.Store, q.sink = store, kafka // with a limit of zero
+		q := r.current().quarantine
+		q.opt.Quarantine.Store = store // with a limit of zero
 		b.start()
 		b.commit(row{"1", "a", "x"})
 		b.awaitRecords(1)
@@ -640,19 +640,19 @@ func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 			t.Fatalf("while events flow: %v", err)
 		}
 		b.await("the end of the session", func() bool {
-			r.recovery.restartSession(&startOverError{why: "test"})
-			return kafka.on.Load()
+			r.restartSession(&continuity.StartOverError{Why: "test"})
+			return l.settling.Load()
 		})
 		must.OK(t, q.keep(t.Context(), refused))
 		if !store.last.Unplaced {
 			t.Error("the event keeps its position")
 		}
 		b.kafka.ack(0)
-		b.await("the next session", func() bool { return b.sessions() == 2 })
-		if kafka.on.Load() {
+		b.await("the next session", func() bool { return b.sessions() == 2 && !b.starting() })
+		if l.settling.Load() {
 			t.Error("the sink still takes it that nothing else comes")
 		}
-		if err := q.keep(t.Context(), refused); !errors.As(err, &full) {
+		if err := r.current().quarantine.keep(t.Context(), refused); !errors.As(err, &full) {
 			t.Errorf("in the next session: %v", err)
 		}
 	})
@@ -670,8 +670,8 @@ func TestCheckpointIsGoneWithAnEventInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := withLeft(t, &left{})
 		b.kafka.auto = false
-		q := b.relay.quarantine
-		q.opt.Quarantine = QuarantineOptions{Store: gone{}, MaxEvents: 9, MaxBytes: 1000}
+		q := b.relay.current().quarantine
+		q.opt.Quarantine = QuarantineOptions{Store: gone{}, MaxEvents: 99, MaxBytes: 1000}
 		b.start()
 		b.commit(row{"1", "a", "x"})
 		b.awaitRecords(1)

@@ -57,7 +57,7 @@ func TestUnaskedMessages(t *testing.T) {
 		}
 
 		var k keeping
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		q.opt.Quarantine = QuarantineOptions{Store: &k, MaxEvents: 30, MaxBytes: 1000}
 		of := func(source uint32, scope sink.Scope, n int) (list []sink.Quarantined) {
 			for range n {
@@ -128,8 +128,8 @@ func TestUnaskedMessagesComeBack(t *testing.T) {
 	t.Parallel()
 	for most, part := range map[int64]int{30: 3, 5: 1} {
 		var c counted
-		q := withLeft(t, &left{}).relay.quarantine
-		q.sink, q.opt.Quarantine = &settling{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
+		q := withLeft(t, &left{}).relay.current().quarantine
+		q.sink, q.opt.Quarantine = nothingDelivered{}, QuarantineOptions{Store: &c, MaxEvents: most, MaxBytes: 1000}
 		for round := range 2 {
 			c.list, c.summary.Events = nil, 1 // which Kafka refuses
 			must.OK(t, q.look(t.Context(), false))
@@ -155,7 +155,7 @@ func TestHeldWithoutEvents(t *testing.T) {
 		{waitingMessages(2, sink.Refused, "MESSAGE_TOO_LARGE"), nil}, // holds nothing
 	} {
 		var u usable
-		q := withLeft(t, &left{}).relay.quarantine
+		q := withLeft(t, &left{}).relay.current().quarantine
 		q.sink, q.opt.Quarantine = &u, QuarantineOptions{Store: &counted{summary: checkpoint.QuarantineSummary{Events: 1}}, MaxEvents: 30, MaxBytes: 1000}
 		for i := range c.list {
 			c.list[i].Value = make([]byte, 101) // more than there is room for

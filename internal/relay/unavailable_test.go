@@ -29,7 +29,7 @@ func (nothingBack) PartitionsBack(string) bool { return false }
 func TestAllFollowAnEventThatItsPartitionTakes(t *testing.T) {
 	t.Parallel()
 	for refused, want := range map[bool][]int{false: {0}, true: nil} {
-		q, store := withLeft(t, &left{}).relay.quarantine, &tries{}
+		q, store := withLeft(t, &left{}).relay.current().quarantine, &tries{}
 		q.opt.Quarantine.Store, q.sink = store, nothingBack{}
 		q.refusedKeys = map[string]bool{nameOf("t", []byte("a")): refused}
 		q.noteFlowing([]checkpoint.Quarantined{{Topic: "t", Key: []byte("a"), Reason: sink.Unavailable}})

@@ -18,7 +18,7 @@ import (
 // another one, which was truncated. Whether a table has new rows is known also where it is not configured.
 func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 	t.Parallel()
-	for truncate, want := range map[string]slot.Narrowed{"select": slot.ByNumber, "truncate b": slot.ByID} {
+	for truncate, want := range map[string]bool{"select": true, "truncate b": false} {
 		dsn := testkit.Postgres(t, 0).NewDB(t)
 		conn := testkit.Connect(t, dsn)
 		testkit.Exec(t, dsn, "create table a (seq bigint generated always as identity, n int, body text)", "create table b (like a including all)", "create table old as select 1 as n",
@@ -28,7 +28,7 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 		testkit.Exec(t, dsn, "insert into a (n) values (6)", "insert into b (n) values (6)", "alter table a alter column n type bigint", truncate, "insert into b (n) values (7)")
 		at, err := pgx.ParseConfig(dsn)
 		must.OK(t, err)
-		m := missing{cfg: &config.Config{}, all: make(map[uint32]bool)}
+		m := missing{cfg: &config.Config{}}
 		for _, name := range []string{"a", "b"} {
 			def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: name})
 			must.OK(t, err)
@@ -37,7 +37,7 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 		m.Snapshot, err = slot.OpenSnapshot(t.Context(), slot.SnapshotOptions{Config: at, Application: "walpost/test", Slot: "s", Existing: true, Tables: m.tables, WrittenSince: since})
 		must.OK(t, err)
 		defer m.Close(context.WithoutCancel(t.Context()))
-		kept, err := m.Kept(t.Context(), nil, false, nil)
+		b, err := m.Anchor(t.Context(), m.tables[1], nil)
 		must.OK(t, err)
 		for entry, want := range map[string]bool{fmt.Sprintf("%d public.renamed", m.tables[0].OID): true, "0 public.b": true, "0 public.c": false, "1 public.b": false, "0 public.old": false} {
 			oid, name, _ := strings.Cut(entry, " ")
@@ -45,10 +45,10 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 				t.Errorf("%s has new rows: %t, %t, %v", entry, written, known, err)
 			}
 		}
-		known, unknown, err := m.Narrow(t.Context(), slot.Narrowing{Rows: []string{`{"table": "public.a", "column": "seq", "number": 5}`}})
+		known, err := m.Narrow(t.Context(), m.tables[0], slot.Narrowing{Rows: []string{`{"table": "public.a", "column": "seq", "number": 5}`}})
 		must.OK(t, err)
-		if known != want || len(unknown) > 0 || kept.Emptied != (want == slot.ByID) {
-			t.Errorf("%s: known %d, want %d; unknown %q; %+v", truncate, known, want, unknown, kept)
+		if known != slot.ByNumber || b.Kept != want || b.NeverTruncated != want {
+			t.Errorf("%s: a is known by %d, want by its numbers; b has %+v", truncate, known, b)
 		}
 	}
 }

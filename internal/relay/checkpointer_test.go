@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,9 @@ import (
 
 // left is a store and a sink that recovers; it writes down what is asked of it.
 type left struct {
+	nothingDelivered
+	settling atomic.Bool // everything waits for what is in flight
+
 	mu      sync.Mutex
 	calls   []string
 	loaded  *checkpoint.Checkpoint
@@ -202,6 +206,22 @@ func (l *left) Lost() map[sink.Partition]int64 {
 }
 
 func (l *left) Close(context.Context) {}
+func (l *left) Settling(on bool)      { l.settling.Store(on) }
+
+func (*left) HeldBack() error                                                    { return nil }
+func (*left) NoteUnpublished(context.Context, []byte) error                      { return nil }
+func (*left) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) { return nil, nil }
+func (*left) TopicsWithoutID(context.Context, string) ([]string, error)          { return nil, nil }
+func (*left) KeepTopicIDs(context.Context, string, map[string]string) error      { return nil }
+func (*left) MadeAnew(string)                                                    {}
+
+// TopicIDs is the store's. The sink's has other arguments, see leftKafka.
+func (*left) TopicIDs(context.Context, string) (map[string]string, error) { return nil, nil }
+
+// leftKafka is the Kafka of a left.
+type leftKafka struct{ *left }
+
+func (leftKafka) TopicIDs(context.Context, []string) (map[string]string, error) { return nil, nil }
 
 func (l *left) Recover(ctx context.Context, plan sink.Recovery) error {
 	l.note("recover %d partitions", len(plan.Offsets))
@@ -299,7 +319,8 @@ func TestRestartKeepsTheAge(t *testing.T) {
 func withLeft(t *testing.T, l *left) *bench {
 	b := setup(t)
 	b.kafka.auto = true
-	b.relay.opt.Store, b.relay.recovery.sink = l, l
+	b.useKafka(leftKafka{l})
+	b.useStore(l)
 	open := b.relay.opt.Open
 	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 		if err := begin.Before(); err != nil {
@@ -429,7 +450,7 @@ func TestClaimDenied(t *testing.T) {
 		if l.plan.Register != nil {
 			t.Error("partitions would be registered")
 		}
-		if why := b.relay.recovery.whyOff(); why != "claim checkpoint: no checkpoint table: permission denied" {
+		if why := b.relay.checkpointer.whyOff(); why != "claim checkpoint: no checkpoint table: permission denied" {
 			t.Errorf("why: %q", why)
 		}
 	})
@@ -465,7 +486,7 @@ func TestNothingIsSavedBeforeTheClaim(t *testing.T) {
 		b.cut()
 		b.await("the look after the loss", func() bool {
 			calls := l.noted()
-			return b.relay.recovery.mustRecover() && len(calls) > 5 && calls[len(calls)-1] == "open, remembering 0/0" && calls[len(calls)-2] == "load"
+			return b.starting() && len(calls) > 5 && calls[len(calls)-1] == "open, remembering 0/0" && calls[len(calls)-2] == "load"
 		})
 		if err := register(t.Context(), map[sink.Partition]int64{{Topic: "t", Number: 7}: 0}); err == nil {
 			t.Error("a partition was made known by an instance that waits")
@@ -493,8 +514,9 @@ func TestCheckpointUnreadable(t *testing.T) {
 	l := &left{unreadable: errors.New("cut")}
 	b := setup(t)
 	b.kafka.auto = true
-	b.relay.opt.Store, b.relay.recovery.sink = l, l
-	if err := b.relay.session(t.Context(), t.Context()); !errors.Is(err, l.unreadable) {
+	b.useKafka(leftKafka{l})
+	b.useStore(l)
+	if err := b.relay.attempt(t.Context(), t.Context()); !errors.Is(err, l.unreadable) {
 		t.Fatalf("session ended with %v, want the store's error", err)
 	}
 	if diff := cmp.Diff([]string{"load"}, l.noted()); diff != "" {
@@ -525,8 +547,8 @@ func TestTopicsOfCheckpoint(t *testing.T) {
 // partition that is new while there is no stream is saved without a position, and so alone.
 func TestProgressGoesWithItsPosition(t *testing.T) {
 	l := &left{save: errors.New("the server is away")}
-	r := withLeft(t, l).relay.recovery
-	r.mayWrite = true
+	r := withLeft(t, l).relay
+	r.current().claim.held = true
 	write := func(mark pglogrepl.LSN, offsets map[sink.Partition]int64) {
 		t.Helper()
 		if err := r.write(t.Context(), mark, offsets); (err != nil) != (l.save != nil) {
@@ -547,8 +569,8 @@ func TestProgressGoesWithItsPosition(t *testing.T) {
 func TestForeignPartitionsAreForgotten(t *testing.T) {
 	t.Parallel()
 	l := &left{save: errors.New("the server is away"), foreign: []sink.Partition{{Topic: "theirs"}, {Topic: "ours"}}}
-	r := withLeft(t, l).relay.recovery
-	r.mayWrite = true
+	r := withLeft(t, l).relay
+	r.current().claim.held = true
 	if err := r.write(t.Context(), 100, nil); err == nil {
 		t.Fatal("written")
 	}
@@ -587,7 +609,7 @@ func TestKafkaClusterIsCompared(t *testing.T) {
 				b.start()
 				_, end := b.commit(row{"1", "a", "x"})
 				b.awaitConfirmed(end)
-				gaps := b.relay.gaps.all()
+				gaps := b.relay.gaps.Open()
 				if got := len(gaps) == 1 && gaps[0].Reason == checkpoint.AnotherKafka; got != c.gap || len(gaps) > 1 {
 					t.Errorf("gaps: %v", gaps)
 				}
@@ -610,7 +632,9 @@ func TestI9KafkaGapOfAnotherCluster(t *testing.T) {
 		l.loaded.KafkaCluster = "theirs"
 		l.claimed = l.loaded
 		b := withLeft(t, l)
-		b.relay.gaps.open = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
+		l.gaps = []checkpoint.Gap{{ID: 1, To: 40, Reason: checkpoint.AnotherKafka, Detail: "from k to theirs"}}
+		must.OK(t, b.relay.gaps.Reload(t.Context()))
+		l.gaps = nil
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
@@ -628,12 +652,12 @@ func TestNothingIsSavedAfterTheLastCheckpoint(t *testing.T) {
 	t.Parallel()
 	l := &left{}
 	b := withLeft(t, l)
-	r := b.relay.recovery
-	r.mayWrite = true
+	r := b.relay
+	r.current().claim.held = true
 	if err := r.write(t.Context(), 110, nil); err != nil || len(l.saved) != 1 {
 		t.Fatalf("before the end: %v, %q", err, l.saved)
 	}
-	r.ending = true
+	r.checkpointer.ending = true
 	if err := r.write(t.Context(), 120, nil); err != nil || len(l.saved) != 1 {
 		t.Errorf("at the end: %v, %q", err, l.saved)
 	}
@@ -687,4 +711,9 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 			})
 		}
 	}
+}
+
+// write saves a checkpoint for the current term.
+func (r *Relay) write(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
+	return r.checkpointer.write(ctx, r.current(), mark, offsets)
 }

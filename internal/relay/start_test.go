@@ -170,11 +170,11 @@ func TestHeartbeatUnderWayPutsRecoveryOff(t *testing.T) {
 		opened := b.sessions()
 		b.cut()
 		b.await("the look after the loss", func() bool { return b.sessions() >= opened+2 })
-		if b.relay.recovery.mustRecover() {
+		if b.starting() {
 			t.Error("the relay begins anew with a record in flight")
 		}
 		b.kafka.inFlight(0)
-		b.await("a new beginning", b.relay.recovery.mustRecover)
+		b.await("a new beginning", b.starting)
 		b.beginsAnew(l)
 	})
 }
@@ -213,13 +213,13 @@ func TestTakenOverAtTheEndIsToldSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 50 {
-		r := &recovery{takeover: make(chan error, 1)}
+		r := setup(t).relay.chores
 		r.takenOver(&sink.FencedError{Err: kafkaAnswer{}})
 		if err := r.run(ctx); !IsFenced(err) {
 			t.Fatalf("ended with %v", err)
 		}
 	}
-	if err := (&recovery{}).run(ctx); err != nil {
+	if err := setup(t).relay.chores.run(ctx); err != nil {
 		t.Errorf("an ordinary end gives %v", err)
 	}
 }
@@ -254,7 +254,7 @@ func TestAnotherRelayBeforeTheClaim(t *testing.T) {
 				if diff := cmp.Diff(test.want, l.noted()); diff != "" {
 					t.Errorf("calls (-want +got):\n%s", diff)
 				}
-				if _, err := b.relay.recovery.claim(t.Context(), slot.History{}, "k", test.read); err != nil || b.relay.recovery.onlyClaim.Load() {
+				if _, err := b.relay.current().claimCheckpoint(t.Context(), slot.History{}, "k", test.read); err != nil || b.relay.checkpointer.lastClaim.Load().Uncontested {
 					t.Errorf("no other relay has claimed the checkpoint: %v", err)
 				}
 			})

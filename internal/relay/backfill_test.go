@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -37,12 +38,10 @@ func (n noRows) Taken() time.Time           { return time.Now() }
 func (n noRows) Rows(context.Context, *slot.Definition, func([][]byte, *slot.Long) error) error {
 	return nil
 }
-func (n noRows) Start() pglogrepl.LSN                        { return n.history.LSN }
-func (n noRows) History() slot.History                       { return n.history }
-func (n noRows) MakeSlot(context.Context) error              { return nil }
-func (n noRows) Close(context.Context)                       {}
-func (n noRows) Holes(context.Context, []string, bool) error { return nil }
-func (n noRows) Emptied() *slot.Error                        { return nil }
+func (n noRows) Start() pglogrepl.LSN  { return n.history.LSN }
+func (n noRows) History() slot.History { return n.history }
+func (n noRows) Close(context.Context) {}
+func (n noRows) Emptied() *slot.Error  { return nil }
 func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
 	return nil, nil
 }
@@ -52,13 +51,21 @@ func (n noRows) Written(context.Context, string, string, bool) (written, known b
 	return false, true, nil
 }
 
-func (n noRows) Kept(context.Context, []string, bool, func(*slot.Definition) bool) (slot.Kept, error) {
-	return slot.Kept{}, nil
+func (noRows) Anchor(context.Context, *slot.Definition, []string) (slot.Anchor, error) {
+	return slot.Anchor{}, nil
 }
 
-func (n noRows) Narrow(context.Context, slot.Narrowing) (known slot.Narrowed, unknown []string, err error) {
-	return known, nil, nil
+func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
+	return slot.ByID, nil
 }
+
+// source gives snapshots of tables that are too large for an automatic backfill.
+type source func() backfill.Rows
+
+func (s source) Open(context.Context, string) (backfill.Rows, error)             { return s(), nil }
+func (source) Small(context.Context) (bool, error)                               { return false, nil }
+func (source) GrowingColumn(context.Context, string) (string, error)             { return "", nil }
+func (source) AwaitOlder(context.Context, string, time.Duration) (string, error) { return "", nil }
 
 // oneRow is a table with a row.
 type oneRow struct {
@@ -76,7 +83,7 @@ func (oneRow) Tables() []*slot.Definition {
 }
 
 func (o oneRow) Rows(_ context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
-	if !o.relay.pump.blocked.Load() {
+	if !o.relay.current().pump.blocked.Load() {
 		o.t.Error("the relay counts as dead when Kafka does not take the rows for long")
 	}
 	return each([][]byte{[]byte("2"), []byte("order"), []byte("a"), []byte("Created"), []byte("missing")}, nil)
@@ -88,9 +95,9 @@ func TestStopDuringARefill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 		b := withLeft(t, l)
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}, nil
-		}
+		b.useRows(func() backfill.Rows {
+			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}
+		})
 		b.start()
 		_, end := b.commit(row{id: "1", aggregate: "a"})
 		b.awaitConfirmed(end)
@@ -108,6 +115,32 @@ func TestStopDuringARefill(t *testing.T) {
 	})
 }
 
+// TestBackfilledRowHasNoCommitTime checks that a row from the table does not get the commit time of the last
+// streamed event. The sink would ignore older copies of it, as in a mirrored topic, and publish it again.
+func TestBackfilledRowHasNoCommitTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
+		b := withLeft(t, l)
+		b.useStore(refilling{l})
+		b.useRows(func() backfill.Rows {
+			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, t, b.relay}
+		})
+		b.start()
+		_, end := b.commit(row{"1", "a", "streamed"})
+		b.awaitConfirmed(end)
+		l.mu.Lock()
+		l.gaps = []checkpoint.Gap{{ID: 1, To: end, Reason: checkpoint.AnotherKafka, Requested: true}}
+		l.mu.Unlock()
+		b.awaitRecords(2)
+		b.kafka.mu.Lock()
+		defer b.kafka.mu.Unlock()
+		if r := b.kafka.records[1]; string(r.Value) != "missing" || !r.Committed.IsZero() {
+			t.Errorf("record %q has the commit time %s", r.Value, r.Committed)
+		}
+	})
+}
+
 // TestStreamGoesOnAfterARefill: the publication lacked the table for a while. The slot's position is older than
 // what is published. Events from before the gap do not come again after those of the gap.
 func TestStreamGoesOnAfterARefill(t *testing.T) {
@@ -115,10 +148,10 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 		b := withLeft(t, l)
-		b.relay.opt.Store = refilling{l}
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
-		}
+		b.useStore(refilling{l})
+		b.useRows(func() backfill.Rows {
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}
+		})
 		open := b.relay.opt.Open
 		b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 			b.mu.Lock()
@@ -157,16 +190,16 @@ func TestRefillWaitsForKafka(t *testing.T) {
 		b := withLeft(t, l)
 		b.kafka.auto = false
 		b.kafka.status.Holds = []sink.Hold{{Topic: "t", Class: sink.Permanent, Reason: "UNKNOWN_TOPIC_OR_PARTITION"}}
-		b.relay.opt.Store = refilling{l}
+		b.useStore(refilling{l})
 		var refilled atomic.Bool
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
+		b.useRows(func() backfill.Rows {
 			refilled.Store(true)
-			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 600}}, nil
-		}
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 600}}
+		})
 		b.start()
 		b.commit(row{"1", "a", "before"})
 		b.awaitRecords(1)
-		b.await("the gap", func() bool { return len(b.relay.gaps.all()) > 0 })
+		b.await("the gap", func() bool { return len(b.relay.gaps.Open()) > 0 })
 		fail := func(err error) {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -174,19 +207,19 @@ func TestRefillWaitsForKafka(t *testing.T) {
 			b.notify()
 		}
 		fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
-		b.await("the end of the session", func() bool { return b.relay.refills.taken.Load() == 600 })
+		b.await("the end of the session", func() bool { return b.relay.current().taken.Load() == 600 })
 		fail(nil)
 		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == "topic_missing" })
 		if n := b.sessions(); n != 1 {
 			t.Errorf("%d sessions before the gap is filled", n)
 		}
-		b.relay.quarantine.full.Store(true)
+		b.relay.current().quarantine.full.Store(true)
 		b.commitAt(650, row{"2", "a", "behind"})
 		b.awaitRecords(2)
 		if refilled.Load() {
 			t.Error("the gap is filled while an event is in flight")
 		}
-		b.relay.quarantine.full.Store(false)
+		b.relay.current().quarantine.full.Store(false)
 		b.kafka.ack(0)
 		b.kafka.ack(1)
 		b.await("the refill", refilled.Load)
@@ -200,9 +233,9 @@ func TestStreamsAfterARestoreBeforeASwap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 		b := withLeft(t, l)
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}, nil
-		}
+		b.useRows(func() backfill.Rows {
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}
+		})
 		l.loaded.Tables = []string{"1 public.outbox_events"}
 		l.claimed.Tables = l.loaded.Tables
 		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
@@ -223,8 +256,6 @@ func TestStreamsAfterARestoreBeforeASwap(t *testing.T) {
 	})
 }
 
-func (l *left) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) { return nil, nil }
-
 // besides is a store that knows other slots.
 type besides struct {
 	refilling
@@ -236,7 +267,7 @@ func (b besides) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, er
 }
 
 // otherTopic is a Kafka in which another slot has written the topic "other", and this one has written t.
-type otherTopic struct{ *left }
+type otherTopic struct{ leftKafka }
 
 func (o otherTopic) OffsetsSince(_ context.Context, since sink.Since) (map[sink.Partition]int64, error) {
 	found := make(map[sink.Partition]int64)
@@ -257,11 +288,12 @@ func TestTableFromAnotherSlot(t *testing.T) {
 		l.claimed.Producers = []checkpoint.Producer{{ID: 7}}
 		b := withLeft(t, l)
 		store := besides{refilling{l}, []checkpoint.OtherSlot{{Slot: "b", Topics: []string{"other"}}}}
-		b.relay.opt.Store, b.relay.recovery.sink = store, otherTopic{l}
+		b.useKafka(otherTopic{leftKafka{l}})
+		b.useStore(store)
 		b.relay.opt.Topics = func(string) bool { return true } // the router can name them all
-		b.relay.opt.Refill = func(context.Context, string) (Missing, error) {
-			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}, nil
-		}
+		b.useRows(func() backfill.Rows {
+			return oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}, t, b.relay}
+		})
 		plans := make(chan map[sink.Partition]bool, 9)
 		l.recovering = func(context.Context) error {
 			plans <- l.plan.Inherited

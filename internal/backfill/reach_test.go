@@ -1,4 +1,4 @@
-package relay
+package backfill
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
 )
 
 // TestI9TableThatIsNotConfigured: a gap has rows of a table that the configuration does not name any more. No relay has read them.
@@ -24,9 +22,7 @@ func TestI9TableThatIsNotConfigured(t *testing.T) {
 		"00 public.other":             true,
 	} {
 		gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.TableUnknown, Entries: []string{entry}}
-		b := withLeft(t, &left{})
-		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
-		must.OK(t, err)
+		doubt := conclude(t, &store{}, others{outbox()}, gap).Doubt
 		if is := doubt != nil && strings.Contains(doubt.Text, "does not read public.other,"); is != missing {
 			t.Errorf("%s: doubt %+v", entry, doubt)
 		}
@@ -43,11 +39,7 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 		"if that relay has published all":      {Slot: "b", Reads: true, Since: 51},
 		"name it there (--table public.other)": {Slot: "b", Since: 50}, // it is gone
 	} {
-		l := &left{}
-		b := withLeft(t, l)
-		b.relay.opt.Store = besides{refilling{l}, []checkpoint.OtherSlot{other}}
-		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
-		must.OK(t, err)
+		doubt := conclude(t, &store{others: []checkpoint.OtherSlot{other}}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")
 		if named != (hint != "") || named && (!strings.HasPrefix(doubt.HintText, hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
 			t.Errorf("%+v: doubt %+v", other, doubt)
@@ -70,9 +62,7 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 		{"public.huge", true, "look yourself whether it has rows from since the gap began, which stops no events: select exists (select from public.huge where "},
 	} {
 		gap := checkpoint.Gap{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Entries: []string{"17000 " + test.table}, Asked: test.asked, PublishedBefore: "700"}
-		b := withLeft(t, &left{})
-		_, doubt, err := b.relay.evidence(t.Context(), []checkpoint.Gap{gap}, others{oneRow{t: t}}, slot.Kept{All: true}, true)
-		must.OK(t, err)
+		doubt := conclude(t, &store{}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, test.table)
 		if named != (test.hint != "") || named && !strings.HasPrefix(doubt.HintText, test.hint) {
 			t.Errorf("%+v: doubt %+v", test, doubt)
@@ -81,7 +71,7 @@ func TestRetiredTableThatIsLarge(t *testing.T) {
 }
 
 // others is an outbox table with a partition, in a database with another table that has new rows.
-type others struct{ oneRow }
+type others struct{ *tables }
 
 func (others) Written(_ context.Context, _, name string, asked bool) (written, known bool, err error) {
 	switch name {

@@ -1,0 +1,143 @@
+package backfill
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
+)
+
+// store is a server whose delete counter is in the life "now".
+type store struct {
+	Store
+	deleted int64
+	others  []checkpoint.OtherSlot
+}
+
+func (s *store) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) {
+	return checkpoint.Deletions{In: "now", Rows: s.deleted, All: true}, nil
+}
+func (s *store) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) {
+	return s.others, nil
+}
+func (*store) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
+	return nil, nil
+}
+
+// unusedRows lets Rows be embedded: under its own name, the field would hide the method.
+type unusedRows = Rows
+
+// tables is a snapshot. It records what it is told of the rows published last.
+type tables struct {
+	unusedRows
+	defs     []*slot.Definition
+	anchors  map[string]slot.Anchor // by table name
+	narrowed map[string]slot.Narrowed
+
+	anchoredBy, narrowedBy []string
+}
+
+func definition(oid uint32, name string) *slot.Definition {
+	return &slot.Definition{Table: slot.Table{Schema: "public", Name: name}, OID: oid}
+}
+
+// outbox is a table that has its rows from before the gap.
+func outbox() *tables {
+	return &tables{
+		defs:    []*slot.Definition{definition(16384, "outbox_events")},
+		anchors: map[string]slot.Anchor{"outbox_events": {Older: true, Kept: true, NeverTruncated: true}},
+	}
+}
+
+func (s *tables) Tables() []*slot.Definition                 { return s.defs }
+func (*tables) Emptied() *slot.Error                         { return nil }
+func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
+
+func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string) (slot.Anchor, error) {
+	s.anchoredBy = recent
+	return s.anchors[def.Name], nil
+}
+
+func (s *tables) Narrow(_ context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
+	s.narrowedBy = by.Rows
+	return s.narrowed[def.Name], nil
+}
+
+// conclude runs a backfill of the gaps, without publishing.
+func conclude(t *testing.T, store Store, rows Rows, gaps ...checkpoint.Gap) Verdict {
+	t.Helper()
+	plan, _ := Next(gaps)
+	job, err := Prepare(t.Context(), plan, rows, Options{Store: store, Log: zap.NewNop(), Now: time.Now})
+	must.OK(t, err)
+	verdict, err := job.Conclude(t.Context(), Result{})
+	must.OK(t, err)
+	return verdict
+}
+
+// TestI9ProofCoversEveryGap checks gaps that are filled together, where the one noted last began first.
+func TestI9ProofCoversEveryGap(t *testing.T) {
+	t.Parallel()
+	newer := checkpoint.Gap{Reason: checkpoint.SlotLost, PublishedBefore: "900", CountedIn: "now", Deleted: new(int64(5)), Recent: []string{"899 public.outbox_events"}}
+	for _, tt := range []struct {
+		countedIn string
+		deleted   int64
+		doubt     string
+	}{
+		{"now", 5, ""},
+		{"now", 2, "3 rows were deleted"},
+		{"before a crash", 5, "nothing tells how many rows were deleted"},
+	} {
+		older := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", CountedIn: tt.countedIn, Deleted: &tt.deleted, Recent: []string{"699 public.outbox_events"}}
+		rows := outbox()
+		v := conclude(t, &store{deleted: 5}, rows, newer, older)
+		if (v.Doubt == nil) != (tt.doubt == "") || v.Doubt != nil && !strings.Contains(v.Doubt.Text, tt.doubt) {
+			t.Errorf("%+v: verdict %+v", tt, v)
+		}
+		if !slices.Equal(rows.anchoredBy, older.Recent) || !slices.Equal(rows.narrowedBy, older.Recent) {
+			t.Errorf("%+v: anchored by %q and narrowed by %q, want %q", tt, rows.anchoredBy, rows.narrowedBy, older.Recent)
+		}
+	}
+}
+
+// TestI9GapFromBeforeADump checks that the rows of a gap that was open at a dump are not left out as published.
+func TestI9GapFromBeforeADump(t *testing.T) {
+	t.Parallel()
+	open := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", Recent: []string{`{"number": 10}`}}
+	dump := checkpoint.Gap{Reason: checkpoint.AnotherCluster, Recent: []string{`{"number": 90}`}}
+	rows := outbox()
+	if conclude(t, &store{}, rows, open, dump); !slices.Equal(rows.narrowedBy, open.Recent) {
+		t.Errorf("rows up to %q are left out, want %q", rows.narrowedBy, open.Recent)
+	}
+}
+
+// TestI9AnchorsOfSeveralTables checks when one table's anchor counts for another, after a dump has reset the counter.
+func TestI9AnchorsOfSeveralTables(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ successor, truncated, anchored, proven bool }{
+		"an unrelated table":             {anchored: true},
+		"its successor":                  {successor: true, anchored: true, proven: true},
+		"its truncated successor":        {successor: true, anchored: true, truncated: true},
+		"a successor, without an anchor": {successor: true},
+	} {
+		rows := &tables{
+			defs:    []*slot.Definition{definition(1, "archive"), definition(2, "outbox")},
+			anchors: map[string]slot.Anchor{"archive": {NeverTruncated: true}, "outbox": {NeverTruncated: !tt.truncated}},
+		}
+		if tt.successor {
+			rows.defs[0].Was = rows.defs[1].Table
+		}
+		if tt.anchored {
+			rows.narrowed = map[string]slot.Narrowed{"archive": slot.ByNumber}
+		}
+		if v := conclude(t, &store{}, rows, checkpoint.Gap{Reason: checkpoint.AnotherCluster}); (v.Doubt == nil) != tt.proven {
+			t.Errorf("%s: verdict %+v", name, v)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package backfill
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/checkpoint"
+)
+
+func TestNext(t *testing.T) {
+	t.Parallel()
+	type gaps = []checkpoint.Gap
+	added := checkpoint.Gap{ID: 1, Reason: checkpoint.PublicationChanged, Tables: []string{"public.b"}}
+	changed := checkpoint.Gap{ID: 2, Reason: checkpoint.PublicationChanged, PublishedBefore: "1000"}
+	lost := checkpoint.Gap{ID: 3, Reason: checkpoint.KafkaLost, Offsets: map[checkpoint.Partition]int64{{Topic: "t"}: 0}}
+	noSlot := checkpoint.Gap{ID: 4, Reason: checkpoint.SlotLost, PublishedBefore: "700"}
+	newer := changed
+	newer.ID, newer.Wanted.From = 5, time.Date(2026, 1, 1, 11, 0, 0, 0, time.UTC)
+	for name, tt := range map[string]struct {
+		due                  gaps
+		want                 Plan
+		complete, slotIntact bool
+	}{
+		"a known beginning comes first": {gaps{added, lost, changed}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
+		"together, from the oldest":     {gaps{changed, noSlot}, Plan{Gaps: gaps{changed, noSlot}, Since: "700"}, true, false},
+		"a new table by itself":         {gaps{lost, added}, Plan{Gaps: gaps{added}, Selection: Selection{Tables: map[string]bool{"public.b": true}}}, false, true},
+		"lost topics last":              {gaps{lost}, Plan{Gaps: gaps{lost}, Selection: Selection{Topics: map[string]bool{"t": true}}}, false, false},
+		"without the limited gap":       {gaps{changed, newer}, Plan{Gaps: gaps{changed}, Since: "1000"}, true, true},
+		"the limited gap by itself":     {gaps{newer, changed}, Plan{Gaps: gaps{newer}, Since: "1000", Wanted: newer.Wanted}, false, true},
+	} {
+		got, ok := Next(tt.due)
+		if diff := cmp.Diff(tt.want, got); !ok || diff != "" || got.Complete() != tt.complete || got.SlotIntact() != tt.slotIntact {
+			t.Errorf("%s: due %t, complete %t, slot intact %t (-want +got):\n%s", name, ok, got.Complete(), got.SlotIntact(), diff)
+		}
+	}
+	if _, ok := Next(nil); ok {
+		t.Error("a backfill is due without a gap")
+	}
+}

@@ -1,0 +1,44 @@
+package backfill
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestJudge(t *testing.T) {
+	t.Parallel()
+	const byCounter, byAnchor, unknown = "counted no deleted row", "published last before the gap are there", "nothing tells how many"
+	anchored, bare, truncated := Table{Anchored: true, NeverTruncated: true}, Table{NeverTruncated: true}, Table{}
+	for name, tt := range map[string]struct {
+		tables       []Table
+		counter      Counter
+		wasPublished bool
+		proof, doubt string
+	}{
+		"lost slot":                     {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
+		"deletions before the gap only": {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true}, proof: byCounter},
+		"deletions in the gap":          {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Deleted: 3}, doubt: "3 rows were deleted"},
+		"track_counts is off":           {tables: []Table{anchored}, doubt: "track_counts"},
+		"failover":                      {tables: []Table{anchored, anchored}, counter: Counter{Enabled: true}, proof: byAnchor},
+		"failover, one anchor is gone":  {tables: []Table{anchored, bare}, counter: Counter{Enabled: true}, doubt: unknown},
+		"failover, no table":            {counter: Counter{Enabled: true}, doubt: unknown},
+		"failover, others delete":       {tables: []Table{anchored}, counter: Counter{Enabled: true, EverDeleted: true}, doubt: unknown},
+		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "what was deleted from it"},
+		"truncated before the anchor":   {tables: []Table{{Anchored: true}}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
+		"Kafka lost records":            {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, wasPublished: true, proof: byCounter},
+		"Kafka lost deleted rows":       {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true}, wasPublished: true, doubt: "after they were published"},
+		"busy session, append-only":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, proof: byAnchor},
+		"busy session, no anchor":       {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, doubt: "PID 42"},
+		"busy session, others delete":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42", EverDeleted: true}, doubt: "PID 42"},
+		"PostgreSQL 14, append-only":    {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, Late: true}, proof: byCounter},
+		"PostgreSQL 14, others delete":  {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Late: true, EverDeleted: true}, doubt: "PostgreSQL 14"},
+	} {
+		proof, doubt := Evidence{Tables: tt.tables, Counter: tt.counter, WasPublished: tt.wasPublished}.Judge()
+		if (proof == "") != (tt.proof == "") || !strings.Contains(proof, tt.proof) {
+			t.Errorf("%s: proof %q, want %q", name, proof, tt.proof)
+		}
+		if (doubt == nil) != (tt.doubt == "") || doubt != nil && (!strings.Contains(doubt.Text, tt.doubt) || doubt.HintText == "") {
+			t.Errorf("%s: doubt %+v, want %q with a hint", name, doubt, tt.doubt)
+		}
+	}
+}

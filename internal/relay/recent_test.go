@@ -1,0 +1,31 @@
+package relay
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/decoder"
+)
+
+// TestPumpDoesNotWaitForTheColumnLookup checks that the mutex of each event is free while the server is queried.
+func TestPumpDoesNotWaitForTheColumnLookup(t *testing.T) {
+	t.Parallel()
+	var rows newestRows
+	saw := func(seq string) {
+		rows.saw(&decoder.Change{
+			Relation: &decoder.Relation{Columns: []decoder.Column{{Name: "seq"}}}, New: []decoder.Value{{Kind: decoder.Text, Data: []byte(seq)}},
+		}, 0)
+	}
+	saw("7")
+	got := rows.numbered([]string{"public.outbox"}, func(string) string {
+		if !rows.mu.TryLock() {
+			t.Fatal("the mutex is held during the lookup")
+		}
+		rows.mu.Unlock()
+		saw("8")
+		return "seq"
+	})
+	if len(got) != 1 || !strings.Contains(got[0], `"number":7,`) {
+		t.Errorf("got %q, want the row from before the lookup", got)
+	}
+}
