@@ -29,7 +29,7 @@ var mayImport = map[string][]string{
 	"internal/ctxlock":       {},
 	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/relay":         {"internal/backfill", "internal/continuity", "internal/ctxlock", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg", "internal/shell"},
+	"internal/relay":         {"internal/backfill", "internal/continuity", "internal/ctxlock", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg"},
 	"internal/replay":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
