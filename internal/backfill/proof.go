@@ -55,7 +55,7 @@ func (e Evidence) Judge() (proof string, doubt *slot.Error) {
 	case e.truncated():
 		return "", ask("what was deleted from it may be missing")
 	case !c.Enabled:
-		return "", ask("the server does not count deleted rows, because track_counts is off for it, for this database or for a role: some may be missing")
+		return "", ask("the server does not count deleted rows, because track_counts is off for it, for this database or for a role, or it refuses to show its statistics: some may be missing")
 	case c.Valid && c.Deleted > 0:
 		return "", ask("%d rows were deleted since the gap began, and may be missing", c.Deleted)
 	case e.WasPublished && c.EverDeleted:
