@@ -30,18 +30,17 @@ const defaultPort = "8642"
 
 const page = "../docs/production.md"
 
-// object is what kubernetes.yaml uses of the objects of Kubernetes, so that a key in a
-// wrong place is an error. An API server has accepted the file with strict validation.
+// object is what the tests read of a Kubernetes object. TestCluster validates the rest.
 type object struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string
 	Metadata   struct {
 		Name         string
 		GenerateName string `yaml:"generateName"`
+		Annotations  map[string]string
 	}
-	StringData map[string]string `yaml:"stringData"`
-	Data       map[string]string
-	Spec       struct {
+	Data map[string]string
+	Spec struct {
 		BackoffLimit   int `yaml:"backoffLimit"`
 		TTL            int `yaml:"ttlSecondsAfterFinished"`
 		Replicas       int
@@ -53,8 +52,10 @@ type object struct {
 				MaxUnavailable int `yaml:"maxUnavailable"`
 			} `yaml:"rollingUpdate"`
 		}
-		Selector selector
-		Template struct {
+		Selector                   selector
+		Groups                     []any
+		UnhealthyPodEvictionPolicy string `yaml:"unhealthyPodEvictionPolicy"`
+		Template                   struct {
 			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     pod
 		}
@@ -68,6 +69,7 @@ type selector struct {
 type pod struct {
 	RestartPolicy                 string `yaml:"restartPolicy"`
 	AutomountServiceAccountToken  *bool  `yaml:"automountServiceAccountToken"`
+	EnableServiceLinks            *bool  `yaml:"enableServiceLinks"`
 	TerminationGracePeriodSeconds int    `yaml:"terminationGracePeriodSeconds"`
 	SecurityContext               struct {
 		RunAsNonRoot   bool              `yaml:"runAsNonRoot"`
@@ -200,13 +202,15 @@ func (p *program) start(args ...string) string {
 // probes answer as the Deployment needs it.
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
-	objects := map[string]object{}
-	for _, o := range strict[object](t, "kubernetes.yaml") {
-		objects[o.Kind+" "+o.Metadata.Name] = o
-	}
-	job, deployment := objects["Job walpost-init"].Spec.Template.Spec, objects["Deployment walpost"].Spec
+	objects := parse(t, read(t, "kubernetes.yaml"))
+	job, deployment := objects.pod(t, "Job walpost-init"), objects["Deployment walpost"].Spec
 	if len(job.Containers) != 1 || len(deployment.Template.Spec.Containers) != 1 {
 		t.Fatalf("%d and %d containers", len(job.Containers), len(deployment.Template.Spec.Containers))
+	}
+	for _, p := range []pod{job, deployment.Template.Spec} {
+		if p.EnableServiceLinks == nil || *p.EnableServiceLinks {
+			t.Errorf("a Service named walpost would set variables in container %s", p.Containers[0].Name)
+		}
 	}
 	initial, relay := job.Containers[0], deployment.Template.Spec.Containers[0]
 	for _, c := range []container{initial, relay} {
@@ -230,16 +234,12 @@ func TestKubernetes(t *testing.T) {
 	}
 	dsn, brokers := testkit.Postgres(t, 0).NewDB(t), testkit.Kafka(t).Addr()
 	_, shared := named("k8s")
-	owner := newProgram(t, append(shared, initial.Env[0].Name+"="+dsn)...)
-	owner.must(append(initial.Args, "--create-table")...)
-	p := newProgram(t, append(shared, mounted(t, objects["ConfigMap walpost"], relay, dsn, brokers))...)
-	p.must("config", "validate")
-	for range deployment.Replicas {
-		addr := p.start(relay.Args...)
-		for _, probe := range []probe{relay.StartupProbe, relay.LivenessProbe, relay.ReadinessProbe} {
-			testkit.Await(t, "answer of "+probe.HTTPGet.Path, func() bool { return ok(addr, probe.HTTPGet.Path) })
-		}
-	}
+	objects.secret("walpost", map[string]string{"dsn": dsn})
+	objects.secret("walpost-owner", map[string]string{"dsn": dsn})
+	owner, args := objects.program(t, job)
+	owner.env = append(owner.env, shared...)
+	owner.must(append(args, "--create-table")...)
+	objects.deploy(t, "walpost", shared, "kafka:9092", brokers[0])
 }
 
 // named are variables that keep a test apart from others on the same servers.
@@ -248,36 +248,20 @@ func named(prefix string) (name string, env []string) {
 	return name, []string{"WALPOST_SLOT=" + name, "WALPOST_TOPIC=" + name, "WALPOST_TOPICS_CREATE=true"}
 }
 
-// mounted writes what a container has mounted to a folder of the test, and returns its variable.
-func mounted(t *testing.T, settings object, c container, dsn string, brokers []string) (env string) {
-	t.Helper()
-	dir := t.TempDir()
-	write(t, filepath.Join(dir, "dsn"), dsn)
-	file := settings.Data["walpost.yaml"]
-	for _, m := range slices.DeleteFunc(slices.Clone(c.VolumeMounts), func(m mount) bool { return !m.ReadOnly }) {
-		file = strings.ReplaceAll(file, m.MountPath, dir)
-	}
-	config := filepath.Join(dir, filepath.Base(c.Env[0].Value))
-	write(t, config, replace(t, file, "[kafka:9092]", "["+strings.Join(brokers, ",")+"]"))
-	return c.Env[0].Name + "=" + config
-}
-
 // TestKubernetesRecover: the relays end, because the slot is gone. The Job has what they have, makes the slot, and
 // ends when a relay has published what is missing.
 func TestKubernetesRecover(t *testing.T) {
 	t.Parallel()
-	objects := map[string]object{}
-	for _, o := range strict[object](t, "kubernetes.yaml") {
-		objects[o.Kind+" "+o.Metadata.Name] = o
-	}
+	objects := parse(t, read(t, "kubernetes.yaml"))
 	job, pod := strict[object](t, "kubernetes-recover.yaml")[0].Spec.Template.Spec, objects["Deployment walpost"].Spec.Template.Spec
 	command, relay := job.Containers[0], pod.Containers[0]
 	for _, same := range [][2]any{
 		{command.Image, relay.Image},
-		{command.Env, relay.Env},
+		{command.Env, relay.Env[:1]},
 		{command.VolumeMounts, relay.VolumeMounts},
 		{command.SecurityContext, relay.SecurityContext},
 		{job.Volumes, pod.Volumes},
+		{job.EnableServiceLinks, pod.EnableServiceLinks},
 		{job.SecurityContext, pod.SecurityContext},
 	} {
 		if !reflect.DeepEqual(same[0], same[1]) {
@@ -293,7 +277,9 @@ func TestKubernetesRecover(t *testing.T) {
 	const event = `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'order', '42', 'OrderPlaced', '{"amount": 100}', now())`
 	testkit.Exec(t, dsn, event, "select pg_drop_replication_slot('"+name+"')")
-	p := newProgram(t, append(shared, mounted(t, objects["ConfigMap walpost"], relay, dsn, brokers))...)
+	objects.secret("walpost", map[string]string{"dsn": dsn})
+	p, _ := objects.program(t, job, "kafka:9092", brokers[0])
+	p.env = append(p.env, shared...)
 
 	var out bytes.Buffer
 	recovering := exec.CommandContext(t.Context(), p.path, command.Args...)
@@ -444,12 +430,15 @@ func TestNames(t *testing.T) {
 	files, err := filepath.Glob("*.*")
 	must.OK(t, err)
 	commands := map[string]bool{}
-	for _, file := range append(files, page) {
+	for _, file := range append(files, page, "../docs/kubernetes.md", "helm/README.md", "grafana/walpost.json") {
 		if strings.HasSuffix(file, ".go") {
 			continue
 		}
 		text := read(t, file)
 		for _, name := range regexp.MustCompile(`WALPOST_[A-Z_]+`).FindAllString(text, -1) {
+			if name == "WALPOST_RELAY_STAY_ALIVE" && !strings.Contains(reference, "relay.stay_alive") {
+				continue // a binary without this option only warns of the variable
+			}
 			if !strings.Contains(reference, name) && name != "WALPOST_CONFIG" {
 				t.Errorf("%s: there is no %s", file, name)
 			}

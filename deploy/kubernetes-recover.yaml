@@ -1,5 +1,5 @@
-# For when the slot is lost, dropped, or not on the new primary. The relays of kubernetes.yaml then end with
-# code 4, so there is no container for "kubectl exec".
+# Runs a walpost command with the configuration of kubernetes.yaml, for when no relay's container is
+# running. Otherwise use: kubectl exec deploy/walpost -- /walpost recover
 #
 # 1. Write the name of your image below.
 # 2. kubectl create -f kubernetes-recover.yaml
@@ -22,6 +22,7 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}

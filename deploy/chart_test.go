@@ -1,0 +1,140 @@
+package deploy
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+const allValues = "testdata/values.yaml"
+
+func TestChartRenders(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	helm := newHelm(t)
+	_, example, _ := strings.Cut(read(t, "../docs/kubernetes.md"), "```yaml\n")
+	example, _, _ = strings.Cut(example, "```")
+	for _, values := range []string{"helm/values.yaml", "kubernetes.values.yaml", allValues, tempFile(t, example)} {
+		helm.must("lint", "--strict", "helm", "--values", values)
+		helm.must("template", "r", "helm", "--values", values) // lint ignores a template's "fail"
+	}
+
+	text := helm.must("template", "r", "helm", "--values", allValues)
+	objects := parse(t, text)
+	const notice = "-slot-retains-wal-until-you-drop-it"
+	want := []string{
+		"ConfigMap r-legacy", "ConfigMap r-legacy-init", "ConfigMap r-legacy" + notice, "ConfigMap r-manual", "ConfigMap r-manual" + notice,
+		"ConfigMap r-shop", "ConfigMap r-shop-init", "ConfigMap r-shop" + notice, "ConfigMap r.dashboard",
+		"Deployment r-legacy", "Deployment r-manual", "Deployment r-shop", "Job r-legacy-init", "Job r-shop-init",
+		"PodDisruptionBudget r-shop", "PodMonitor r", "PrometheusRule r",
+		"ServiceAccount r-manual", "ServiceAccount r-shop", "ServiceAccount r-shop-init",
+	}
+	if got := slices.Sorted(maps.Keys(objects)); !slices.Equal(got, want) {
+		t.Errorf("the objects are\n%q, want\n%q", got, want)
+	}
+	var rules object
+	must.OK(t, yaml.Unmarshal([]byte(read(t, "alerts.yaml")), &rules.Spec))
+	asText := func(v any) string {
+		out, err := yaml.Marshal(v)
+		must.OK(t, err)
+		return string(out)
+	}
+	const role = "arn:aws:iam::123456789012:role/walpost"
+	for _, c := range [][2]string{
+		{asText(objects["PrometheusRule r"].Spec.Groups), asText(rules.Spec.Groups)},
+		{strings.TrimSpace(objects["ConfigMap r.dashboard"].Data["walpost.json"]), strings.TrimSpace(read(t, "grafana/walpost.json"))},
+		{objects["Deployment r-shop"].Spec.Template.Metadata.Annotations["note"], "a: b # {{ .Release.Name }}\n---\nc"},
+		{objects["ServiceAccount r-shop"].Metadata.Annotations["eks.amazonaws.com/role-arn"], role},
+		{objects["ServiceAccount r-shop-init"].Metadata.Annotations["eks.amazonaws.com/role-arn"], role},
+		{objects["PodDisruptionBudget r-shop"].Spec.UnhealthyPodEvictionPolicy, "AlwaysAllow"},
+		{objects["Deployment r-legacy"].Spec.Strategy.Type, "Recreate"},
+		{objects.pod(t, "Deployment r-legacy").Containers[0].ReadinessProbe.HTTPGet.Path, "/readyz"},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("got %q, want %q", c[0], c[1])
+		}
+	}
+	if strings.Contains(text, "pre-delete") || strings.Contains(text, "post-delete") {
+		t.Error("uninstalling runs a hook")
+	}
+
+	// Helm would delete an existing account if the hook had one of that name.
+	text = helm.must("template", "r", "helm", "--values", allValues, "--set", "defaults.init.serviceAccount.name=dba")
+	if _, created := parse(t, text)["ServiceAccount dba"]; created || strings.Count(text, "serviceAccountName: dba") != 2 {
+		t.Errorf("the hooks do not use the existing account:\n%s", text)
+	}
+
+	const odd = "  a: 'b' \"c\" # {{ .Values }} ${x}\r\n---\n\té\u2028kind: Secret \n"
+	objects = parse(t, helm.must("template", "r", "helm", "--set", "databases[0].name=a", "--set-file", "databases[0].connector="+tempFile(t, odd)))
+	if got := objects["ConfigMap r-a"].Data["connector"]; got != odd {
+		t.Errorf("the connector's file is %q, want %q", got, odd)
+	}
+}
+
+func TestChartRefuses(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	helm := newHelm(t)
+	refused := func(want string, args ...string) {
+		if _, err := helm.run(append([]string{"template", "r", "helm"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+	for values, want := range map[string]string{
+		`databases: [{name: a, secret: s, replica: 1}]`:                       "replica",
+		`databases: [{secret: s}]`:                                            "missing property 'name'",
+		`databases: [{name: A_b, secret: s}]`:                                 "does not match pattern",
+		`image: {tag: 1.10}`:                                                  "want string",
+		`databases: [{name: a}]`:                                              "no connection string",
+		`databases: [{name: a, secret: s}, {name: a, secret: s}]`:             "two databases",
+		`databases: [{name: a, secret: s}, {name: a-init, secret: s}]`:        "two databases",
+		`databases: [{name: ` + strings.Repeat("a", 48) + `, secret: s}]`:     "longer than 49",
+		`databases: [{name: a, secret: s, config: {admin: {listen: ":80"}}}]`: "admin.listen",
+	} {
+		refused(want, "--values", tempFile(t, values))
+	}
+	refused("not UTF-8", "--set", "databases[0].name=a", "--set-file", "databases[0].connector="+tempFile(t, "name=caf\xe9"))
+}
+
+// TestChartRuns runs the rendered hooks and Deployments with the binary, on a server with a private
+// certificate authority. One database has an owner and a relay's role, and the other a connector's file.
+func TestChartRuns(t *testing.T) {
+	tier.Long(t, tier.Builds)
+	t.Parallel()
+	objects := parse(t, newHelm(t).must("template", "r", "helm", "--values", allValues))
+	server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, TLS: true, Password: "secret"})
+	brokers, admin := testkit.Kafka(t).Addr(), server.SocketDSN("postgres")
+	testkit.Exec(t, admin, "create role walpost_relay login replication password 'secret'", "create database shop",
+		"create table outbox (id uuid primary key, aggregatetype text not null, aggregateid text not null, type text not null, payload jsonb)")
+	dsn := func(role string) string {
+		return "postgres://" + role + ":secret@" + server.Addr() + "/shop?sslmode=verify-full&sslrootcert=/run/secrets/walpost/ca.crt"
+	}
+	objects.secret("007", map[string]string{"dsn": dsn("walpost_relay"), "ca.crt": read(t, server.CAFile())})
+	objects.secret("true", map[string]string{"uri": dsn("postgres")})
+	objects.secret("legacy", map[string]string{"password": "secret"})
+	servers := []string{"kafka:9092", brokers[0], `"5432"`, strconv.Quote(strconv.Itoa(server.Port()))}
+
+	kind := strings.ToLower(testkit.Unique("order"))
+	for name, write := range map[string][2]string{
+		"shop": {"shop", `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+			values (gen_random_uuid(), '` + kind + `', '42', 'OrderPlaced', '{}', now())`},
+		"legacy": {"postgres", `insert into outbox values (gen_random_uuid(), '` + kind + `', '42', 'OrderPlaced', '{}')`},
+	} {
+		testkit.CreateTopic(t, brokers, name+"."+kind, 1)
+		hook, args := objects.program(t, objects.pod(t, "Job r-"+name+"-init"), servers...)
+		hook.must(args...)
+		objects.deploy(t, "r-"+name, nil, servers...)
+		hook.must(args...) // an upgrade runs it beside the relays
+		testkit.Exec(t, server.SocketDSN(write[0]), write[1])
+		testkit.Await(t, "the event of "+name, func() bool { return len(testkit.ReadAll(t, brokers, name+"."+kind)) == 1 })
+	}
+}

@@ -1,0 +1,67 @@
+{{- range $db := include "walpost.databases" . | fromJsonArray }}
+{{- if $db.init.enabled }}
+{{- $name := print $db.fullName "-init" }}
+{{- $configMap := $db.fullName }}
+{{- $hook := dict }}
+{{- $beforeJob := dict }}
+
+{{- /* A hook runs before the release's objects exist or change, so it has its own ConfigMap and account. */}}
+{{- if $.Values.hooks }}
+{{- $configMap = $name }}
+{{- $hook = dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+{{- $beforeJob = merge (dict "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") $hook }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ dict "data" $db.files | toYaml }}
+{{ include "walpost.metadata" (dict "root" $ "name" $name "annotations" $beforeJob) }}
+{{- end }}
+
+{{- /* Helm deletes a hook's objects, so an account that the user names is never created here. */}}
+{{- $own := $db.init.serviceAccount | default dict }}
+{{- $account := $own.name | default (empty $own.annotations | ternary $db.serviceAccount.name "") }}
+{{- if and (not $account) (or $db.serviceAccount.create $own.annotations) }}
+{{- $account = $name }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ include "walpost.metadata" (dict "root" $ "name" $name "annotations" (merge (dict) $beforeJob ($own.annotations | default $db.serviceAccount.annotations | default dict))) }}
+{{- end }}
+
+{{- $args := concat (list "init") ($db.init.args | default list) }}
+{{- $parts := dict "root" $ "db" $db "configMap" $configMap "account" $account }}
+{{- with $db.init.secret }}
+{{- $args = append $args (print "--dsn-file=/run/secrets/walpost-owner/" $db.init.key) }}
+{{- $_ := set $parts "volumes" (list (dict "name" "owner" "secret" (dict "secretName" .))) }}
+{{- $_ := set $parts "mounts" (list (dict "name" "owner" "mountPath" "/run/secrets/walpost-owner" "readOnly" true)) }}
+{{- end }}
+
+{{- /* A Job is immutable, so without hooks other settings give it another name. */}}
+{{- $job := $name }}
+{{- if not $.Values.hooks }}
+{{- $job = print $name "-" (list $db $.Values.image $.Values.imagePullSecrets (include "walpost.pod" $parts) (include "walpost.container" $parts) | toJson | sha256sum | trunc 8) }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+{{ include "walpost.metadata" (dict "root" $ "name" $job "annotations" $hook) }}
+spec:
+  backoffLimit: 3
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        {{- include "walpost.podLabels" (dict "root" $ "db" $db "app" $name "component" "init") | nindent 8 }}
+      {{- with $db.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      restartPolicy: Never
+      {{- include "walpost.pod" $parts | nindent 6 }}
+      containers:
+        - name: init
+          args: {{ toJson $args }}
+          {{- include "walpost.container" $parts | nindent 10 }}
+{{- end }}
+{{- end }}

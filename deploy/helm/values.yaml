@@ -1,0 +1,91 @@
+# No image is published: build one with "docker build" and push it to your registry.
+image:
+  repository: walpost
+  tag: latest
+  # digest: sha256:...
+  # pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# One Deployment for each entry. An entry has a name, and any of the keys of "defaults".
+databases: []
+#  - name: shop
+#    secret: shop-relay
+#    config:
+#      postgres: {slot: shop}
+#    init:
+#      secret: shop-owner
+#      args: [--grant-relay, walpost_relay]
+
+# Shared by all databases. An entry's maps are merged with these; its lists replace them.
+defaults:
+  # The content of walpost.yaml. It goes into a ConfigMap, so refer to passwords with the *_file keys.
+  config: {}
+  # An existing Secret, mounted at /run/secrets/walpost. Its key "dsn" is the relay's connection
+  # string, unless there is a connector, or config has postgres.dsn or postgres.dsn_file.
+  secret: ""
+  # A Debezium connector's file, as text or as a map, and the Connect worker's file.
+  connector: ""
+  worker: ""
+
+  # "walpost init" runs before each install and upgrade, with the relay's configuration and mounts.
+  init:
+    enabled: true
+    # An existing Secret with the table owner's connection string. Without it, init logs in as the relay.
+    secret: ""
+    key: dsn
+    args: []
+    # For another identity than the relay's: an existing account, or the annotations of a new one.
+    serviceAccount:
+      name: ""
+      annotations: {}
+
+  # One relay streams and the others are standbys. With 1, a rollout stops the relay first.
+  replicas: 2
+  # Only with two or more replicas.
+  podDisruptionBudget: true
+  # Keep it above relay.drain_timeout, which is 20s by default.
+  terminationGracePeriodSeconds: 30
+  # There is no CPU limit, because a throttled relay publishes late.
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {memory: 128Mi}
+
+  serviceAccount:
+    # Creates the accounts NAME and NAME-init, where NAME is the Deployment's.
+    create: true
+    # An existing account, to use instead.
+    name: ""
+    # For a cloud role, such as eks.amazonaws.com/role-arn.
+    annotations: {}
+
+  # These go into the pods of both the relay and init, in Kubernetes' own format.
+  env: []
+  envFrom: []
+  volumes: []
+  volumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  podSecurityContext:
+    runAsNonRoot: true
+    seccompProfile: {type: RuntimeDefault}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+
+# These two need the Prometheus Operator. The labels are those that your Prometheus selects.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+# The rules and the dashboard cover all relays that Prometheus scrapes: enable them in one release only.
+prometheusRule:
+  enabled: false
+  labels: {}
+# A ConfigMap for Grafana's dashboard sidecar.
+dashboard:
+  enabled: false
+  labels: {grafana_dashboard: "1"}
+
+# Set to false to render for "kubectl apply": init is then an ordinary Job.
+hooks: true
