@@ -88,6 +88,7 @@ func (t tile) panel() *stat.PanelBuilder {
 	}
 	p := stat.NewPanelBuilder().Title(t.title).Description(t.help).Datasource(datasource).Span(6).Height(3).
 		Unit(t.unit).NoValue("–").
+		Orientation(common.VizOrientationAuto).
 		GraphMode(common.BigValueGraphModeNone).
 		ColorMode(common.BigValueColorModeValue).
 		ColorScheme(dashboard.NewFieldColorBuilder().Mode(dashboard.FieldColorModeIdThresholds)).
