@@ -24,9 +24,9 @@ const (
 	keyDescribeConfigs = 32 // nothing is told: there is no retention
 )
 
-// versions that the brokers offer: what the client library has.
+// versions that the brokers offer: what the client library has, and Metadata with topic ids.
 var versions = map[int16]int16{
-	keyProduce: 8, keyFetch: 11, keyListOffsets: 5, keyMetadata: 8, keyFindCoordinator: 2,
+	keyProduce: 8, keyFetch: 11, keyListOffsets: 5, keyMetadata: 10, keyFindCoordinator: 2,
 	keyAPIVersions: 2, keyCreateTopics: 5, keyInitProducerID: 4, keyAddPartitions: 3, keyEndTxn: 3,
 	keyDescribeConfigs: 3,
 }
@@ -200,7 +200,7 @@ func (c *cluster) handle(b *broker, req kmsg.Request, resp kmsg.Response, who *i
 }
 
 func (c *cluster) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
-	id := "sim"
+	id := c.id
 	resp.ClusterID, resp.ControllerID = &id, -1
 	for _, b := range c.brokers {
 		if b.down > 0 {
@@ -222,7 +222,7 @@ func (c *cluster) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 	}
 	for _, name := range names {
 		t := kmsg.NewMetadataResponseTopic()
-		t.Topic = &name
+		t.Topic, t.TopicID = &name, c.topicIDs[name]
 		if c.topics[name] == nil {
 			t.ErrorCode = codeUnknownTopic
 		}
@@ -269,6 +269,8 @@ func (c *cluster) listOffsets(b *broker, req *kmsg.ListOffsetsRequest, resp *kms
 				rp.ErrorCode = code
 			case want.Timestamp == -2:
 				rp.Offset = 0
+			case want.Timestamp >= 0:
+				rp.Offset = p.offsetAt(want.Timestamp)
 			case req.ReplicaID != -1: // not a client's: it is told what consumers do not see yet
 				rp.Offset = p.end
 			default:

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/base64"
 	"net"
 	"slices"
 	"sync"
@@ -15,7 +16,10 @@ type cluster struct {
 	world *world
 	mu    sync.Mutex
 
+	id        string
 	topics    map[string][]*partition
+	topicIDs  map[string][16]byte
+	made      int // topics so far
 	brokers   []*broker
 	producers producers
 	rules     []*rule
@@ -35,7 +39,7 @@ type broker struct {
 }
 
 func newCluster(w *world, brokers int) *cluster {
-	c := &cluster{world: w, topics: map[string][]*partition{}, copies: map[string][]*copyOf{}, untold: map[string]bool{}}
+	c := &cluster{world: w, id: "sim", topicIDs: map[string][16]byte{}, topics: map[string][]*partition{}, copies: map[string][]*copyOf{}, untold: map[string]bool{}}
 	c.producers = producers{next: 1000, ids: map[string]*owner{}}
 	for id := range brokers {
 		c.brokers = append(c.brokers, &broker{id: int32(id), open: map[*conn]*instance{}})
@@ -63,6 +67,10 @@ func (c *cluster) find(topic string, number int32) *partition {
 
 // grow gives a topic partitions up to n.
 func (c *cluster) grow(topic string, n int) {
+	if c.topics[topic] == nil {
+		c.made++
+		c.topicIDs[topic] = [16]byte{1, byte(c.made)}
+	}
 	for number := len(c.topics[topic]); number < n; number++ {
 		leader := c.brokers[(number+len(topic))%len(c.brokers)]
 		p := newPartition(topic, int32(number), leader.id)
@@ -71,6 +79,12 @@ func (c *cluster) grow(topic string, n int) {
 		}
 		c.topics[topic] = append(c.topics[topic], p)
 	}
+}
+
+// topicID is a topic's id as Kafka's tools print it.
+func (c *cluster) topicID(topic string) string {
+	id := c.topicIDs[topic]
+	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
 // all partitions, in a fixed order.
@@ -193,7 +207,7 @@ func (c *cluster) stored(p *partition, b *batch, by string) {
 
 // truncate forgets copies that a leader lost.
 func (c *cluster) truncate(p *partition) {
-	if p.end == p.hw {
+	if p.end == p.hw || c.find(p.topic, p.number) != p {
 		return
 	}
 	end := p.hw

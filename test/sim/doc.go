@@ -6,6 +6,7 @@
 //	go test ./test/sim                                          # what CI runs
 //	go test ./test/sim -run Schedules -sim.schedules 50000      # more of it
 //	go test ./test/sim -run Schedules -sim.seed 7 -sim.schedules 1 -v
+//	go test ./test/sim -run Incidents -sim.seed 7 -sim.schedules 1 -v -sim.log
 //
 // # What is real and what is not
 //
@@ -22,6 +23,14 @@
 // (quarantine.go). TestRefusals refuses events and whole topics, tries them again as an
 // operator does, and kills the relay at every moment at which an event is stored,
 // confirmed or released (trap.go).
+//
+// TestIncidents adds what leaves a gap (incidents.go): a slot that is dropped, invalidated or
+// advanced, pg_upgrade, four kinds of restore and failover, a recreated topic, another Kafka
+// cluster, and deleted rows. Operators recover, give up, discard and replace (operator.go).
+// The outbox table is the events of the WAL (database.go); what the relay asks about it is
+// scripted, not modelled (snapshot.go). Only options.go and snapshot.go build what package
+// relay is given. TestStoreContract makes the same calls to the simulated store and to
+// checkpoint.Store on PostgreSQL. The steps avoid the faults that openfaults.go lists.
 //
 // Kafka is simulated below the sink's dialer (cluster.go, broker.go, produce.go,
 // partition.go, coordinator.go): brokers that speak the wire protocol, so the
@@ -47,6 +56,12 @@
 // protections away (the store, its tables, the right to the transactional id, the
 // right to read).
 //
+// After incidents: each committed event is in Kafka, in quarantine, discarded, or in a gap
+// that is open or given up, before an operator touches a gap and afterwards (I9); the relay that
+// streams is not ready while a gap is open; "walpost recover" closes a gap wherever one of the two
+// proofs can hold; no gap is noted without an incident; and a discarded or replaced event is not
+// published as it was. fate.go has the exceptions that docs/guarantees.md makes.
+//
 // # What a seed decides
 //
 // A plan is drawn from a seed and from nothing else: transactions, faults, their
@@ -65,5 +80,6 @@
 //
 // It does not run package slot's protocol code, checkpoint.Store's SQL, TLS or
 // SASL, and it believes its own model of the servers: test/chaos does the same
-// with real ones.
+// with real ones. It has no polling, no dump and restore, no change of the publication,
+// no transaction that stays open, and no retention in Kafka.
 package sim

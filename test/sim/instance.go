@@ -9,19 +9,22 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
 // link is an instance's network to one side. Held, nothing arrives.
 type link struct {
-	dead atomic.Bool
-	mu   sync.Mutex
-	held int
-	free chan struct{} // closed when held becomes 0, or at death
+	dead   atomic.Bool
+	mu     sync.Mutex
+	held   int
+	free   chan struct{} // closed when held becomes 0, or at death
+	freeAt time.Time
+}
+
+func (l *link) releasedAt() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.freeAt
 }
 
 func (l *link) isHeld() bool {
@@ -46,6 +49,7 @@ func (l *link) release() (now bool) {
 	}
 	if l.held--; l.held == 0 {
 		close(l.free)
+		l.freeAt = time.Now()
 	}
 	return l.held == 0
 }
@@ -88,7 +92,6 @@ type instance struct {
 	shutdown func()
 
 	relay *relay.Relay
-	sink  *sink.Kafka
 	stop  context.CancelFunc
 	kill  context.CancelFunc
 	ended chan struct{}
@@ -100,58 +103,8 @@ func (i *instance) isDead() bool { return i.postgres.dead.Load() }
 // start runs a new process.
 func (w *world) start(name string) *instance {
 	i := &instance{world: w, name: name, ended: make(chan struct{})}
-	mapper, err := event.NewMapper([]event.Table{{Schema: "public", Table: "outbox_events"}})
-	if err != nil {
-		panic(err)
-	}
-	router, err := route.New(route.Options{Topic: "<aggregate_type>"})
-	if err != nil {
-		panic(err)
-	}
-	opt := relay.Options{
-		SlotName: "walpost", Instance: name,
-		Open: func(ctx context.Context, begin slot.Begin, _ *slot.Published) (relay.Stream, error) {
-			if err := i.postgres.reach(ctx); err != nil {
-				return nil, err
-			}
-			time.Sleep(4 * latency)
-			if err := i.postgres.reach(ctx); err != nil {
-				return nil, err
-			}
-			s, err := w.postgres.open(i, begin)
-			if err != nil {
-				return nil, err
-			}
-			return s, nil
-		},
-		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) {
-			o := sink.Options{
-				ClientID: name, LimitBytes: w.plan.LimitBytes, MaxBatchBytes: w.plan.BatchBytes, AwaitRecovery: true, Acked: acked,
-				Topics: sink.TopicPolicy{Create: true},
-				Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
-					return w.cluster.dial(ctx, i, addr)
-				},
-			}
-			for _, b := range w.cluster.brokers {
-				o.Brokers = append(o.Brokers, w.cluster.name(b)+":9092")
-			}
-			var err error
-			i.sink, err = sink.New(o)
-			return i.sink, err
-		},
-		NewMonitor: func(watcher relay.Watcher) relay.Monitor {
-			i.shutdown = watcher.Shutdown
-			return monitor{}
-		},
-		Translator: route.NewRows(mapper, router), Metrics: noMetrics{},
-	}
-	if !w.plan.NoStore {
-		s := &store{pg: w.postgres, who: i}
-		if opt.Store = s; w.plan.Quarantine {
-			opt.Quarantine = relay.QuarantineOptions{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second}
-		}
-	}
-	if i.relay, err = relay.New(opt); err != nil {
+	var err error
+	if i.relay, err = relay.New(i.options()); err != nil {
 		panic(err)
 	}
 	intake, stop := context.WithCancel(context.Background())
@@ -230,13 +183,3 @@ func (i *instance) release(pg, kafka bool) {
 		})
 	}
 }
-
-type noMetrics struct{}
-
-func (noMetrics) EventReceived(int)                      {}
-func (noMetrics) EventIgnored(string, int)               {}
-func (noMetrics) EventsAcked(string, int, time.Duration) {}
-func (noMetrics) TransactionEvents(int)                  {}
-func (noMetrics) StreamConnect(string)                   {}
-func (noMetrics) StreamDisconnect(string)                {}
-func (noMetrics) DecodeError(string)                     {}

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -9,71 +11,92 @@ import (
 // judge reads what is in Kafka when everything is over, and compares it with
 // what was committed.
 func (w *world) judge() {
-	c := w.cluster
+	pg, c := w.postgres, w.cluster
+	pg.mu.Lock()
+	defer pg.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	want := map[string]*row{}
-	var order []*row // by commit
-	for _, t := range w.postgres.wal {
-		for i := range t.events {
-			want[t.events[i].ID] = &t.events[i]
-			order = append(order, &t.events[i])
+	known := maps.Clone(pg.forgotten)
+	keys := map[[2]string][]*row{} // by commit
+	pg.events(func(t *committed, e *row) {
+		key := [2]string{e.Topic, e.Aggregate}
+		known[e.ID], keys[key] = e, append(keys[key], e)
+		if !pg.accountedFor(t, e) {
+			w.failEvent("lost", e.ID, "%s is not in Kafka, in quarantine or in a gap", e.ID)
 		}
-	}
+	})
 	for id, list := range c.copies {
-		e := want[id]
-		switch {
-		case len(list) == 0: // truncated, and judged as lost below
-		case e == nil:
-			w.failEvent("uncommitted", id, "%s is in Kafka and was never committed", id)
-		default:
-			for _, have := range list {
-				if have.key != e.Aggregate || have.topic != e.Topic || have.value != e.payload() {
-					w.failEvent("I8", id, "%s is in Kafka as %s %s %q", id, have.topic, have.key, have.value)
-				}
-			}
-			if len(list) > 1 && w.plan.protected() && !c.untold[id] {
-				w.failEvent("duplicate", id, "%s is in Kafka %d times: %s", id, len(list), where(list))
-			}
+		for _, have := range list {
+			w.judgeCopy(have, known[id])
 		}
 	}
-	w.judgeLast(order)
-	last := map[string]*copyOf{}
-	for _, e := range order {
-		list := c.copies[e.ID]
-		if len(list) == 0 {
-			w.failEvent("lost", e.ID, "%s is not in Kafka", e.ID)
+	for _, events := range keys {
+		w.judgeOrder(events)
+		w.judgeLast(events)
+	}
+}
+
+// judgeCopy demands that a record is the event e, as an operator wants it.
+func (w *world) judgeCopy(have *copyOf, e *row) {
+	id, f := have.id, w.postgres.fate(have.id)
+	replaced := f.replaced && have.value == replacement(id)
+	switch {
+	case e == nil:
+		w.failEvent("uncommitted", id, "%s is in Kafka and was never committed", id)
+	case have.key != e.Aggregate || have.topic != e.Topic || have.value != e.payload() && !replaced:
+		w.failEvent("I8", id, "%s is in Kafka as %s %s %q", id, have.topic, have.key, have.value)
+	case f.undone || have.order < f.decidedAt:
+	case f.discarded:
+		w.failEvent("decision", id, "%s was published after an operator had discarded it", id)
+	case f.replaced && !replaced:
+		w.failEvent("decision", id, "%s was published as it was, after an operator had replaced it", id)
+	}
+}
+
+// judgeOrder demands that the events of a key are in Kafka once, and in commit order. An event that may come late
+// is exempt, and so are the later ones, which are repeated after it.
+func (w *world) judgeOrder(events []*row) {
+	var before *copyOf
+	once := w.plan.protected()
+	for _, e := range events {
+		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
+		if f.mayComeLate() {
+			return
+		}
+		if once = once && !f.mayRepeat; len(list) == 0 {
 			continue
 		}
-		first := list[0]
-		key := e.Topic + "\x00" + e.Aggregate
-		if before := last[key]; before != nil && before.order > first.order {
+		if len(list) > 1 && once && !w.cluster.untold[e.ID] {
+			w.failEvent("duplicate", e.ID, "%s is in Kafka %d times: %s", e.ID, len(list), where(list))
+		}
+		if before != nil && before.order > list[0].order {
 			w.failEvent("order", e.ID, "%s of %s was written before %s", e.ID, e.Aggregate, before.id)
 		}
-		last[key] = first
+		before = list[0]
 	}
 }
 
 // judgeLast demands that the newest event of a key is the last one that was written
 // for it: consumers of a compacted topic see nothing else in the end.
-func (w *world) judgeLast(order []*row) {
+func (w *world) judgeLast(events []*row) {
 	if w.plan.NoFence {
 		return // a predecessor may write at any time
 	}
-	newest, last := map[string]string{}, map[string]*copyOf{}
-	for _, e := range order {
-		key := e.Topic + "\x00" + e.Aggregate
-		newest[key] = e.ID
-		for _, c := range w.cluster.copies[e.ID] {
-			if last[key] == nil || c.order > last[key].order {
-				last[key] = c
+	var newest string
+	var last *copyOf
+	for _, e := range events {
+		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
+		if f.givenUp || f.undone || f.discarded && f.mayRepeat {
+			return // an operator has cut the repetition short
+		}
+		for _, c := range list {
+			if newest = e.ID; last == nil || c.order > last.order {
+				last = c
 			}
 		}
 	}
-	for key, c := range last {
-		if c.id != newest[key] {
-			w.failEvent("last", c.id, "%s is the last of %s in %s, and %s is newer", c.id, c.key, c.topic, newest[key])
-		}
+	if last != nil && last.id != newest {
+		w.failEvent("last", last.id, "%s is the last of %s in %s, and %s is newer", last.id, last.key, last.topic, newest)
 	}
 }
 
@@ -86,26 +109,24 @@ func where(list []*copyOf) string {
 }
 
 // history is the trace of the event that a failure is about, with what was done
-// to the servers; without an event, the end of the trace.
+// to the servers; without a failure, the whole trace.
 func (w *world) history(f failure) string {
 	var b strings.Builder
 	w.mu.Lock()
 	list := slices.Clone(w.trace)
 	w.mu.Unlock()
-	if f.event == "" && len(list) > 120 {
-		list = list[len(list)-120:]
+	list = slices.DeleteFunc(list, func(e entry) bool {
+		return f.rule != "" && routine.MatchString(e.text) && (f.event == "" || !strings.Contains(e.text, f.event))
+	})
+	if f.rule != "" && len(list) > 300 {
+		b.WriteString("\t…\n")
+		list = list[len(list)-300:]
 	}
-	lines := 0
 	for _, e := range list {
-		about := f.event == "" || strings.Contains(e.text, f.event)
-		if !about && (strings.Contains(e.text, "commit ") || strings.Contains(e.text, "append ")) {
-			continue
-		}
-		if lines++; lines > 300 {
-			b.WriteString("\t…\n")
-			break
-		}
 		fmt.Fprintf(&b, "\t%12v %-10s %s\n", e.at, e.who, e.text)
 	}
 	return b.String()
 }
+
+// routine entries are shown only for the event that a failure is about.
+var routine = regexp.MustCompile(`^(commit |append |quarantine of |refuse .* code=10$)`)

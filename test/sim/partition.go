@@ -65,9 +65,10 @@ type partition struct {
 	log     []*batch
 	end, hw int64
 	writers map[int64]*writer
-	stalled int // faults that keep followers from fetching
-	short   int // faults that keep the in-sync replicas below the minimum
-	offline int // faults that leave it without a leader
+	stalled int  // faults that keep followers from fetching
+	short   int  // faults that keep the in-sync replicas below the minimum
+	offline int  // faults that leave it without a leader
+	deleted bool // with its topic
 	changed chan struct{}
 }
 
@@ -134,7 +135,7 @@ func (p *partition) note(b *batch) {
 
 // replicate moves the high watermark to the end, unless followers are stalled.
 func (p *partition) replicate() {
-	if p.stalled == 0 && p.hw < p.end {
+	if (p.stalled == 0 || p.deleted) && p.hw < p.end {
 		p.hw = p.end
 	}
 	p.notify()
@@ -176,6 +177,16 @@ func (p *partition) from(offset int64) []byte {
 		}
 	}
 	return out
+}
+
+// offsetAt is the offset of the first batch with a record as new as that many milliseconds; -1: there is none.
+func (p *partition) offsetAt(millis int64) int64 {
+	for _, b := range p.log {
+		if b.base < p.hw && int64(binary.BigEndian.Uint64(b.raw[35:])) >= millis {
+			return b.base
+		}
+	}
+	return -1
 }
 
 var errMalformed = errors.New("malformed batch")

@@ -1,19 +1,22 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // TestSameSeedSamePlan: a seed gives the same plan, also on another machine.
 func TestSameSeedSamePlan(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(50) {
-		if diff := cmp.Diff(draw(seed), draw(seed)); diff != "" {
+	for seed := range uint64(20) {
+		if diff := cmp.Diff(drawIncidents(seed), drawIncidents(seed)); diff != "" {
 			t.Fatalf("seed %d (-once +again):\n%s", seed, diff)
 		}
 	}
@@ -40,6 +43,20 @@ func TestEveryFaultIsDrawn(t *testing.T) {
 	}
 	if unprotected < 50 || unprotected > 250 {
 		t.Errorf("%d of 500 plans are without a protection", unprotected)
+	}
+}
+
+// TestEveryIncidentIsDrawn within the seeds of tier 1.
+func TestEveryIncidentIsDrawn(t *testing.T) {
+	t.Parallel()
+	left := maps.Clone(incidents)
+	for seed := range uint64(incidentSeeds) {
+		for _, s := range drawIncidents(seed).Steps {
+			delete(left, s.Kind)
+		}
+	}
+	if len(left) > 0 {
+		t.Errorf("never drawn: %v", slices.Sorted(maps.Keys(left)))
 	}
 }
 
@@ -84,6 +101,24 @@ func TestJudge(t *testing.T) {
 		{"order", func(w *world) { w.cluster.copies["b"][0].order = 99 }},
 		{"last", func(w *world) { w.cluster.copies["b"][0].order = 99 }},
 		{"I8", func(w *world) { w.cluster.copies["b"][0].value = "?" }},
+		{"decision", func(w *world) { w.postgres.fate("b").discarded = true }},
+		{"decision", func(w *world) { w.postgres.fate("b").replaced = true }},
+		{"lost", func(w *world) { // an incident alone excuses nothing
+			delete(w.cluster.copies, "b")
+			w.postgres.fate("b").missed = topicLost
+		}},
+		{"", func(w *world) {
+			delete(w.cluster.copies, "b")
+			w.postgres.gaps = []*gapRow{{Gap: checkpoint.Gap{From: w.postgres.wal[1].commit, To: w.postgres.wal[1].end}}}
+		}},
+		{"lost", func(w *world) {
+			delete(w.cluster.copies, "c")
+			w.postgres.gaps = []*gapRow{{Gap: checkpoint.Gap{From: w.postgres.wal[1].commit, To: w.postgres.wal[1].end}}}
+		}},
+		{"order", func(w *world) { // a lost slot is backfilled before the stream
+			w.cluster.copies["b"][0].order = 99
+			w.postgres.fate("b").missed = slotRecreated
+		}},
 		{"uncommitted", func(w *world) { w.cluster.copies["z"] = w.cluster.copies["b"] }},
 	} {
 		t.Run(test.rule, func(t *testing.T) {

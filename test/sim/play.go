@@ -9,6 +9,12 @@ import (
 // play does a step and returns when it is over.
 func (w *world) play(s step) {
 	c, pg := w.cluster, w.postgres
+	if incident := incidents[s.Kind]; incident != nil {
+		if w.when(pg.installed, func() {}) {
+			incident(w, s)
+		}
+		return
+	}
 	during := func(r *rule) {
 		c.addRule(r)
 		time.Sleep(s.For)
@@ -131,7 +137,9 @@ func (w *world) play(s step) {
 	case "deny":
 		during(&rule{keys: []int16{keyProduce}, broker: -1, number: -1, topic: w.plan.Topics[s.N%len(w.plan.Topics)], code: codeTopicDenied})
 	case "retry":
-		pg.retry()
+		pg.with(pg.retry)
+	case "gap-trap":
+		w.arm(gapTraps[s.N%len(gapTraps)])
 	case "trap":
 		w.arm(traps[s.N%len(traps)])
 	case "compact":

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	systemID = "7000"
+	slotName = "walpost"
 	// walSenderTimeout is when the server gives a silent client up.
 	walSenderTimeout = 10 * time.Second
 	walStart         = pglogrepl.LSN(1000)
@@ -30,24 +30,36 @@ type postgres struct {
 	world *world
 	mu    sync.Mutex
 
-	down     int // faults that keep it down
-	stopping bool
-	wal      []*committed
-	end      pglogrepl.LSN
+	server
+	database
+	replicationSlot
 
-	confirmed, saved pglogrepl.LSN
-	active           *session
-	tables           *checkpoint.Checkpoint // nil: empty
-	epoch            int64                  // of the tables' owner
-	quarantine       []*kept                // by id, from 1 on
-	noTables         bool                   // the tables do not exist
-	forgetful        bool                   // a clean restart takes the slot back, too (up to 16)
-	changed          chan struct{}
-	instances        []*instance
+	down        int // faults that keep it down
+	stopping    bool
+	active      *session
+	reading     *instance   // it has a snapshot of the table
+	keepingRows int         // instances that keep cleanup away
+	noTables    bool        // walpost's tables do not exist
+	forgetful   bool        // a clean restart takes the slot back, too (up to 16)
+	backups     []*database // that will be restored
+	changed     chan struct{}
+	instances   []*instance
+
+	// What the judge knows, and no restore takes back.
+	written            int // transactions that were committed
+	proven             int // those in the WAL that were found in Kafka
+	fates              map[string]*fate
+	forgotten          map[string]*row // events that a restore has taken
+	applicationDeletes bool
 }
 
 func newPostgres(w *world) *postgres {
-	return &postgres{world: w, end: walStart, confirmed: walStart, saved: walStart, changed: make(chan struct{})}
+	return &postgres{
+		world: w, changed: make(chan struct{}), fates: map[string]*fate{}, forgotten: map[string]*row{},
+		server:          server{systemID: "7000", timeline: 1},
+		database:        database{end: walStart, kafkaOnly: map[recordAt]checkpoint.KafkaOnly{}, snapshotDone: true},
+		replicationSlot: replicationSlot{confirmed: walStart, saved: walStart},
+	}
 }
 
 func (pg *postgres) notify() {
@@ -74,6 +86,7 @@ func (pg *postgres) write(t *transaction) bool {
 	c := newCommitted(pg.end, t, time.Now())
 	pg.wal = append(pg.wal, c)
 	pg.end = c.end
+	pg.written++
 	for i := range c.events {
 		pg.world.log("postgres", "commit %s at %v ending %v", c.events[i].ID, c.commit, c.end)
 	}
@@ -99,7 +112,8 @@ func (pg *postgres) crash() {
 		pg.world.log("postgres", "crash: slot back from %v to %v", pg.confirmed, pg.saved)
 		pg.down++
 		pg.stopping = false
-		pg.confirmed = pg.saved
+		pg.confirmed, pg.reading = pg.saved, nil
+		pg.resetStatistics()
 		pg.drop(errReset)
 	})
 }
@@ -142,7 +156,7 @@ func (pg *postgres) stop() {
 		return
 	}
 	pg.down++
-	pg.stopping = false
+	pg.stopping, pg.reading = false, nil
 	pg.drop(io.ErrUnexpectedEOF)
 	if pg.forgetful {
 		pg.confirmed = pg.saved
@@ -154,7 +168,7 @@ func (pg *postgres) stop() {
 	pg.mu.Unlock()
 }
 
-func (pg *postgres) start() { pg.with(func() { pg.down-- }) }
+func (pg *postgres) start() { pg.with(func() { pg.down, pg.startedAt = pg.down-1, time.Now() }) }
 
 // save makes the slot's position durable, as the server does now and then.
 func (pg *postgres) save() { pg.with(func() { pg.saved = pg.confirmed }) }
@@ -177,10 +191,24 @@ func (pg *postgres) terminate() {
 	})
 }
 
+// unreachable says why a connection to that life of the server carries no statement. The mutex is held.
+func (pg *postgres) unreachable(who *instance, life int) error {
+	if pg.down > 0 || who.isDead() {
+		return &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	}
+	if life != pg.life {
+		return errReset
+	}
+	return nil
+}
+
 // refused says why there is no session now. The mutex is held.
 func (pg *postgres) refused() error {
 	if pg.down > 0 || pg.stopping {
 		return &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	}
+	if pg.gone != nil {
+		return &slot.Error{Kind: pg.gone, Text: pg.gone.Error()}
 	}
 	if pg.active != nil {
 		return &slot.Error{Kind: slot.ErrInUse, Text: "slot is active for " + pg.active.who.name}
@@ -194,11 +222,7 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 		return nil, err
 	}
 	pg.mu.Lock()
-	err := pg.refused()
-	found := slot.Found{
-		SystemID: systemID, Timeline: 1, WALEnd: pg.end, Slot: pg.confirmed,
-		Unused: func(time.Time) (bool, error) { return false, nil },
-	}
+	found, life, err := pg.found(), pg.life, pg.refused()
 	pg.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -209,7 +233,7 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 	}
 	pg.mu.Lock()
 	defer pg.mu.Unlock()
-	if err := pg.refused(); err != nil {
+	if err := cmp.Or(pg.unreachable(who, life), pg.refused()); err != nil {
 		return nil, err
 	}
 	if pg.confirmed > found.Slot {
@@ -224,11 +248,14 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 		confirmed = start
 		pg.check("start", who, start)
 	}
-	s := &session{pg: pg, who: who, start: start, sent: start, confirmed: confirmed, flushed: confirmed, walEnd: pg.end, done: make(chan struct{}), heard: time.Now()}
+	s := &session{
+		pg: pg, who: who, history: pg.history(start), life: life, opened: time.Now(),
+		sent: start, confirmed: confirmed, flushed: confirmed, walEnd: pg.end, done: make(chan struct{}), heard: time.Now(),
+	}
 	for s.next < len(pg.wal) && pg.wal[s.next].commit < start {
 		s.next++
 	}
-	pg.active = s
+	pg.active, pg.used = s, true
 	who.sent = max(who.sent, start)
 	pg.world.spawn(s.beat)
 	pg.world.log("postgres", "%s streams from %v, the slot is at %v", who.name, start, pg.confirmed)
@@ -236,7 +263,7 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 }
 
 // check is invariant I1: whatever commits below lsn is in Kafka, where nothing
-// can lose it; the server would never send it again.
+// can lose it; the server would never send it again. What an incident has taken is left to I9.
 func (pg *postgres) check(what string, who *instance, lsn pglogrepl.LSN) {
 	w := pg.world
 	if at, found := slices.BinarySearchFunc(pg.wal, lsn, func(c *committed, lsn pglogrepl.LSN) int { return cmp.Compare(c.commit, lsn) }); found {
@@ -244,10 +271,10 @@ func (pg *postgres) check(what string, who *instance, lsn pglogrepl.LSN) {
 	}
 	w.cluster.mu.Lock()
 	defer w.cluster.mu.Unlock()
-	for ; w.proven < len(pg.wal) && pg.wal[w.proven].commit < lsn; w.proven++ {
-		for i := range pg.wal[w.proven].events {
-			if id := pg.wal[w.proven].events[i].ID; !w.cluster.has(id) && !pg.keeps(id) {
-				w.failEvent("I1", id, "%s: %s of %v although %s, committed at %v, is neither in Kafka nor in quarantine", who.name, what, lsn, id, pg.wal[w.proven].commit)
+	for ; pg.proven < len(pg.wal) && pg.wal[pg.proven].commit < lsn; pg.proven++ {
+		for i := range pg.wal[pg.proven].events {
+			if id := pg.wal[pg.proven].events[i].ID; !pg.safe(id) && pg.fate(id).missed == 0 {
+				w.failEvent("I1", id, "%s: %s of %v although %s, committed at %v, is neither in Kafka nor in quarantine", who.name, what, lsn, id, pg.wal[pg.proven].commit)
 				return
 			}
 		}

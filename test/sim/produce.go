@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -24,6 +25,10 @@ func (c *cluster) produce(br *broker, req *kmsg.ProduceRequest, resp *kmsg.Produ
 	c.mu.Lock()
 	for _, t := range req.Topics {
 		for _, rp := range t.Partitions {
+			if rp.Partition == math.MaxInt32 { // the sink probes how large a request may be
+				list = append(list, &produced{code: codeUnknownTopic})
+				continue
+			}
 			b, err := parseBatch(t.Topic, rp.Partition, rp.Records)
 			if err != nil {
 				c.world.fail("broker", "produce of %s to %s/%d: %v", who.name, t.Topic, rp.Partition, err)
@@ -82,7 +87,7 @@ func (c *cluster) store(br *broker, topic string, number int32, b *batch, who *i
 		x.code = codeNotLeader
 	case before != 0:
 		x.code = before
-	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, large):
+	case c.maxBatch > 0 && len(b.raw) > c.maxBatch, c.refusing > 0 && slices.ContainsFunc(b.copies, c.refusable):
 		x.code = codeTooLarge
 	case x.p.short > 0:
 		x.code = codeNotEnough

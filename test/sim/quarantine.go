@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,19 +14,53 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// kept is a row of walpost.quarantine, with the rules of checkpoint's statements.
+// kept is a row of walpost.quarantine, with the rules of checkpoint's statements. Its slices are replaced, never changed.
 type kept struct {
 	checkpoint.Quarantined
 	releasing bool
-	gone      bool      // deleted
-	due       time.Time // retry_at; zero: NULL
+	decided   bool // by an operator
 }
 
-func (k *kept) open() bool {
-	return k.State == checkpoint.StateRefused || k.State == checkpoint.StateBehind || k.State == checkpoint.StateTopic
+func newKept(q checkpoint.Quarantined) *kept {
+	q.Key, q.Value, q.Headers = bytes.Clone(q.Key), bytes.Clone(q.Value), slices.Clone(q.Headers)
+	for i := range q.Headers {
+		q.Headers[i].Value = bytes.Clone(q.Headers[i].Value)
+	}
+	q.Since, q.Attempts = time.Now(), 1
+	return &kept{Quarantined: q}
 }
 
-func (k *kept) isDue() bool { return !k.due.IsZero() && !k.due.After(time.Now()) }
+// read is the row as a query returns it.
+func (k *kept) read() checkpoint.Quarantined {
+	q := k.Quarantined
+	q.Bytes, q.There, q.Again, q.Unplaced = len(q.Value), 0, false, false
+	return q
+}
+
+func (k *kept) keyed() bool {
+	return k.State == checkpoint.StateRefused || k.State == checkpoint.StateBehind
+}
+
+func (k *kept) open() bool      { return k.keyed() || k.State == checkpoint.StateTopic }
+func (k *kept) overtaken() bool { return k.Reason == checkpoint.NewerInKafka }
+func (k *kept) isDue() bool     { return !k.RetryAt.IsZero() && !k.RetryAt.After(time.Now()) }
+
+func (k *kept) sameKey(o *kept) bool { return k.Topic == o.Topic && bytes.Equal(k.Key, o.Key) }
+
+func (k *kept) position() checkpoint.Position {
+	return checkpoint.Position{Commit: k.Commit, Ordinal: k.Ordinal}
+}
+
+// backoff grows with the attempts.
+func (k *kept) backoff() time.Duration { return time.Duration(min(1<<(min(k.Attempts, 9)-1), 12)) }
+
+// publish keeps the value only where an operator has changed it.
+func (k *kept) publish() {
+	k.State, k.RetryAt = checkpoint.StatePublished, time.Time{}
+	if !k.decided {
+		k.Value, k.Headers = nil, nil
+	}
+}
 
 // in says whether a row belongs to a group.
 func (k *kept) in(g checkpoint.Group) bool {
@@ -45,22 +80,53 @@ func (k *kept) group() checkpoint.Group {
 	return checkpoint.Group{Topic: k.Topic, Key: k.Key}
 }
 
-// follows says whether it is a newer event of the same key.
-func (k *kept) follows(q *checkpoint.Quarantined) bool {
-	return k.Topic == q.Topic && bytes.Equal(k.Key, q.Key) && (k.Commit > q.Commit || k.Commit == q.Commit && k.Ordinal > q.Ordinal)
-}
-
-// byID finds an event.
-func (pg *postgres) byID(id int64) *kept {
-	return pg.quarantine[slices.IndexFunc(pg.quarantine, func(k *kept) bool { return k.ID == id })]
-}
-
-// mine fails for a store that has a successor.
-func (s *store) mine() error {
-	if s.pg.tables == nil || s.epoch != s.pg.epoch {
-		return fmt.Errorf("quarantine: %w", checkpoint.ErrTakenOver)
+// byID finds an event. One that is not there has no state.
+func (d *database) byID(id int64) *kept {
+	if at := slices.IndexFunc(d.quarantine, func(k *kept) bool { return k.ID == id }); at >= 0 {
+		return d.quarantine[at]
 	}
-	return nil
+	return &kept{}
+}
+
+// ofKey reports whether some event with the key of k is as wanted.
+func (d *database) ofKey(k *kept, wanted func(*kept) bool) bool {
+	return slices.ContainsFunc(d.quarantine, func(o *kept) bool { return wanted(o) && o.sameKey(k) })
+}
+
+func (d *database) conflicts(k *kept) bool {
+	return slices.ContainsFunc(d.quarantine, func(o *kept) bool { return o.position() == k.position() && o.Digest == k.Digest })
+}
+
+// insert gives an event the next ID, unless it is there already.
+func (d *database) insert(k *kept) {
+	if d.lastID++; !d.conflicts(k) {
+		k.ID, k.Number = d.lastID, cmp.Or(k.Number, d.lastID)
+		d.quarantine = append(d.quarantine, k)
+	}
+}
+
+func (d *database) remove(unwanted func(*kept) bool) (some bool) {
+	n := len(d.quarantine)
+	d.quarantine = slices.DeleteFunc(d.quarantine, unwanted)
+	return len(d.quarantine) < n
+}
+
+// forgetPositions takes the positions of another database cluster away.
+func (d *database) forgetPositions(systemID string) {
+	if was := d.checkpoint.SystemID; was == "" || was == systemID {
+		return
+	}
+	for _, k := range d.quarantine {
+		if k.Commit > 0 {
+			k.Commit, k.Ordinal = 0, uint32(k.ID)
+		}
+	}
+}
+
+// wentBack is wentBackSQL.
+func (s *store) wentBack() bool {
+	return s.kept != [16]byte{} && !slices.ContainsFunc(s.pg.quarantine, func(k *kept) bool { return k.Digest == s.kept }) ||
+		s.published > 0 && s.pg.byID(s.published).State != checkpoint.StatePublished
 }
 
 // changed is for statements that write to the table.
@@ -78,153 +144,156 @@ func ids(list []checkpoint.Quarantined) (names []string) {
 
 // Keep implements relay.QuarantineStore.
 func (s *store) Keep(ctx context.Context, list []checkpoint.Quarantined) error {
-	var fresh, again []checkpoint.Quarantined
+	var fresh, again []*kept
 	for _, q := range list {
-		q.Key, q.Value, q.Headers = bytes.Clone(q.Key), bytes.Clone(q.Value), slices.Clone(q.Headers)
 		if q.ID == 0 {
-			fresh = append(fresh, q)
+			fresh = append(fresh, newKept(q))
 		} else {
-			again = append(again, q)
+			again = append(again, newKept(q))
 		}
 	}
+	names := ids(list)
 	if len(again) > 0 {
-		if err := s.do(ctx, "keep", func() error { return s.keepAgain(again) }); err != nil || len(fresh) == 0 {
+		s.pg.with(func() {
+			for _, q := range again {
+				s.keptAgain = append(s.keptAgain, q.ID)
+			}
+		})
+		err := s.guarded(ctx, "keep", func() {
+			s.pg.keepAgain(again)
+			s.changed("keep again %v", names)
+		})
+		if err != nil {
 			return err
 		}
 	}
-	return s.do(ctx, "keep", func() error {
-		if err := s.mine(); err != nil {
-			return err
-		}
-		for _, q := range fresh {
-			if slices.ContainsFunc(s.pg.quarantine, func(k *kept) bool { return k.Commit == q.Commit && k.Ordinal == q.Ordinal && k.Digest == q.Digest }) {
-				continue
-			}
-			q.ID, q.Since, q.Attempts = int64(len(s.pg.quarantine)+1), time.Now(), 1
-			at := len(s.pg.quarantine)
-			if q.Again { // newer ones of its key go after it
-				if newer := slices.IndexFunc(s.pg.quarantine, func(k *kept) bool { return k.open() && !k.releasing && k.follows(&q) }); newer >= 0 {
-					at = newer
-				}
-			}
-			s.pg.quarantine = slices.Insert(s.pg.quarantine, at, &kept{Quarantined: q, due: q.RetryAt})
-		}
-		s.changed("keep %v", ids(fresh))
+	if len(fresh) == 0 {
 		return nil
+	}
+	err := s.guarded(ctx, "keep", func() {
+		s.keep(fresh)
+		s.changed("keep %v", names)
 	})
+	if err == nil {
+		s.pg.with(func() { s.kept = fresh[len(fresh)-1].Digest })
+	}
+	return err
 }
 
-func (s *store) keepAgain(list []checkpoint.Quarantined) error {
-	if err := s.mine(); err != nil {
-		return err
+// keep is keepAmongSQL, after unplace and onceMoreSQL.
+func (s *store) keep(fresh []*kept) {
+	d := &s.pg.database
+	for _, q := range fresh {
+		if q.Unplaced && q.Commit > 0 {
+			q.Commit, q.Ordinal = 0, 1<<31|(uint32(q.Commit)+q.Ordinal)
+		}
 	}
+	if slices.ContainsFunc(fresh, func(q *kept) bool { return q.Commit == 0 }) && d.remove(func(k *kept) bool {
+		return k.Commit == 0 && k.State == checkpoint.StatePublished && !k.decided && slices.ContainsFunc(fresh, func(q *kept) bool { return q.Digest == k.Digest })
+	}) {
+		s.published = 0
+	}
+	// Rows that are there get a new ID, after the given event that they have to follow.
+	among := slices.ContainsFunc(fresh, func(q *kept) bool { return q.There != 0 || q.Again })
+	after, there := map[*kept]*kept{}, map[*kept]bool{}
+	for _, q := range fresh {
+		switch k := d.byID(q.There); {
+		case !among:
+		case q.There == 0 && q.Commit > 0:
+			for _, k := range d.quarantine {
+				if k.open() && !k.releasing && k.sameKey(q) && k.position().Compare(q.position()) > 0 {
+					after[k] = q
+				}
+			}
+		case k.ID == 0:
+		case q.Commit == 0 && k.open() && !k.releasing:
+			after[k], there[q] = q, true
+		case q.Commit == 0:
+			there[q] = k.State == checkpoint.StateDiscarded
+		case k.Commit == 0 && !d.conflicts(q):
+			if k.Time.Equal(k.Committed) {
+				k.Time = q.Committed
+			}
+			k.Commit, k.Ordinal, k.Committed, there[q] = q.Commit, q.Ordinal, q.Committed, true
+		}
+	}
+	before := slices.Clone(d.quarantine)
+	d.remove(func(k *kept) bool { return after[k] != nil })
+	for _, q := range fresh {
+		if !there[q] {
+			d.insert(q)
+		}
+		for _, k := range before {
+			if after[k] == q {
+				d.insert(k)
+			}
+		}
+	}
+}
+
+func (d *database) keepAgain(list []*kept) {
 	for _, q := range list {
-		if k := s.pg.byID(q.ID); k.open() {
-			k.State, k.Reason, k.Detail, k.Topic, k.Partition, k.Key = q.State, q.Reason, q.Detail, q.Topic, q.Partition, q.Key
-			k.releasing, k.due = false, q.RetryAt
+		k := d.byID(q.ID)
+		if k.releasing = false; k.open() {
+			k.State, k.Reason, k.Detail, k.Topic, k.Partition, k.Key, k.RetryAt = q.State, q.Reason, q.Detail, q.Topic, q.Partition, q.Key, q.RetryAt
 			k.Attempts++
 		}
 	}
-	s.changed("keep again %v", ids(list))
-	return nil
+}
+
+// groups are those of the open events that are as wanted.
+func (d *database) groups(wanted func(*kept) bool) (list []checkpoint.Group) {
+	for _, k := range d.quarantine {
+		if k.open() && wanted(k) && !slices.ContainsFunc(list, k.in) {
+			list = append(list, k.group())
+		}
+	}
+	return list
 }
 
 // InQuarantine implements relay.QuarantineStore.
 func (s *store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
-	read := make(chan *checkpoint.InQuarantine, 1)
-	err := s.do(ctx, "read the quarantine", func() error {
-		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}}
+	return query(ctx, s, "read the quarantine", func() *checkpoint.InQuarantine {
+		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}, Groups: s.pg.groups((*kept).open)}
+		s.pg.addDecisions(in)
 		for _, k := range s.pg.quarantine {
-			if k.Commit >= from && !k.gone {
-				in.Known[checkpoint.Position{Commit: k.Commit, Ordinal: k.Ordinal}] = struct{}{}
+			if k.Commit >= from && k.Commit > 0 {
+				in.Known[k.position()] = struct{}{}
 			}
-			if !k.open() {
-				continue
-			}
-			if g := k.group(); !slices.ContainsFunc(in.Groups, func(o checkpoint.Group) bool {
-				return o.Topic == g.Topic && o.All == g.All && bytes.Equal(o.Key, g.Key)
-			}) {
-				in.Groups = append(in.Groups, g)
-			}
-			if k.releasing {
-				in.Releasing = append(in.Releasing, k.Quarantined)
-			} else {
-				in.Open = append(in.Open, checkpoint.Unpublished{
-					ID: k.ID, Digest: k.Digest, Key: checkpoint.NameOf(k.Topic, k.Key), Remade: k.Row || k.Attempts > 1, At: checkpoint.Position{Commit: k.Commit, Ordinal: k.Ordinal},
-				})
+			switch {
+			case !k.open():
+			case k.releasing:
+				in.Releasing = append(in.Releasing, k.read())
+			default:
+				o := k.Unpublished()
+				o.Remade = k.decided || k.Attempts > 1
+				in.Open = append(in.Open, o)
 			}
 		}
-		read <- in
-		return nil
+		return in
 	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
 }
 
 // Waiting implements relay.QuarantineStore.
 func (s *store) Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined, error) {
-	read := make(chan *checkpoint.Quarantined, 1)
-	err := s.do(ctx, "read an event in quarantine", func() error {
+	return query(ctx, s, "read an event in quarantine", func() *checkpoint.Quarantined {
 		if k := s.pg.byID(id); k.open() {
-			was := k.Quarantined
-			read <- &was
-			return nil
+			return new(k.read())
 		}
-		read <- nil
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
 }
-
-// Changed implements relay.QuarantineStore: no operator decides here.
-func (s *store) Changed(context.Context, int64) (*checkpoint.Quarantined, error) { return nil, nil }
-
-// PayloadSum implements relay.QuarantineStore.
-func (s *store) PayloadSum(context.Context, int64) ([]byte, error) { return nil, nil }
 
 // Due implements relay.QuarantineStore.
 func (s *store) Due(ctx context.Context) ([]checkpoint.Group, error) {
-	read := make(chan []checkpoint.Group, 1)
-	err := s.do(ctx, "look what is due", func() error {
-		var due []checkpoint.Group
-		for _, k := range s.pg.quarantine {
-			if g := k.group(); k.open() && k.isDue() && !slices.ContainsFunc(due, func(o checkpoint.Group) bool {
-				return o.Topic == g.Topic && o.All == g.All && bytes.Equal(o.Key, g.Key)
-			}) {
-				due = append(due, g)
-			}
-		}
-		read <- due
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
+	return query(ctx, s, "look what is due", func() []checkpoint.Group { return s.pg.groups((*kept).isDue) })
 }
 
 // HeldKeys implements relay.QuarantineStore.
 func (s *store) HeldKeys(ctx context.Context, topic string) ([]checkpoint.Group, error) {
-	read := make(chan []checkpoint.Group, 1)
-	err := s.do(ctx, "look which keys are held", func() error {
-		var keys []checkpoint.Group
-		for _, k := range s.pg.quarantine {
-			if g := k.group(); k.open() && !g.All && g.Topic == topic {
-				keys = append(keys, g)
-			}
-		}
-		read <- keys
-		return nil
+	return query(ctx, s, "look which keys are held", func() []checkpoint.Group {
+		return s.pg.groups(func(k *kept) bool { return k.keyed() && k.Topic == topic })
 	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
 }
 
 // released is what Release gives.
@@ -238,15 +307,21 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 	read := make(chan released, 1)
 	wanted := func(k *kept) bool { return slices.ContainsFunc(groups, k.in) }
 	err := s.do(ctx, "release", func() error {
+		s.keptAgain = nil
 		if err := s.mine(); err != nil {
 			return err
 		}
 		if groups[0].All { // behindSQL
+			passed := 0
 			for i, k := range s.pg.quarantine {
-				if wanted(k) && slices.ContainsFunc(s.pg.quarantine[:i], func(o *kept) bool {
+				if !wanted(k) || passed == limit {
+					continue
+				}
+				if passed++; slices.ContainsFunc(s.pg.quarantine[:i], func(o *kept) bool {
 					return o.open() && o.State != checkpoint.StateTopic && o.Topic == k.Topic && bytes.Equal(o.Key, k.Key)
 				}) {
-					k.State, k.due = checkpoint.StateBehind, time.Time{}
+					k.State, k.RetryAt = checkpoint.StateBehind, time.Time{}
+					passed-- // another takes its place
 				}
 			}
 		}
@@ -264,8 +339,8 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 			case len(r.list) == limit:
 				r.all = false
 			default:
-				k.releasing, k.Bytes = true, len(k.Value)
-				r.list = append(r.list, k.Quarantined)
+				k.releasing = true
+				r.list = append(r.list, k.read())
 			}
 		}
 		if r.held = r.held && len(r.list) == 0; r.held {
@@ -291,7 +366,7 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 func (pg *postgres) putOff(groups []checkpoint.Group) {
 	for _, k := range pg.quarantine {
 		if slices.ContainsFunc(groups, k.in) && k.isDue() {
-			k.due = time.Now().Add(5 * time.Second)
+			k.RetryAt = time.Now().Add(5 * time.Second)
 		}
 	}
 }
@@ -303,12 +378,26 @@ func (s *store) Published(ctx context.Context, list []int64, _ string) error {
 			return nil
 		}
 		for _, id := range list {
-			if k := s.pg.byID(id); k.releasing && k.open() {
-				k.gone = k.State == checkpoint.StateTopic && k.Commit > 0 && k.Commit < s.pg.tables.LSN && id != list[len(list)-1]
-				k.State, k.releasing, k.due, k.Value = checkpoint.StatePublished, false, time.Time{}, nil
-				s.changed("published %s", k.EventID)
+			if k := s.pg.byID(id); k.open() && !k.releasing && !slices.Contains(s.keptAgain, id) {
+				return checkpoint.ErrWentBack
 			}
 		}
+		var newest int64
+		for _, id := range list {
+			k := s.pg.byID(id)
+			if k.releasing && k.open() {
+				s.changed("published %s", k.EventID)
+				if k.State == checkpoint.StateTopic && !k.decided && k.Commit > 0 && k.Commit < s.pg.checkpoint.LSN && id < slices.Max(list) {
+					s.pg.remove(func(o *kept) bool { return o == k })
+					continue
+				}
+				k.publish()
+			}
+			if k.releasing = false; k.State == checkpoint.StatePublished {
+				newest = max(newest, id)
+			}
+		}
+		s.published = cmp.Or(newest, s.published)
 		return nil
 	})
 }
@@ -317,9 +406,10 @@ func (s *store) Published(ctx context.Context, list []int64, _ string) error {
 func (s *store) Found(ctx context.Context, list []int64) error {
 	return s.do(ctx, "found", func() error {
 		for _, id := range list {
-			k := s.pg.byID(id)
-			k.State, k.due, k.Value = checkpoint.StatePublished, time.Time{}, nil
-			s.changed("found %s", k.EventID)
+			if k := s.pg.byID(id); k.open() {
+				k.publish()
+				s.changed("found %s", k.EventID)
+			}
 		}
 		return nil
 	})
@@ -333,12 +423,14 @@ func (s *store) Unreleased(ctx context.Context, list []int64, in time.Duration) 
 		}
 		for _, id := range list {
 			k := s.pg.byID(id)
-			switch had := !k.due.IsZero(); {
+			switch {
 			case !k.open() || !k.releasing:
 			case in < 0:
-				k.due = time.Time{}
-			case had || id == list[0]:
-				k.due = time.Now().Add(in)
+				k.RetryAt = time.Time{}
+			case !k.RetryAt.IsZero() || id == slices.Min(list):
+				if k.RetryAt = time.Now().Add(in * k.backoff()); in > 0 {
+					k.Attempts++
+				}
 			}
 			k.releasing = false
 			s.changed("not published %s", k.EventID)
@@ -356,11 +448,11 @@ func (s *store) NotTried(ctx context.Context, list []int64, head int64, why stri
 		for _, id := range list {
 			k := s.pg.byID(id)
 			if k.releasing && k.open() {
-				k.due = time.Time{}
+				k.RetryAt = time.Time{}
 				if k.State != checkpoint.StateBehind && k.Reason != sink.Unavailable {
-					k.due = time.Now().Add(5 * time.Second)
+					k.RetryAt = time.Now().Add(5 * time.Second * k.backoff())
 				}
-				if id == head {
+				if k.Attempts++; id == head {
 					k.State, k.Reason = checkpoint.StateRefused, sink.Unavailable
 				}
 				s.changed("not tried %s: %s", k.EventID, why)
@@ -381,7 +473,7 @@ func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 	return s.do(ctx, "try again", func() error {
 		for _, k := range s.pg.quarantine {
 			if s.mine() == nil && k.Topic == topic && k.ofPartition() {
-				k.due = time.Now()
+				k.RetryAt = time.Now()
 				if most--; most == 0 {
 					break
 				}
@@ -398,20 +490,26 @@ func (s *store) Reorder(context.Context) error { panic("the simulation does not 
 // Orphans implements relay.QuarantineStore.
 func (s *store) Orphans(ctx context.Context) error {
 	return s.do(ctx, "orphans", func() error {
-		if s.mine() != nil {
-			return nil
-		}
-		for i, k := range s.pg.quarantine {
-			k.releasing = false
-			first := k.State == checkpoint.StateBehind && !slices.ContainsFunc(s.pg.quarantine[:i], func(o *kept) bool {
-				return o.open() && o.State != checkpoint.StateTopic && o.Topic == k.Topic && bytes.Equal(o.Key, k.Key)
-			})
-			if first && k.due.IsZero() {
-				k.due = time.Now()
+		if s.mine() == nil {
+			for _, k := range s.pg.quarantine {
+				k.releasing = false
 			}
 		}
+		s.pg.wakeOrphans()
 		return nil
 	})
+}
+
+// wakeOrphans is orphansSQL: an event that is blocked by nothing becomes due.
+func (d *database) wakeOrphans() {
+	seen := map[[2]string]bool{}
+	for _, k := range d.quarantine {
+		if key := [2]string{k.Topic, string(k.Key)}; k.keyed() && !seen[key] {
+			if seen[key] = true; k.State == checkpoint.StateBehind && k.RetryAt.IsZero() {
+				k.RetryAt = time.Now()
+			}
+		}
+	}
 }
 
 // TopicsAfter implements relay.QuarantineStore. No schedule has that many.
@@ -422,8 +520,7 @@ func (s *store) Forget(context.Context) error { return nil }
 
 // Quarantine implements relay.QuarantineStore.
 func (s *store) Quarantine(ctx context.Context) (*checkpoint.QuarantineSummary, error) {
-	read := make(chan *checkpoint.QuarantineSummary, 1)
-	err := s.do(ctx, "look at the quarantine", func() error {
+	return query(ctx, s, "look at the quarantine", func() *checkpoint.QuarantineSummary {
 		q := &checkpoint.QuarantineSummary{}
 		for _, k := range s.pg.quarantine {
 			if !k.open() {
@@ -440,28 +537,8 @@ func (s *store) Quarantine(ctx context.Context) (*checkpoint.QuarantineSummary, 
 				q.Partly = append(q.Partly, k.Topic)
 			}
 		}
-		read <- q
-		return nil
+		return q
 	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
-}
-
-// retry is the operator's "quarantine retry --all". It says how many events are left.
-func (pg *postgres) retry() (left int) {
-	pg.with(func() {
-		for _, k := range pg.quarantine {
-			if k.open() {
-				left++
-			}
-			if (k.State == checkpoint.StateRefused || k.State == checkpoint.StateTopic) && !k.releasing {
-				k.due = time.Now()
-			}
-		}
-	})
-	return left
 }
 
 // keeps says whether an event is in quarantine, where nothing can lose it. The mutex is

@@ -21,7 +21,12 @@ type plan struct {
 	Forgetful  bool // see postgres
 	// What the relay may not have.
 	NoStore, NoTables, NoFence, NoTail bool
-	Quarantine                         bool // events that are refused are set aside
+	Quarantine                         bool          // events that are refused are set aside
+	Incidents                          bool          // init has created the slot, and there may be gaps
+	LargeTable                         bool          // too large for an automatic backfill
+	Snapshot                           time.Duration // when the first relay starts, with a snapshot and no slot; 0: at once, with a slot
+	Log                                bool          // the history has the relays' logs
+	Avoid                              []openFault   // that the steps steer clear of
 
 	Transactions []transaction
 	Steps        []step

@@ -15,8 +15,11 @@ type session struct {
 	pg  *postgres
 	who *instance
 
+	history slot.History
+	life    int // of the server
+	opened  time.Time
+
 	// Guarded by the server's mutex.
-	start     pglogrepl.LSN
 	walEnd    pglogrepl.LSN
 	next      int // transaction in the WAL
 	at        int // message in it
@@ -126,7 +129,7 @@ func (s *session) silent() bool { return s.who.postgres.isHeld() || s.who.isDead
 func (s *session) Confirm(lsn pglogrepl.LSN) {
 	s.pg.mu.Lock()
 	defer s.pg.mu.Unlock()
-	if s.who.isDead() || lsn <= s.confirmed {
+	if s.who.isDead() || s.life != s.pg.life || lsn <= s.confirmed {
 		return // an older position is ignored
 	}
 	if lsn > s.who.sent {
@@ -217,32 +220,16 @@ func (s *session) Positions() (received, flushed pglogrepl.LSN, seen time.Time) 
 }
 
 // History is slot.Stream's.
-func (s *session) History() slot.History {
-	return slot.History{SystemID: systemID, Timeline: 1, LSN: s.start}
-}
+func (s *session) History() slot.History { return s.history }
 
 // WALEnd is slot.Stream's.
 func (s *session) WALEnd() pglogrepl.LSN { return s.walEnd }
 
 // Published is slot.Stream's.
-func (s *session) Published() *slot.Published {
-	return &slot.Published{Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: relationOID}}}
-}
+func (s *session) Published() *slot.Published { return published() }
 
 // Done is slot.Stream's.
 func (s *session) Done() <-chan struct{} { return s.done }
 
-// monitor is relay.Monitor; it finds nothing.
-type monitor struct{}
-
-func (monitor) Run(ctx context.Context) error {
-	<-ctx.Done()
-	return nil
-}
-func (monitor) Expect(*slot.Published, *slot.Info)              {}
-func (monitor) Outlast(slot.PublicationChange)                  {}
-func (monitor) LookBehind(context.Context, pglogrepl.LSN) error { return nil }
-func (monitor) Latest() slot.Observation                        { return slot.Observation{} }
-func (monitor) Root(context.Context, uint32) (root slot.Table, published, ok bool, err error) {
-	return slot.Table{}, false, false, nil
-}
+// HeldBack is slot.Stream's: no standby holds the stream back.
+func (*session) HeldBack() error { return nil }

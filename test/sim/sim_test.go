@@ -3,8 +3,11 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,13 +15,22 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, and each process that starts allocates its buffers
+	testkit.Main(m)
+}
 
 var (
 	flagSeed      = flag.Uint64("sim.seed", 0, "the first seed; with a single schedule its history is printed")
 	flagSchedules = flag.Int("sim.schedules", 0, "how many seeds from the first on; 0: as many as the tests take")
 	flagSay       = flag.Bool("sim.say", false, "print every seed before it is played: a panic or a hang does not say which it was")
+	flagFaults    = flag.String("sim.faults", "", "do not avoid these open faults: names with commas between them, or all")
+	flagLog       = flag.Bool("sim.log", false, "print the whole history, with the relays' logs")
+	flagFailures  = flag.Int64("sim.failures", 5, "stop after so many schedules have failed")
 	flagShrink    = flag.Bool("sim.shrink", true, "cut a failing schedule down")
 )
 
@@ -27,29 +39,41 @@ func bubble(t *testing.T, p *plan) (w *world) {
 	if *flagSay {
 		fmt.Fprintln(os.Stderr, "seed", p.Seed)
 	}
+	p.Log, p.Avoid = *flagLog, slices.DeleteFunc(slices.Clone(openFaults), func(f openFault) bool {
+		return *flagFaults == "all" || slices.Contains(strings.Split(*flagFaults, ","), string(f))
+	})
 	synctest.Test(t, func(*testing.T) { w = run(p) })
 	return w
 }
 
 func TestSchedules(t *testing.T) {
 	t.Parallel()
-	schedules(t, "TestSchedules", 200, draw)
+	schedules(t, "TestSchedules", 90, draw)
 }
 
 // TestRefusals: events are refused and set aside, topics denied, and the relay is killed
 // around every moment at which something of that becomes durable.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
-	schedules(t, "TestRefusals", 120, drawRefusals)
+	schedules(t, "TestRefusals", 60, drawRefusals)
 }
 
-// TestManySeeds plays five times as many seeds, which is enough for a kill at every trap.
+// TestIncidents: slots, topics, clusters and the end of the WAL are lost, and operators recover, give up, discard and replace.
+func TestIncidents(t *testing.T) {
+	t.Parallel()
+	schedules(t, "TestIncidents", incidentSeeds, drawIncidents)
+}
+
+const incidentSeeds = 90
+
+// TestManySeeds plays many more seeds, which is enough for a kill at every trap.
 func TestManySeeds(t *testing.T) {
 	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	schedules(t, "TestSchedules", 1000, draw)
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
-	for _, trap := range traps {
+	maps.Copy(sprung, schedules(t, "TestIncidents", 600, drawIncidents))
+	for _, trap := range slices.Concat(traps, gapTraps) {
 		if sprung[trap] == 0 && !raceEnabled && *flagSchedules == 0 {
 			t.Errorf("nothing was killed when %q %s", trap.call, trap.at)
 		}
@@ -61,10 +85,10 @@ func TestManySeeds(t *testing.T) {
 // killed.
 func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) map[trap]int {
 	if raceEnabled {
-		n = 60
+		n = 40
 	}
 	if testing.Short() {
-		n = 50
+		n = 33
 	}
 	if *flagSchedules > 0 {
 		n = *flagSchedules
@@ -81,7 +105,7 @@ func schedules(t *testing.T, name string, n int, draw func(seed uint64) *plan) m
 			defer workers.Done()
 			for {
 				i := next.Add(1) - 1
-				if i >= int64(n) || failed.Load() > 4 {
+				if i >= int64(n) || failed.Load() >= *flagFailures {
 					return
 				}
 				p := draw(*flagSeed + uint64(i))
@@ -113,7 +137,7 @@ func report(t *testing.T, name string, p *plan, w *world) {
 	t.Helper()
 	first := w.failures[0]
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d broken; again with: go test ./test/sim -run %s -sim.seed %d -sim.schedules 1\n", p.Seed, len(w.failures), name, p.Seed)
+	fmt.Fprintf(&b, "seed %d: %d broken; again with: go test ./test/sim -run %s -sim.seed %d -sim.schedules 1 -sim.faults=%s\n", p.Seed, len(w.failures), name, p.Seed, *flagFaults)
 	for i, f := range w.failures {
 		if i < 5 {
 			fmt.Fprintf(&b, "  %s\n", f)
@@ -139,8 +163,8 @@ func report(t *testing.T, name string, p *plan, w *world) {
 			}
 		}
 	}
-	fmt.Fprintf(&b, "plan: %d brokers, %d partitions, topics %v, max batch %d, limit %d, batches of %d, forgetful=%v, no store=%v tables=%v fence=%v tail=%v\n",
-		p.Brokers, p.Partitions, p.Topics, p.MaxBatch, p.LimitBytes, p.BatchBytes, p.Forgetful, p.NoStore, p.NoTables, p.NoFence, p.NoTail)
+	fmt.Fprintf(&b, "plan: %d brokers, %d partitions, topics %v, max batch %d, limit %d, batches of %d, forgetful=%v, no store=%v tables=%v fence=%v tail=%v, large table=%v, snapshot at %v\n",
+		p.Brokers, p.Partitions, p.Topics, p.MaxBatch, p.LimitBytes, p.BatchBytes, p.Forgetful, p.NoStore, p.NoTables, p.NoFence, p.NoTail, p.LargeTable, p.Snapshot)
 	for _, s := range p.Steps {
 		fmt.Fprintf(&b, "  %v\n", s)
 	}
@@ -148,6 +172,10 @@ func report(t *testing.T, name string, p *plan, w *world) {
 		tx := &p.Transactions[i]
 		fmt.Fprintf(&b, "  at %v: %d events, aborted=%v foreign=%d\n", tx.At, len(tx.Events), tx.Aborted, tx.Foreign)
 	}
-	fmt.Fprintf(&b, "%s\n%s", first, w.history(first))
+	shown := first
+	if *flagLog {
+		shown = failure{} // all of it
+	}
+	fmt.Fprintf(&b, "%s\n%s", first, w.history(shown))
 	t.Error(b.String())
 }

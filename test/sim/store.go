@@ -1,12 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -14,22 +15,28 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 )
 
-// store is relay.Store for one instance, with the rules of checkpoint.Store.
+// store is one instance's checkpoint.Store; TestStoreContract keeps the two alike.
 // A call whose answer does not arrive may have been done
 // all the same, and one that is stuck in the network is done late.
 type store struct {
-	pg    *postgres
-	who   *instance
-	epoch int64 // of our claim; guarded by the server
+	pg  *postgres
+	who *instance
+
+	// Guarded by the server.
+	life      int       // of the server that it is connected to
+	epoch     int64     // of our claim
+	instantAt time.Time // see instantly
+	// The last that it wrote to the quarantine. A database that lacks it was restored.
+	kept      [16]byte
+	published int64
+	keptAgain []int64
 }
 
-func copyOfCheckpoint(c *checkpoint.Checkpoint) *checkpoint.Checkpoint {
-	if c == nil {
-		return nil
-	}
-	d := *c
-	d.Offsets, d.Producers = maps.Clone(c.Offsets), slices.Clone(c.Producers)
-	return &d
+// connect gives an instance another connection.
+func (pg *postgres) connect(who *instance) *store {
+	pg.mu.Lock()
+	defer pg.mu.Unlock()
+	return &store{pg: pg, who: who, life: pg.life}
 }
 
 // do sends a statement to the server and waits for its answer.
@@ -40,16 +47,31 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 	if s.who.world.trapped(s.who, doing, before) {
 		return net.ErrClosed
 	}
+	s.pg.mu.Lock()
+	if s.pg.world.avoids(checkpointUnread) {
+		s.life = s.pg.life
+	}
+	life, instant := s.life, s.instantAt.Equal(time.Now())
+	s.life = s.pg.life
+	s.pg.mu.Unlock()
+	travel := func() error {
+		switch {
+		case !instant:
+			time.Sleep(latency)
+			return s.who.postgres.reach(context.Background())
+		case s.who.postgres.isHeld():
+			return &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
+		}
+		return nil
+	}
 	done := make(chan error, 1)
 	s.who.world.spawn(func() {
-		background := context.Background()
-		if err := s.who.postgres.reach(background); err != nil {
+		if err := travel(); err != nil {
 			done <- err
 			return
 		}
-		time.Sleep(latency)
 		s.pg.mu.Lock()
-		err := s.refused()
+		err := s.pg.unreachable(s.who, life)
 		switch {
 		case err != nil:
 		case s.pg.noTables:
@@ -60,14 +82,9 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 		}
 		s.pg.mu.Unlock()
 		s.who.world.trapped(s.who, doing, carriedOut)
-		time.Sleep(latency)
-		if lost := s.who.postgres.reach(background); lost != nil {
-			err = lost
-		}
+		lost := travel()
 		s.pg.mu.Lock()
-		if gone := s.refused(); gone != nil && err == nil {
-			err = gone
-		}
+		err = cmp.Or(lost, err, s.pg.unreachable(s.who, life))
 		s.pg.mu.Unlock()
 		done <- err
 	})
@@ -82,24 +99,80 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 	}
 }
 
-func (s *store) refused() error {
-	if s.pg.down > 0 || s.who.isDead() {
-		return &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+// query is do for a statement with a result.
+func query[T any](ctx context.Context, s *store, doing string, statement func() T) (result T, err error) {
+	read := make(chan T, 1)
+	if err := s.do(ctx, doing, func() error { read <- statement(); return nil }); err != nil {
+		return result, err
+	}
+	return <-read, nil
+}
+
+// guarded is do for a statement that only the owner of the checkpoint may run.
+func (s *store) guarded(ctx context.Context, doing string, statement func()) error {
+	return s.do(ctx, doing, func() error {
+		err := s.mine()
+		if err == nil {
+			statement()
+		}
+		return err
+	})
+}
+
+// mine fails for a store that has a successor.
+func (s *store) mine() error {
+	switch c := s.pg.checkpoint; {
+	case c == nil:
+		return checkpoint.ErrGone
+	case s.epoch == 0 || c.Epoch != s.epoch:
+		s.pg.world.log("postgres", "write of %s refused: claim %d after %d", s.who.name, c.Epoch, s.epoch)
+		return checkpoint.ErrTakenOver
 	}
 	return nil
 }
 
+// instantly makes the statements take no virtual time that follow in this same instant.
+// Virtual time stands still while a goroutine waits for a sync.Mutex, so a caller that holds
+// one during a statement would hang the simulation.
+func (s *store) instantly() *store {
+	s.pg.mu.Lock()
+	defer s.pg.mu.Unlock()
+	s.instantAt = time.Now()
+	return s
+}
+
+// load is the checkpoint as checkpoint.Store reads it.
+func (d *database) load() *checkpoint.Checkpoint {
+	row := d.checkpoint
+	if row == nil {
+		return nil
+	}
+	c := row.Checkpoint
+	c.Producers, c.Tables, c.InVain = slices.Clone(c.Producers), slices.Clone(c.Tables), slices.Clone(c.InVain)
+	c.PublishedBefore, c.Gaps, c.TopicIDs = formatXID(row.publishedBefore), d.openGaps(), d.topicIDs(c.KafkaCluster)
+	c.Unpublished = new(time.Since(row.updatedAt))
+	if c.LSN == 0 {
+		c.Began = row.nextLSN
+	}
+	if c.Advanced = nil; row.Advanced != nil && c.Original {
+		c.Advanced = new(*row.Advanced)
+	}
+	c.Offsets, c.Older = map[checkpoint.Partition]int64{}, map[checkpoint.Partition]int64{}
+	for p, o := range row.offsets {
+		c.Offsets[p], c.Older[p] = o.log, o.older
+	}
+	return &c
+}
+
 // Load is checkpoint.Store's.
 func (s *store) Load(ctx context.Context) (*checkpoint.Checkpoint, error) {
-	read := make(chan *checkpoint.Checkpoint, 1)
-	err := s.do(ctx, "load checkpoint", func() error {
-		read <- copyOfCheckpoint(s.pg.tables)
-		return nil
+	return query(ctx, s, "load checkpoint", func() *checkpoint.Checkpoint {
+		c := s.pg.load()
+		if c != nil {
+			c.WentBack = s.wentBack()
+		}
+		return c
 	})
-	if err != nil {
-		return nil, err
-	}
-	return <-read, nil
 }
 
 // Usable is checkpoint.Store's.
@@ -107,116 +180,211 @@ func (s *store) Usable(ctx context.Context) error {
 	return s.do(ctx, "look at the tables", func() error { return nil })
 }
 
+// row returns the checkpoint's row, and inserts it if there is none.
+func (d *database) row() *checkpointRow {
+	if d.checkpoint == nil {
+		d.checkpoint = &checkpointRow{offsets: map[checkpoint.Partition]offsetRow{}, updatedAt: time.Now()}
+	}
+	return d.checkpoint
+}
+
 // Claim is checkpoint.Store's.
 func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
-	read := make(chan *checkpoint.Checkpoint, 1)
-	var epoch int64 // a claim whose answer does not arrive is not known to be ours
-	err := s.do(ctx, "claim checkpoint", func() error {
-		if s.pg.tables == nil {
-			s.pg.tables = &checkpoint.Checkpoint{
-				SystemID: of.SystemID, Timeline: of.Timeline, KafkaCluster: of.KafkaCluster, Offsets: map[checkpoint.Partition]int64{},
-			}
-		}
-		s.pg.tables.Owner, s.pg.tables.Ahead = s.who.name, of.Ahead
-		s.pg.epoch++
-		epoch = s.pg.epoch
-		s.pg.tables.Epoch = epoch
+	c, err := query(ctx, s, "claim checkpoint", func() *checkpoint.Checkpoint {
+		c := s.pg.row()
+		s.pg.forgetPositions(of.SystemID)
+		c.SystemID, c.Timeline, c.KafkaCluster = cmp.Or(c.SystemID, of.SystemID), cmp.Or(c.Timeline, of.Timeline), cmp.Or(c.KafkaCluster, of.KafkaCluster)
+		c.Owner, c.Ahead = owner, of.Ahead
+		c.Epoch++
 		s.pg.end += 104
-		s.pg.world.log("postgres", "checkpoint claimed by %s as %d", s.who.name, epoch)
-		read <- copyOfCheckpoint(s.pg.tables)
-		return nil
+		s.pg.world.log("postgres", "checkpoint claimed by %s as %d", owner, c.Epoch)
+		return s.pg.load()
 	})
-	if err != nil {
-		return nil, err
+	if err == nil { // a claim whose answer does not arrive is not known to be ours
+		s.pg.with(func() { s.epoch, s.kept, s.published = c.Epoch, [16]byte{}, 0 })
 	}
-	s.pg.with(func() { s.epoch = epoch })
-	return <-read, nil
+	return c, err
 }
 
 // Save is checkpoint.Store's: nothing goes back, unless fresh forgets it.
 func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) error {
-	kept := copyOfCheckpoint(&c)
-	return s.do(ctx, "save checkpoint", func() error { return s.save(kept, fresh) })
-}
-
-func (s *store) save(c *checkpoint.Checkpoint, fresh bool) error {
-	if s.pg.tables == nil || s.epoch != s.pg.epoch {
-		s.pg.world.log("postgres", "checkpoint of %s refused: claim %d after %d", s.who.name, s.pg.epoch, s.epoch)
-		return fmt.Errorf("save checkpoint: %w", checkpoint.ErrTakenOver)
-	}
-	s.pg.check("checkpoint", s.who, c.LSN)
-	old := s.pg.tables
-	if fresh {
-		old = &checkpoint.Checkpoint{Offsets: map[checkpoint.Partition]int64{}}
-	}
-	next := copyOfCheckpoint(old)
-	next.SystemID, next.Timeline, next.KafkaCluster, next.Owner = c.SystemID, c.Timeline, c.KafkaCluster, s.pg.tables.Owner
-	next.LSN, next.Producers, next.Ahead = max(old.LSN, c.LSN), c.Producers, c.Ahead
-	next.SavedAt = time.Now()
-	for p, offset := range c.Offsets {
-		if old, known := next.Offsets[p]; !known || offset > old {
-			next.Offsets[p] = offset
+	c.Offsets, c.Foreign, c.Producers = maps.Clone(c.Offsets), slices.Clone(c.Foreign), slices.Clone(c.Producers)
+	return s.guarded(ctx, "save checkpoint", func() {
+		pg := s.pg
+		if c.Timeline == pg.timeline && c.LSN <= pg.end { // the next relay distrusts any other position
+			pg.check("checkpoint", s.who, c.LSN)
 		}
-		s.pg.world.log("postgres", "checkpoint of %s: %v %s/%d at %d", s.who.name, c.LSN, p.Topic, p.Number, offset)
+		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v %v", s.who.name, c.LSN, fresh, c.Offsets)
+		pg.savePosition(&c, fresh)
+		pg.checkpoint.saveOffsets(&c, fresh)
+		pg.checkpoint.shift(pg.end)
+		pg.end += 200 // its own WAL
+	})
+}
+
+func (pg *postgres) savePosition(c *checkpoint.Checkpoint, fresh bool) {
+	row := pg.checkpoint
+	reached := row.nextLSN <= c.LSN && c.Timeline == pg.timeline
+	switch {
+	case fresh:
+		row.LSN, row.publishedBefore = 0, 0
+	case reached && row.nextLSN > 0:
+		row.publishedBefore = row.nextBefore
 	}
-	for _, p := range c.Foreign {
-		delete(next.Offsets, p)
+	if fresh || reached || row.nextLSN == 0 && c.Timeline == pg.timeline {
+		row.nextBefore, row.nextLSN = pg.end, pg.end
 	}
-	s.pg.tables = next
-	s.pg.end += 200 // its own WAL
-	return nil
+	row.SystemID, row.Timeline, row.KafkaCluster, row.LSN = c.SystemID, c.Timeline, c.KafkaCluster, max(row.LSN, c.LSN)
+	row.Producers, row.Publication, row.Ahead, row.SavedAt, row.Original = c.Producers, c.Publication, c.Ahead, time.Now(), true
+	if c.Tables != nil {
+		row.Tables = slices.Clone(c.Tables)
+	}
+	row.recent = slices.Clone(c.Recent) // also when it is nil
+	if c.Unpublished != nil {
+		row.updatedAt = time.Now().Add(-*c.Unpublished)
+	}
 }
 
-// NoteGap is checkpoint.Store's. Nothing that these schedules do makes a gap.
-func (s *store) NoteGap(_ context.Context, g checkpoint.Gap) error {
-	s.pg.world.fail("I9", "%s sees a gap that is none: %+v", s.who.name, g)
-	return nil
+func (row *checkpointRow) saveOffsets(c *checkpoint.Checkpoint, fresh bool) {
+	maps.DeleteFunc(row.offsets, func(p checkpoint.Partition, _ offsetRow) bool {
+		_, given := c.Offsets[p]
+		return fresh && !given || slices.Contains(c.Foreign, p)
+	})
+	for p, at := range c.Offsets {
+		o, known := row.offsets[p]
+		if !known {
+			o = offsetRow{log: at, older: at, newer: at, first: at}
+		}
+		if fresh || at > o.log {
+			o.log = at
+		}
+		row.offsets[p] = o
+	}
 }
 
-// Gaps is checkpoint.Store's.
-func (s *store) Gaps(ctx context.Context) ([]checkpoint.Gap, error) {
-	return nil, s.do(ctx, "read the gaps", func() error { return nil })
+// shift keeps older offsets, from which a backfill looks for what Kafka has.
+func (row *checkpointRow) shift(xid pglogrepl.LSN) {
+	if row.newerBefore > row.publishedBefore || time.Since(row.shiftedAt) <= time.Minute {
+		return
+	}
+	row.newerBefore, row.shiftedAt = xid, time.Now()
+	for p, o := range row.offsets {
+		o.older, o.newer = o.newer, o.log
+		row.offsets[p] = o
+	}
 }
 
-// Refilled and RefillFailed are checkpoint.Store's; there is nothing to refill here.
-func (s *store) Refilled(context.Context, []checkpoint.Gap, string) error     { return nil }
-func (s *store) Refilling(context.Context, int64) error                       { return nil }
-func (s *store) Maintenance(context.Context) (*checkpoint.Maintenance, error) { return nil, nil }
-func (s *store) RequestAutoRefill(context.Context) error                      { return nil }
-func (s *store) LeftOut(context.Context, uint32, uint32, int) (bool, error)   { return false, nil }
-func (s *store) Unpublished(context.Context, pglogrepl.LSN) ([]checkpoint.Gap, error) {
-	return nil, nil
+// topicIDs are the ids that are kept for a Kafka cluster, by topic.
+func (d *database) topicIDs(cluster string) map[string]string {
+	ids := map[string]string{}
+	if d.checkpoint != nil {
+		for p, o := range d.checkpoint.offsets {
+			if o.topicID != "" && o.cluster == cluster {
+				ids[p.Topic] = o.topicID
+			}
+		}
+	}
+	return ids
 }
-func (s *store) Forgotten(context.Context, []checkpoint.Gap) ([]checkpoint.Gap, error) {
-	return nil, nil
+
+func (o offsetRow) lacksID(cluster string) bool {
+	return o.log > 0 && (o.topicID == "" || o.cluster != cluster)
 }
-func (s *store) Hidden(context.Context) (h checkpoint.Hidden, _ error)                 { return h, nil }
-func (s *store) Deleted(context.Context, []uint32) (d checkpoint.Deletions, err error) { return d, nil }
-func (s *store) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
-	return nil, nil
+
+// TopicIDs is checkpoint.Store's.
+func (s *store) TopicIDs(ctx context.Context, cluster string) (map[string]string, error) {
+	return query(ctx, s, "read the ids of topics", func() map[string]string { return s.pg.topicIDs(cluster) })
 }
-func (s *store) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error) { return nil, nil }
-func (s *store) KeepDeleted(context.Context, checkpoint.Deletions) error            { return nil }
-func (s *store) RefillFailed(context.Context, []checkpoint.Gap, string) error       { return nil }
+
+// TopicsWithoutID is checkpoint.Store's.
+func (s *store) TopicsWithoutID(ctx context.Context, cluster string) ([]string, error) {
+	return query(ctx, s, "look for topics without an id", func() (names []string) {
+		if s.pg.checkpoint == nil {
+			return nil
+		}
+		for p, o := range s.pg.checkpoint.offsets {
+			if o.lacksID(cluster) {
+				names = append(names, p.Topic)
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	})
+}
+
+// KeepTopicIDs is checkpoint.Store's: it replaces no id.
+func (s *store) KeepTopicIDs(ctx context.Context, cluster string, ids map[string]string) error {
+	return s.do(ctx, "keep the ids of topics", func() error {
+		if s.mine() != nil || s.pg.checkpoint.KafkaCluster != cluster {
+			return nil
+		}
+		known := s.pg.topicIDs(cluster)
+		for p, o := range s.pg.checkpoint.offsets {
+			if ids[p.Topic] != "" && o.lacksID(cluster) {
+				o.cluster, o.topicID = cluster, cmp.Or(known[p.Topic], ids[p.Topic])
+				s.pg.checkpoint.offsets[p] = o
+			}
+		}
+		return nil
+	})
+}
+
+// WaitedInVain is checkpoint.Store's.
+func (s *store) WaitedInVain(ctx context.Context, what []string) error {
+	return s.guarded(ctx, "note what is missing", func() { s.pg.checkpoint.InVain = slices.Clone(what) })
+}
+
+// CompareTo is checkpoint.Store's.
+func (s *store) CompareTo(ctx context.Context, lsn pglogrepl.LSN) error {
+	return s.guarded(ctx, "compare to", func() { s.pg.checkpoint.CompareTo = lsn })
+}
+
+// NoteKafkaOnly is checkpoint.Store's.
+func (s *store) NoteKafkaOnly(ctx context.Context, list []checkpoint.KafkaOnly) error {
+	return s.guarded(ctx, "note what only Kafka has", func() {
+		for _, e := range list {
+			at := recordAt{checkpoint.Partition{Topic: e.Topic, Number: e.Partition}, e.Offset}
+			if _, known := s.pg.kafkaOnly[at]; !known {
+				s.pg.kafkaOnly[at] = e
+			}
+		}
+	})
+}
+
+// KafkaOnly is checkpoint.Store's.
+func (s *store) KafkaOnly(ctx context.Context) (checkpoint.KafkaOnlySummary, error) {
+	return query(ctx, s, "count what only Kafka has", func() (sum checkpoint.KafkaOnlySummary) {
+		for _, e := range s.pg.kafkaOnly {
+			if sum.Events += e.Events; e.Uncertain {
+				sum.Uncertain += e.Events
+			}
+		}
+		return sum
+	})
+}
 
 // WrittenUpTo is checkpoint.Store's.
-func (s *store) WrittenUpTo(ctx context.Context) (lsn pglogrepl.LSN, err error) {
-	read := make(chan pglogrepl.LSN, 1)
-	if err := s.do(ctx, "look where the WAL ends", func() error { read <- s.pg.end; return nil }); err != nil {
-		return 0, err
-	}
-	return <-read, nil
+func (s *store) WrittenUpTo(ctx context.Context) (pglogrepl.LSN, error) {
+	return query(ctx, s, "look where the WAL ends", func() pglogrepl.LSN { return s.pg.end })
 }
 
 // StandbysNeed is checkpoint.Store's, of a server that waits for its standbys.
 func (s *store) StandbysNeed(ctx context.Context) (pglogrepl.LSN, error) { return s.WrittenUpTo(ctx) }
 
-// CompareTo, NoteKafkaOnly and KafkaOnly are checkpoint.Store's; no database is set back here, and no operator advances a slot.
-func (s *store) WaitedInVain(context.Context, []string) error                         { return nil }
-func (s *store) CompareTo(context.Context, pglogrepl.LSN) error                       { return nil }
-func (s *store) NoteAdvanced(context.Context, *checkpoint.Gap) error                  { return nil }
-func (s *store) NoteKafkaOnly(context.Context, []checkpoint.KafkaOnly) error          { return nil }
-func (s *store) KafkaOnly(context.Context) (k checkpoint.KafkaOnlySummary, err error) { return k, nil }
+// The rest of checkpoint.Store is about what no schedule has: a changed publication, partitions,
+// other slots, missing privileges, maintenance, a synchronous standby, and rows of megabytes.
 
-// Close is checkpoint.Store's.
-func (s *store) Close(context.Context) {}
+func (*store) Unpublished(context.Context, pglogrepl.LSN) ([]checkpoint.Gap, error) { return nil, nil }
+func (*store) NoteUnpublished(context.Context, []byte) error                        { return nil }
+func (*store) LeftOut(context.Context, uint32, uint32, int) (bool, error)           { return false, nil }
+func (*store) OtherSlots(context.Context, string) ([]checkpoint.OtherSlot, error)   { return nil, nil }
+func (*store) Hidden(context.Context) (h checkpoint.Hidden, _ error)                { return h, nil }
+func (*store) Maintenance(context.Context) (*checkpoint.Maintenance, error)         { return nil, nil }
+func (*store) HeldBack() error                                                      { return nil }
+func (*store) Close(context.Context)                                                {}
+func (*store) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
+	return nil, nil
+}
+func (*store) KeepPart(context.Context, checkpoint.Position, int, []byte) error {
+	panic("the simulation has no large rows")
+}

@@ -31,6 +31,13 @@ var traps = []trap{
 	{"unreleased", before}, {"unreleased", carriedOut}, {"orphans", carriedOut},
 }
 
+// gapTraps are the moments around what becomes durable of a gap and its backfill.
+var gapTraps = []trap{
+	{"note a gap", before}, {"note a gap", carriedOut}, {"note an advanced slot", before}, {"note an advanced slot", carriedOut},
+	{"request a refill", carriedOut}, {"read rows", answered}, {"note how far the refill is", before},
+	{"close the gaps", before}, {"close the gaps", carriedOut},
+}
+
 func (w *world) arm(t trap) {
 	w.mu.Lock()
 	w.armed = append(w.armed, t)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/slot"
 )
 
 // row is an outbox row of the schedule.
@@ -72,6 +74,12 @@ func newCommitted(end pglogrepl.LSN, t *transaction, now time.Time) *committed {
 
 const relationOID = 16384
 
+var outbox = slot.Table{Schema: "public", Name: "outbox_events"}
+
+func published() *slot.Published {
+	return &slot.Published{Tables: []slot.PublishedTable{{Table: outbox, OID: relationOID}}}
+}
+
 var columns = []string{"event_id", "aggregate_type", "aggregate_id", "event_type", "payload"}
 
 var relationMessage = func() []byte {
@@ -90,10 +98,15 @@ var relationMessage = func() []byte {
 // payload is the same bytes whenever it is asked for.
 func (e *row) payload() string { return fmt.Sprintf(`{"id":"%s","pad":"%0*d"}`, e.ID, e.Payload, 0) }
 
+// values are those of the columns.
+func (e *row) values() [][]byte {
+	return [][]byte{[]byte(e.ID), []byte(e.Topic), []byte(e.Aggregate), []byte("Changed"), []byte(e.payload())}
+}
+
 func insertMessage(e *row) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{'I'}, relationOID)
 	b = append(b, 'N')
-	values := []string{e.ID, e.Topic, e.Aggregate, "Changed", e.payload()}
+	values := e.values()
 	b = binary.BigEndian.AppendUint16(b, uint16(len(values)))
 	for _, v := range values {
 		b = append(b, 't')

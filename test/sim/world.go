@@ -1,26 +1,32 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
 )
 
 // world is one run of a plan, inside a bubble.
 type world struct {
-	plan     *plan
-	began    time.Time
-	cluster  *cluster
-	postgres *postgres
-	proven   int // transactions that were found in Kafka; guarded by both servers' mutexes
-	tasks    sync.WaitGroup
+	plan      *plan
+	began     time.Time
+	cluster   *cluster
+	postgres  *postgres
+	disturbed atomic.Bool // see calm
+	tasks     sync.WaitGroup
 
 	mu       sync.Mutex
 	trace    []entry
 	failures []failure
 	running  map[string]*instance // by place: "a", "b"
 	wanted   map[string]bool
+	paused   int // steps that let no process start
 	all      []*instance
 	over     chan struct{}
 	armed    []trap
@@ -79,7 +85,7 @@ func run(p *plan) *world {
 			w.cluster.with(func() { w.cluster.grow(topic, p.Partitions) })
 		}
 	}
-	w.want("a", true)
+	w.install()
 	w.write()
 	var faults sync.WaitGroup
 	for _, s := range p.Steps {
@@ -102,6 +108,47 @@ func run(p *plan) *world {
 	w.finish()
 	w.judge()
 	return w
+}
+
+// install starts the first relay.
+func (w *world) install() {
+	pg := w.postgres
+	if w.plan.Incidents {
+		w.spawn(w.watchReadiness)
+	}
+	switch {
+	case w.plan.Snapshot > 0:
+		pg.replicationSlot, pg.snapshotDone = replicationSlot{gone: slot.ErrNotFound}, false
+		resume := w.pause(true)
+		w.spawn(func() {
+			time.Sleep(w.plan.Snapshot)
+			resume()
+		})
+	case w.plan.Incidents:
+		pg.with(func() { pg.begin(pg.confirmed) })
+	}
+	w.want("a", true)
+}
+
+// pause kills or stops all processes, and lets none start until resume is called.
+func (w *world) pause(kill bool) (resume func()) {
+	w.mu.Lock()
+	w.paused++
+	w.mu.Unlock()
+	for _, i := range w.live() {
+		if kill {
+			i.killed()
+		} else {
+			i.stop()
+		}
+	}
+	return func() {
+		w.mu.Lock()
+		w.paused--
+		w.mu.Unlock()
+		w.launch("a")
+		w.launch("b")
+	}
 }
 
 // write commits the plan's transactions at their times, later when the server
@@ -138,7 +185,7 @@ func (w *world) want(place string, on bool) {
 
 func (w *world) launch(place string) {
 	w.mu.Lock()
-	if !w.wanted[place] || w.running[place] != nil {
+	if !w.wanted[place] || w.paused > 0 || w.running[place] != nil {
 		w.mu.Unlock()
 		return
 	}
@@ -154,6 +201,9 @@ func (w *world) launch(place string) {
 	w.spawn(func() {
 		<-i.ended
 		time.Sleep(300 * time.Millisecond)
+		if i.err != nil && relay.NeedsDecision(i.err) {
+			time.Sleep(1500 * time.Millisecond) // an orchestrator backs off
+		}
 		w.mu.Lock()
 		if w.running[place] == i {
 			delete(w.running, place)
@@ -203,13 +253,20 @@ func (w *world) settle() {
 	w.mu.Lock()
 	w.armed = nil
 	w.mu.Unlock()
-	w.await("everything delivered and confirmed", patience, func() string {
-		if left := w.postgres.retry(); left > 0 {
-			time.Sleep(2 * time.Second)
-			return fmt.Sprintf("%d events are in quarantine", left)
+	// First the relay alone has to account for each event. Then an operator deals with the gaps.
+	pg := w.postgres
+	pg.operate(func() {
+		if pg.snapshotDone {
+			w.initSlot()
 		}
-		return w.missing()
 	})
+	if !w.await("everything delivered and confirmed, or in a gap", patience, w.missing) {
+		return
+	}
+	asked := map[int64]bool{}
+	if !w.await("all gaps closed", patience, func() string { return cmp.Or(w.closeGaps(asked), w.missing()) }) {
+		return
+	}
 	// I4: what others write is confirmed, too.
 	w.postgres.foreign(1 << 20)
 	var end = w.postgres.position()
@@ -223,26 +280,73 @@ func (w *world) settle() {
 	})
 }
 
-// missing says what is not delivered or not confirmed.
-func (w *world) missing() string {
-	w.postgres.mu.Lock()
-	defer w.postgres.mu.Unlock()
-	w.cluster.mu.Lock()
-	defer w.cluster.mu.Unlock()
-	if want := w.committedTransactions(); len(w.postgres.wal) < want {
-		return fmt.Sprintf("%d of %d transactions are committed", len(w.postgres.wal), want)
-	}
-	for _, t := range w.postgres.wal {
-		for i := range t.events {
-			if !w.cluster.has(t.events[i].ID) {
-				return "lost: " + t.events[i].ID + " is not in Kafka"
+// closeGaps runs "walpost recover" once for each gap, and gives up those that stay open all the same. It says what is left.
+func (w *world) closeGaps(asked map[int64]bool) (left string) {
+	pg := w.postgres
+	pg.operate(func() {
+		open := pg.openGapRows()
+		if len(open) == 0 {
+			return
+		}
+		left = fmt.Sprintf("gap %d is open: %s", open[0].ID, open[0].Reason)
+		switch {
+		case slices.ContainsFunc(open, func(g *gapRow) bool { return !g.Requested && (!asked[g.ID] || g.Problem == "") }):
+			for _, g := range open {
+				asked[g.ID] = true
+			}
+			pg.recover()
+		case !slices.ContainsFunc(open, func(g *gapRow) bool { return g.Requested }):
+			for _, g := range open {
+				if !pg.mayStayOpen(g) {
+					w.fail("give-up", "gap %d (%s) stays open, though the table has all its rows: %s", g.ID, g.Reason, g.Problem)
+				}
+			}
+			pg.giveUp()
+		}
+	})
+	return left
+}
+
+// emptyQuarantine retries what is in quarantine, and discards what newer events have passed. It says how many events were there.
+func (w *world) emptyQuarantine() (left int) {
+	pg := w.postgres
+	pg.operate(func() {
+		for _, k := range pg.quarantine {
+			if k.open() {
+				left++
+			}
+			if k.overtaken() && k.changeable() {
+				pg.decide(k, true)
 			}
 		}
+		pg.retry()
+	})
+	return left
+}
+
+// missing says what is not accounted for or not confirmed.
+func (w *world) missing() (left string) {
+	if n := w.emptyQuarantine(); n > 0 {
+		time.Sleep(2 * time.Second)
+		return fmt.Sprintf("%d events are in quarantine", n)
 	}
-	if n := len(w.postgres.wal); n > 0 && w.postgres.confirmed < w.postgres.wal[n-1].end {
-		return fmt.Sprintf("the slot stays at %v, the last transaction ends at %v", w.postgres.confirmed, w.postgres.wal[n-1].end)
+	pg := w.postgres
+	pg.mu.Lock()
+	defer pg.mu.Unlock()
+	w.cluster.mu.Lock()
+	defer w.cluster.mu.Unlock()
+	if want := w.committedTransactions(); pg.written < want {
+		return fmt.Sprintf("%d of %d transactions are committed", pg.written, want)
 	}
-	return ""
+	pg.events(func(t *committed, e *row) {
+		if left == "" && !pg.accountedFor(t, e) {
+			left = e.ID + " is not in Kafka, in quarantine or in a gap"
+		}
+	})
+	if n := len(pg.wal); left == "" && n > 0 && pg.confirmed < pg.wal[n-1].end {
+		return fmt.Sprintf("the slot stays at %v, the last transaction ends at %v", pg.confirmed, pg.wal[n-1].end)
+	}
+	return left
 }
 
 func (w *world) committedTransactions() (n int) {
@@ -254,12 +358,12 @@ func (w *world) committedTransactions() (n int) {
 	return n
 }
 
-func (w *world) await(what string, most time.Duration, open func() string) {
+func (w *world) await(what string, most time.Duration, open func() string) (inTime bool) {
 	began := time.Now()
 	for {
 		left := open()
 		if left == "" {
-			return
+			return true
 		}
 		if time.Since(began) > most {
 			for _, i := range w.live() {
@@ -267,7 +371,7 @@ func (w *world) await(what string, most time.Duration, open func() string) {
 				w.log(i.name, "state %v reason %q: %s", s.State, s.Reason, s.Detail)
 			}
 			w.fail("lost", "not in %v: %s: %s", most, what, left)
-			return
+			return false
 		}
 		time.Sleep(250 * time.Millisecond)
 	}

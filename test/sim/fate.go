@@ -1,0 +1,227 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+)
+
+// cause is a set of reasons, outside the relay, for which an event went missing.
+type cause uint8
+
+const (
+	slotRecreated cause = 1 << iota // the slot was lost, and the relay backfills before it streams
+	slotTooLarge                    // the slot was lost, and the table is too large for an automatic backfill
+	slotAdvanced                    // an operator has advanced or recreated the slot behind walpost's back
+	slotAhead                       // after a failover the slot has passed it, and the quarantine lacks it
+	topicLost                       // its topic was recreated
+	clusterLost                     // another Kafka cluster has taken over
+)
+
+// fate is what incidents and operators have done to an event. No restore takes it back.
+type fate struct {
+	missed  cause
+	givenUp bool
+	// mayRepeat says that the event may be in Kafka twice, and the later ones of its key with it: "When duplicates occur"
+	// in docs/guarantees.md. It keeps its place in the order.
+	mayRepeat bool
+
+	discarded, replaced bool
+	decidedAt           int  // cluster.order at the first decision
+	decisionLost        bool // by a restore
+	undone              bool // and Kafka does not prove the decision, so the relay cannot honor it
+}
+
+// mayComeLate is the judge's only allowance for disorder. It says that an event may follow newer events of its
+// key, which are then published again: "Late backfill" and "Upgrades, restores and clones" in docs/guarantees.md.
+func (f *fate) mayComeLate() bool {
+	const late = slotTooLarge | slotAdvanced | slotAhead | topicLost | clusterLost
+	return f.missed&late != 0 || f.givenUp || f.undone
+}
+
+// The server's mutex guards the fates, and is held in all of this file.
+
+func (pg *postgres) fate(id string) *fate {
+	if pg.fates[id] == nil {
+		pg.fates[id] = &fate{}
+	}
+	return pg.fates[id]
+}
+
+// events calls f for each event that the database has committed, in order.
+func (pg *postgres) events(f func(*committed, *row)) {
+	for _, t := range pg.wal {
+		for i := range t.events {
+			f(t, &t.events[i])
+		}
+	}
+}
+
+// safe says that an event is in Kafka, in quarantine, or discarded. The cluster's mutex is held, too.
+func (pg *postgres) safe(id string) bool {
+	return pg.world.cluster.has(id) || pg.keeps(id) || pg.fate(id).discarded
+}
+
+// skipped notes that the slot has jumped to lsn.
+func (pg *postgres) skipped(lsn pglogrepl.LSN, why cause) {
+	pg.world.cluster.with(func() {
+		pg.events(func(t *committed, e *row) {
+			if t.commit < lsn && !pg.safe(e.ID) {
+				pg.fate(e.ID).missed |= why
+			}
+		})
+	})
+}
+
+// wiped notes that Kafka has lost these events.
+func (pg *postgres) wiped(ids []string, why cause) {
+	for _, id := range ids {
+		pg.fate(id).missed |= why
+	}
+	for _, f := range pg.fates {
+		if f.decisionLost {
+			f.undo()
+		}
+	}
+}
+
+func (f *fate) undo() { f.undone, f.discarded = true, false }
+
+// covers says that a gap stands for an event.
+func (g *gapRow) covers(t *committed, e *row) bool {
+	switch g.Reason {
+	case checkpoint.AnotherKafka:
+		return true
+	case checkpoint.KafkaLost:
+		for p := range g.Offsets {
+			if p.Topic == e.Topic {
+				return true
+			}
+		}
+		return false
+	}
+	return t.commit >= min(g.From, parseXID(g.PublishedBefore)) && (g.To == 0 || t.commit < g.To)
+}
+
+func (pg *postgres) gaveUp(g *gapRow) {
+	pg.events(func(t *committed, e *row) {
+		if f := pg.fate(e.ID); f.missed != 0 && g.covers(t, e) {
+			f.givenUp = true
+		}
+	})
+}
+
+// accountedFor is invariant I9: an event is safe, or in a gap that is open or given up. The cluster's mutex is held, too.
+func (pg *postgres) accountedFor(t *committed, e *row) bool {
+	f := pg.fate(e.ID)
+	if pg.safe(e.ID) || f.givenUp || slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.covers(t, e) }) {
+		return true
+	}
+	// A known limit: a slot that was advanced a little goes unnoticed if the rows are deleted, too.
+	return f.missed&(slotAdvanced|slotAhead) != 0 && slices.Contains(pg.wal[:pg.deleted], t)
+}
+
+// mayStayOpen says that only --give-up may close a gap: rows of it may be deleted, or neither proof of the
+// contrary can exist, because the delete counter was reset and no row is older than the gaps.
+func (pg *postgres) mayStayOpen(g *gapRow) bool {
+	together, rows := []checkpoint.Gap{g.Gap}, pg.table(0)
+	if g.Reason != checkpoint.KafkaLost {
+		together = slices.DeleteFunc(pg.openGaps(), func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost })
+	}
+	ofKafka := slices.ContainsFunc(together, func(g checkpoint.Gap) bool {
+		return g.Reason == checkpoint.KafkaLost || g.Reason == checkpoint.AnotherKafka
+	})
+	if pg.applicationDeletes || ofKafka && pg.cleaned > 0 {
+		return true
+	}
+	older := len(rows) > 0 && rows[0].commit < parseXID(checkpoint.OldestOf(together))
+	return !older && slices.ContainsFunc(together, func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() })
+}
+
+// decide discards or replaces an event in quarantine.
+func (pg *postgres) decide(k *kept, discard bool) {
+	f, c := pg.fate(k.EventID), pg.world.cluster
+	if !f.discarded && !f.replaced || discard && !f.discarded {
+		c.with(func() { f.decidedAt, f.mayRepeat = c.order, f.mayRepeat || len(c.copies[k.EventID]) > 0 })
+	}
+	f.decisionLost = false
+	if discard {
+		f.discarded = true
+		pg.discard(k)
+		return
+	}
+	if f.replaced = true; f.discarded { // a restore has brought it back, and the operator thinks better of it
+		f.undo()
+	}
+	pg.replace(k, []byte(replacement(k.EventID)))
+}
+
+func replacement(id string) string { return `{"id":"` + id + `","replaced":true}` }
+
+// loseDecisions finds the decisions that a restored database lacks. The relay has to honor those that Kafka
+// proves: it has the new form of the event, or a later event that the restored quarantine still blocks.
+func (pg *postgres) loseDecisions() {
+	c := pg.world.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, f := range pg.fates {
+		k := &kept{}
+		if at := slices.IndexFunc(pg.quarantine, func(k *kept) bool { return k.EventID == id }); at >= 0 {
+			k = pg.quarantine[at]
+		}
+		var proven bool
+		switch {
+		case f.discarded && k.State != checkpoint.StateDiscarded:
+			f.mayRepeat = true // what was released after the discard waits for the operator again
+			proven = k.refusedItself() && !k.decided && !k.releasing && k.Commit > 0 && pg.ofKey(k, func(o *kept) bool { return o.keyed() && o.ID > k.ID && c.has(o.EventID) })
+		case !f.discarded && f.replaced && !k.decided:
+			proven = c.has(id) && !f.mayRepeat
+		default:
+			continue
+		}
+		if f.decisionLost = true; !proven {
+			f.undo()
+		}
+	}
+}
+
+// mirrored notes that a mirror may have copied records whose acknowledgement the relay never got.
+func (pg *postgres) mirrored() {
+	pg.events(func(t *committed, e *row) {
+		if t.commit >= pg.confirmed {
+			pg.fate(e.ID).mayRepeat = true
+		}
+	})
+}
+
+// losePartitions finds the events of topics with partitions that a restored checkpoint does not know.
+func (pg *postgres) losePartitions() {
+	c := pg.world.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pg.events(func(_ *committed, e *row) {
+		last := checkpoint.Partition{Topic: e.Topic, Number: int32(max(len(c.topics[e.Topic])-1, 0))}
+		if _, known := pg.checkpoint.offsets[last]; !known || pg.checkpoint.SystemID != pg.systemID {
+			pg.fate(e.ID).mayRepeat = true
+		}
+	})
+}
+
+// countMissing counts the rows from transaction xid up to end that are neither in Kafka nor in quarantine.
+func (pg *postgres) countMissing(xid, end pglogrepl.LSN) (n int64) {
+	c := pg.world.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range pg.table(xid) {
+		for _, e := range t.events {
+			if t.commit < end && !c.has(e.ID) && !slices.ContainsFunc(pg.quarantine, func(k *kept) bool {
+				return k.EventID == e.ID && k.State != checkpoint.StatePublished
+			}) {
+				n++
+			}
+		}
+	}
+	return n
+}

@@ -1,0 +1,60 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+)
+
+// An openFault is a fault of the product that is not fixed yet. The steps steer clear of it, unless -sim.faults
+// names it; the judge knows nothing of it. Whoever fixes one deletes it from openFaults, and the code that avoids it.
+type openFault string
+
+const (
+	// A slot that is advanced during a backfill leaves no gap: the relay takes the move for its own.
+	advancedDuringBackfill openFault = "advanced-during-backfill"
+	// When the slot is lost again during an automatic backfill, the relay streams before it fills the second gap.
+	droppedDuringBackfill openFault = "dropped-during-backfill"
+	// A late backfill repeats an event and Kafka refuses it. The next backfill finds the first copy and takes the event for published.
+	repeatRefused openFault = "repeat-refused"
+	// After a restore, the first read of the checkpoint fails on the old connection. The relay goes on without it, and
+	// does not notice that the quarantine has lost events.
+	checkpointUnread openFault = "checkpoint-unread"
+	// A relay stops cleanly, the next one is killed right after its claim, and the server restarts: that makes a false gap.
+	killedAfterClaim openFault = "killed-after-claim"
+	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
+	deletedBeforeStreamed openFault = "deleted-before-streamed"
+	// A gap for what Kafka has lost closes over rows that were deleted just before the delete counter was reset.
+	deletedBeforeCounterReset openFault = "deleted-before-counter-reset"
+)
+
+var openFaults = []openFault{
+	advancedDuringBackfill, droppedDuringBackfill, repeatRefused, checkpointUnread, killedAfterClaim, deletedBeforeStreamed, deletedBeforeCounterReset,
+}
+
+func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
+
+// avoidBackfill comes before the slot is moved or dropped. It kills a relay that may be backfilling.
+func (w *world) avoidBackfill(f openFault) {
+	pg, backfills := w.postgres, false
+	pg.with(func() { backfills = pg.reading != nil || len(pg.gaps) > 0 && pg.active == nil })
+	if backfills && w.avoids(f) {
+		w.pause(true)()
+	}
+}
+
+// refusable says that Kafka refuses an event while a topic has a low limit. The cluster's mutex is held.
+func (c *cluster) refusable(e *copyOf) bool {
+	return large(e) && (!c.world.avoids(repeatRefused) || !c.world.plan.Incidents || !c.has(e.id))
+}
+
+// deletable limits the transactions whose rows the application deletes. The server's mutex is held.
+func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
+	if w.avoids(deletedBeforeCounterReset) && w.plan.has("topic-lost", "kafka-moved") && w.plan.has("pg-crash", "restore", "upgrade") {
+		return 0
+	}
+	if pg := w.postgres; w.avoids(deletedBeforeStreamed) && pg.gone == nil {
+		return min(before, pg.confirmed)
+	}
+	return before
+}

@@ -1,0 +1,166 @@
+package sim
+
+import (
+	"context"
+	"math"
+	"net"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// This file and snapshot.go adapt the simulated world to package relay, as package wire does the real one.
+
+// options are those of an instance's relay.
+func (i *instance) options() relay.Options {
+	w := i.world
+	mapper, err := event.NewMapper([]event.Table{{Schema: outbox.Schema, Table: outbox.Name}})
+	if err != nil {
+		panic(err)
+	}
+	router, err := route.New(route.Options{Topic: "<aggregate_type>"})
+	if err != nil {
+		panic(err)
+	}
+	opt := relay.Options{
+		SlotName: slotName, Instance: i.name, Open: i.open, NewSink: i.newSink,
+		NewMonitor: func(watcher relay.Watcher) relay.Monitor {
+			i.shutdown = watcher.Shutdown
+			return monitor{}
+		},
+		Translator: route.NewRows(mapper, router), Topics: router.Reaches, Timed: true, Metrics: noMetrics{}, Log: i.logger(),
+	}
+	if w.plan.NoStore {
+		return opt
+	}
+	s := instantStore{w.postgres.connect(i)}
+	opt.Store, opt.Backfill, opt.KeepRows, opt.InDatabase = s, source{i}, i.keepRows, i.inDatabase
+	if !w.plan.NoTail {
+		opt.CountMissing = i.countMissing
+	}
+	if w.plan.Snapshot > 0 {
+		opt.Initial = i.initial
+	}
+	if w.plan.Quarantine {
+		opt.Quarantine = relay.QuarantineOptions{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: true}
+	}
+	return opt
+}
+
+// instantStore answers at once where the relay holds a lock that another goroutine may wait for: the sync.Once in
+// which it reads the quarantine, and the sync.Mutex of backfill.Scheduler.
+type instantStore struct{ *store }
+
+func (s instantStore) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
+	return s.instantly().InQuarantine(ctx, from)
+}
+
+func (s instantStore) NoteGap(ctx context.Context, g checkpoint.Gap) error {
+	return s.instantly().NoteGap(ctx, g)
+}
+
+func (s instantStore) Gaps(ctx context.Context) ([]checkpoint.Gap, error) {
+	return s.instantly().Gaps(ctx)
+}
+
+func (s instantStore) RequestAutoRefill(ctx context.Context) error {
+	return s.instantly().RequestAutoRefill(ctx)
+}
+
+func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published) (relay.Stream, error) {
+	if err := i.postgres.reach(ctx); err != nil {
+		return nil, err
+	}
+	time.Sleep(4 * latency)
+	if err := i.postgres.reach(ctx); err != nil {
+		return nil, err
+	}
+	s, err := i.world.postgres.open(i, begin)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (i *instance) newSink(acked func([]sink.Ack)) (sink.Sink, error) {
+	w := i.world
+	o := sink.Options{
+		ClientID: i.name, LimitBytes: w.plan.LimitBytes, MaxBatchBytes: w.plan.BatchBytes, AwaitRecovery: true, Acked: acked,
+		Topics: sink.TopicPolicy{Create: true}, Log: i.logger(),
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.cluster.dial(ctx, i, addr) },
+	}
+	for _, b := range w.cluster.brokers {
+		o.Brokers = append(o.Brokers, w.cluster.name(b)+":9092")
+	}
+	return sink.New(o)
+}
+
+// countMissing waits until the slot has passed what is committed now, and counts the rows that are nowhere.
+func (i *instance) countMissing(ctx context.Context, _ time.Time, before string) (missing int64, err error) {
+	pg := i.world.postgres
+	c, end := pg.connect(i), pg.position()
+	for began, confirmed := time.Now(), false; !confirmed; {
+		if time.Since(began) > 10*time.Minute {
+			return 0, relay.ErrNotConfirmed
+		}
+		if confirmed, err = query(ctx, c, "wait for the slot", func() bool { return pg.confirmed >= end }); err != nil {
+			return 0, err
+		}
+		if !confirmed {
+			time.Sleep(500 * time.Millisecond)
+		}
+	}
+	if err := i.kafka.reach(ctx); err != nil {
+		return 0, err
+	}
+	return query(ctx, c, "count missing events", func() int64 { return pg.countMissing(parseXID(before), end) })
+}
+
+func (i *instance) keepRows(context.Context) (release func(), err error) {
+	pg := i.world.postgres
+	pg.with(func() { pg.keepingRows++ })
+	return func() { pg.with(func() { pg.keepingRows-- }) }, nil
+}
+
+func (i *instance) inDatabase(ctx context.Context, events []sink.Unmatched) (there []bool, certain bool, err error) {
+	pg := i.world.postgres
+	ids, err := query(ctx, pg.connect(i), "look for rows", pg.eventIDs)
+	for _, e := range events {
+		there = append(there, ids[route.EventID(nil, e.Headers)])
+	}
+	return there, len(ids) > 0, err
+}
+
+// monitor is relay.Monitor. It finds nothing, and knows that the publication never changes.
+type monitor struct{}
+
+func (monitor) Run(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
+func (monitor) Expect(*slot.Published, *slot.Info)              {}
+func (monitor) Outlast(slot.PublicationChange)                  {}
+func (monitor) LookBehind(context.Context, pglogrepl.LSN) error { return nil }
+func (monitor) Latest() slot.Observation                        { return slot.Observation{ChangesKnownTo: math.MaxUint64} }
+func (monitor) Cursor() *checkpoint.Cursor                      { return nil }
+func (monitor) Undated() bool                                   { return false }
+func (monitor) Root(context.Context, uint32) (root slot.Table, published, ok bool, err error) {
+	return slot.Table{}, false, false, nil
+}
+
+type noMetrics struct{}
+
+func (noMetrics) EventReceived(int)                      {}
+func (noMetrics) EventIgnored(string, int)               {}
+func (noMetrics) EventsAcked(string, int, time.Duration) {}
+func (noMetrics) TransactionEvents(int)                  {}
+func (noMetrics) StreamConnect(string)                   {}
+func (noMetrics) StreamDisconnect(string)                {}
+func (noMetrics) DecodeError(string)                     {}

@@ -1,0 +1,167 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
+)
+
+// snapshot is backfill.Rows and relay.Initial: the outbox table at one moment.
+type snapshot struct {
+	conn    *store
+	table   database      // only its WAL and its deletions
+	since   pglogrepl.LSN // the rows of this transaction and later ones are wanted
+	history slot.History
+	start   pglogrepl.LSN
+	taken   time.Time
+}
+
+// source is backfill.Source. No transaction stays open, and no column numbers the rows.
+type source struct{ *instance }
+
+func (i source) Small(context.Context) (bool, error)                 { return !i.world.plan.LargeTable, nil }
+func (source) GrowingColumn(context.Context, string) (string, error) { return "", nil }
+func (source) AwaitOlder(_ context.Context, xid string, _ time.Duration) (string, error) {
+	return xid, nil
+}
+
+func (i source) Open(ctx context.Context, since string) (backfill.Rows, error) {
+	s, err := i.takeSnapshot(ctx, parseXID(since))
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (i *instance) initial(ctx context.Context) (relay.Initial, error) {
+	pg := i.world.postgres
+	if done, err := query(ctx, pg.connect(i), "look for the slot", func() bool { return pg.snapshotDone }); done || err != nil {
+		return nil, err
+	}
+	s, err := i.takeSnapshot(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if s.start > 0 {
+		s.Close(ctx)
+		return nil, &slot.Error{Kind: slot.ErrInUse, Text: "the slot was created by another instance"}
+	}
+	s.start = s.history.LSN
+	return s, nil
+}
+
+// takeSnapshot is slot.OpenSnapshot: one instance at a time reads the table, and only while none streams.
+func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snapshot, error) {
+	pg := i.world.postgres
+	s := &snapshot{conn: pg.connect(i), since: since}
+	err := s.conn.do(ctx, "take a snapshot", func() error {
+		if pg.active != nil || pg.reading != nil && !pg.reading.isDead() {
+			return &slot.Error{Kind: slot.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
+		}
+		if ctx.Err() != nil { // the caller has given up
+			return ctx.Err()
+		}
+		pg.reading = i
+		pg.end += 56
+		s.table, s.history, s.start, s.taken = database{wal: slices.Clone(pg.wal), deleted: pg.deleted}, pg.history(pg.end), pg.confirmed, time.Now()
+		pg.world.log("postgres", "%s reads the table from %v to %v", i.name, since, pg.end)
+		return nil
+	})
+	if err != nil {
+		s.Close(ctx)
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *snapshot) History() slot.History { return s.history }
+func (s *snapshot) Start() pglogrepl.LSN  { return s.start }
+func (s *snapshot) Taken() time.Time      { return s.taken }
+
+func (s *snapshot) Tables() []*slot.Definition {
+	def := &slot.Definition{Table: outbox, OID: relationOID, Persistent: true}
+	for _, name := range columns {
+		def.Columns = append(def.Columns, slot.Column{Name: name, Type: "text", TypeOID: 25, TypeMod: -1})
+	}
+	return []*slot.Definition{def}
+}
+
+// Rows takes a while, so that faults can meet a backfill.
+func (s *snapshot) Rows(ctx context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
+	for piece := range slices.Chunk(s.table.table(s.since), 4) {
+		time.Sleep(100 * time.Millisecond)
+		if err := s.conn.do(ctx, "read rows", s.stillOpen); err != nil {
+			return err
+		}
+		for _, t := range piece {
+			for i := range t.events {
+				if err := each(t.events[i].values(), nil); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// stillOpen fails when the server has ended the snapshot's connection.
+func (s *snapshot) stillOpen() error {
+	if s.conn.pg.reading != s.conn.who {
+		return errReset
+	}
+	return nil
+}
+
+func (s *snapshot) MakeSlot(ctx context.Context) error {
+	pg := s.conn.pg
+	return s.conn.do(ctx, "create the slot", func() error {
+		err := s.stillOpen()
+		if err == nil {
+			pg.check("new slot", s.conn.who, s.start)
+			pg.replicationSlot, pg.snapshotDone = replicationSlot{confirmed: s.start, saved: s.start}, true
+		}
+		return err
+	})
+}
+
+func (s *snapshot) Close(context.Context) {
+	pg := s.conn.pg
+	pg.with(func() {
+		if pg.reading == s.conn.who {
+			pg.reading = nil
+		}
+	})
+}
+
+// Anchor answers for a table that is never truncated or rewritten.
+func (s *snapshot) Anchor(_ context.Context, _ *slot.Definition, recent []string) (slot.Anchor, error) {
+	rows := s.table.table(0)
+	a := slot.Anchor{NeverTruncated: true, Older: len(rows) > 0 && rows[0].commit < s.since}
+	if a.Kept = a.Older; len(recent) > 0 && s.since > 0 {
+		xid, _ := splitEntry(recent[0])
+		a.Kept = !s.table.deletedSince(xid)
+	}
+	return a, nil
+}
+
+func (*snapshot) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
+	return slot.ByID, nil
+}
+
+// There is one table, without partitions, and its rows keep their payloads.
+
+func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
+func (*snapshot) Emptied() *slot.Error                          { return nil }
+func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
+func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {
+	return false, true, nil
+}
+func (*snapshot) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
+	return nil, nil
+}
