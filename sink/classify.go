@@ -154,7 +154,13 @@ func classify(err error) verdict {
 	var wrong *responsecheck.Error
 	var foreign *foreignError
 	var certificate *certificateError
+	var noToken *tokenError
+	var refusedToken *tokenRefusedError
 	switch {
+	case errors.As(err, &noToken):
+		return noToken.verdict()
+	case errors.As(err, &refusedToken):
+		return refusedToken.verdict()
 	case errors.As(err, &foreign):
 		return foreignCluster
 	case errors.Is(err, errNoProducers):

@@ -25,6 +25,8 @@ type connections struct {
 	now  atomic.Pointer[transport]
 	ours atomic.Pointer[string] // the id of our cluster; nil: not known
 
+	oauth *OAuth // nil: the login uses no token
+
 	mu         sync.Mutex // held while now changes, and guards the rest
 	configured []string
 	answer     time.Duration
@@ -49,7 +51,7 @@ func (c *connections) RoundTrip(ctx context.Context, _ net.Addr, request kafka.R
 	if c.now.Load() != t {
 		t.CloseIdleConnections() // it was replaced meanwhile
 	}
-	return response, err
+	return response, c.oauth.explain(err)
 }
 
 // CloseIdleConnections leaves nothing behind once no request is under way.

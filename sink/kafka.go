@@ -214,6 +214,7 @@ func New(opt Options) (*Kafka, error) {
 			MetadataTopics: []string{}, // none; nil would be all
 		}
 	})
+	transport.oauth = opt.Security.OAuth
 	return &Kafka{
 		opt:             opt,
 		log:             opt.Log,

@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -20,7 +21,7 @@ import (
 // Security of the connections to the brokers.
 type Security struct {
 	TLS       *tls.Config // nil: plaintext
-	Mechanism string      // PLAIN, SCRAM-SHA-256, SCRAM-SHA-512; empty: no SASL
+	Mechanism string      // PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER; empty: no SASL
 	Username  string
 	Password  string
 	// Reread gives the password as it is now, empty when that is not known; nil: it never
@@ -29,6 +30,8 @@ type Security struct {
 	// RereadTLS is TLS with the certificates as they are now, nil when they cannot be read;
 	// nil: they never change.
 	RereadTLS func() *tls.Config
+	// OAuth is needed for OAUTHBEARER, and nil for every other mechanism.
+	OAuth *OAuth
 }
 
 // current is SASL with the password as it is at each connection.
@@ -51,8 +54,13 @@ func (s *Security) SASL() (sasl.Mechanism, error) {
 		return bounded(scram.Mechanism(scram.SHA256, s.Username, s.Password))
 	case "SCRAM-SHA-512":
 		return bounded(scram.Mechanism(scram.SHA512, s.Username, s.Password))
+	case "OAUTHBEARER":
+		if s.OAuth == nil || s.OAuth.Token == nil {
+			return nil, errors.New("SASL mechanism OAUTHBEARER needs a source of tokens")
+		}
+		return oauthBearer{s.OAuth}, nil
 	default:
-		return nil, fmt.Errorf("SASL mechanism %q: want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", s.Mechanism)
+		return nil, fmt.Errorf("SASL mechanism %q: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", s.Mechanism)
 	}
 }
 
