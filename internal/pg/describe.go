@@ -93,9 +93,9 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 	}
 	switch pe.Code {
 	case pgerrcode.InvalidPassword:
-		hint = "check the password of role " + user + " in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file"
+		hint = cmp.Or(pe.Hint, "check the password of role "+user+" in --dsn, WALPOST_DSN (or _FILE), PGPASSWORD or the password file")
 	case pgerrcode.InvalidAuthorizationSpecification:
-		hint = describeRefusal(pe.Message, user, database)
+		hint = cmp.Or(pe.Hint, describeRefusal(pe.Message, user, database))
 	case pgerrcode.InvalidCatalogName:
 		hint = "name an existing database in --dsn, or create it: create database " + database
 	case pgerrcode.InsufficientPrivilege:
@@ -165,7 +165,7 @@ func describeNetwork(err error) (what, hint string) {
 		if strings.Contains(what, "refused TLS") {
 			return what, "turn TLS on there (ssl=on), or set sslmode=disable on a network that you trust"
 		}
-		return what, "name the authority's certificate in sslrootcert and the server as its certificate does in host"
+		return what, "name the authority's certificate in sslrootcert (or PGSSLROOTCERT) and the server as its certificate does in host"
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {

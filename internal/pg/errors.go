@@ -105,7 +105,7 @@ func IsPassing(err error) bool {
 	if state := SQLState(err); state != "" {
 		return passingStates[state] || strings.HasPrefix(state, "08")
 	}
-	return isNetwork(err) || notChosen(err) || IsOfHosts(err) ||
+	return isNetwork(err) || notChosen(err) || IsOfHosts(err) || errors.Is(err, errNoToken) ||
 		errors.Is(err, context.DeadlineExceeded) || pgconn.Timeout(err)
 }
 

@@ -13,10 +13,11 @@ import (
 // may be nil, and gives an empty text when it cannot tell; then the DSN stays as it is.
 // The servers stay those of cfg.
 func Renewed(cfg *pgx.ConnConfig, read func() string) *pgx.ConnConfig {
-	dsn := cfg.ConnString()
+	dsn, login := cfg.ConnString(), cfg.AfterNetConnect
 	cfg = cfg.Copy()
-	// It travels with every copy of the configuration; prepare calls it, and takes it out.
+	// It travels with every copy of the configuration; prepare calls it, and it takes itself out.
 	cfg.AfterNetConnect = func(_ context.Context, old *pgconn.Config, conn net.Conn) (net.Conn, error) {
+		old.AfterNetConnect = login // see WithTokens
 		now := dsn
 		if read != nil {
 			if text := read(); text != "" {
@@ -35,7 +36,6 @@ func Renewed(cfg *pgx.ConnConfig, read func() string) *pgx.ConnConfig {
 func renew(cfg *pgconn.Config) {
 	if cfg.AfterNetConnect != nil {
 		_, _ = cfg.AfterNetConnect(context.Background(), cfg, nil)
-		cfg.AfterNetConnect = nil
 	}
 }
 
