@@ -100,7 +100,8 @@ type Postgres struct {
 	Snapshot        string        // SnapshotNone or SnapshotInitial
 	SnapshotOrder   string        // column or expression; empty: the table tells
 	MarkColumn      string        // with SourcePoll: has the time when a row was published; empty: there is none
-	Shares          int           // with MarkColumn: into how many parts the aggregates are divided
+	Token           DatabaseToken
+	Shares          int // with MarkColumn: into how many parts the aggregates are divided
 }
 
 // Kafka is where events go.
@@ -133,7 +134,9 @@ type SASL struct {
 	Mechanism      string
 	Username       string
 	Password       string
-	AllowPlaintext bool // PLAIN without TLS
+	AllowPlaintext bool // a password or a token without TLS
+	OAuth          OAuth
+	AWS            AWS
 }
 
 // Topics says which topics may be written and created. Partitions and

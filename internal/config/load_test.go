@@ -135,7 +135,8 @@ func TestEverythingSet(t *testing.T) {
 	}
 	for _, s := range got.Settings() {
 		unset := strings.HasPrefix(s.Name, "kafka.tls.") && s.Name != "kafka.tls.enabled" && s.Name != "kafka.tls.server_name" ||
-			s.Name == "kafka.sasl.allow_plaintext" || s.Name == "postgres.mark_column" || s.Name == "postgres.shares" || strings.HasPrefix(s.Name, "debezium.")
+			s.Name == "kafka.sasl.allow_plaintext" || s.Name == "postgres.mark_column" || s.Name == "postgres.shares" || strings.HasPrefix(s.Name, "debezium.") ||
+			strings.HasPrefix(s.Name, "postgres.token.") || strings.HasPrefix(s.Name, "kafka.sasl.oauth.") || strings.HasPrefix(s.Name, "kafka.sasl.aws.") // see TestTokenSettings
 		if got := s.Origin != "default"; got == unset {
 			t.Errorf("%s has the origin %q: a new option is set in testdata/good.yaml, and in want above", s.Name, s.Origin)
 		}

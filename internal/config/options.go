@@ -1,5 +1,7 @@
 package config
 
+import "slices"
+
 // The groups of help and reference.
 const (
 	groupPostgres   = "PostgreSQL"
@@ -26,6 +28,19 @@ const (
 
 // Options is the table, in the order in which options are shown.
 func Options() []Option {
+	return appendToGroup(appendToGroup(baseOptions(), databaseTokenOptions()), kafkaTokenOptions())
+}
+
+// appendToGroup inserts options after the last one of their group.
+func appendToGroup(table, more []Option) []Option {
+	end := len(table)
+	for table[end-1].Group != more[0].Group {
+		end--
+	}
+	return slices.Insert(table, end, more...)
+}
+
+func baseOptions() []Option {
 	return []Option{
 		{
 			Name: "postgres.dsn", Flag: "dsn", Group: groupPostgres, Secret: true, Global: true,
@@ -157,7 +172,7 @@ func Options() []Option {
 		},
 		{
 			Name: "kafka.sasl.mechanism", Flag: "kafka-sasl-mechanism", Group: groupKafka,
-			Enum: []string{SASLPlain, SASLScramSHA256, SASLScramSHA512},
+			Enum: []string{SASLPlain, SASLScramSHA256, SASLScramSHA512, SASLOAuthBearer},
 			Help: "SASL mechanism, if any",
 			at:   func(c *Config) any { return &c.Kafka.SASL.Mechanism },
 		},
@@ -173,7 +188,7 @@ func Options() []Option {
 		},
 		{
 			Name: "kafka.sasl.allow_plaintext", Flag: "kafka-sasl-allow-plaintext", Group: groupKafka, Default: "false",
-			Help: "allow PLAIN to send the password without TLS",
+			Help: "allow sending a PLAIN password, a token or a client secret without TLS",
 			at:   func(c *Config) any { return &c.Kafka.SASL.AllowPlaintext },
 		},
 

@@ -81,6 +81,7 @@ func (l *loader) set(name string) bool { return l.cfg.origins[name].Text != from
 func (l *loader) checkPostgres() {
 	p := &l.cfg.Postgres
 	l.checkDSN()
+	l.checkDatabaseToken()
 	switch {
 	case l.bad["postgres.shares"]:
 	case p.Shares < 1 || p.Shares > mostShares:
@@ -175,6 +176,11 @@ func (l *loader) checkSASL() {
 	if l.bad["kafka.sasl.mechanism"] {
 		return
 	}
+	if s.Mechanism == SASLOAuthBearer {
+		l.checkOAuth()
+		return
+	}
+	l.checkNoOAuth()
 	if s.Mechanism == "" {
 		for _, name := range []string{"kafka.sasl.username", "kafka.sasl.password"} {
 			if l.set(name) {
