@@ -44,6 +44,7 @@ var mayImport = map[string][]string{
 	"outbox/outboxtest":      {"outbox"},
 	"internal/setup":         {"outbox", "checkpoint", "slot", "internal/pg", "internal/poll", "internal/shell"},
 	"internal/config":        {"internal/pg", "internal/keystore"},
+	"internal/cloudlogin":    {"internal/config", "internal/retry"},
 	"internal/keystore":      {},
 	"internal/responsecheck": {},
 	"internal/drill":         {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/retry", "internal/setup", "internal/judge"},
@@ -59,7 +60,7 @@ var mayImport = map[string][]string{
 	"internal/shell":         {},
 	"internal/socket":        {},
 	"internal/wire": {
-		"decoder", "checkpoint", "internal/backfill",
+		"decoder", "checkpoint", "internal/backfill", "internal/cloudlogin",
 		"slot", "sink", "internal/relay", "internal/event", "internal/route", "internal/pg",
 		"internal/config", "internal/metrics", "internal/socket", "internal/admin", "internal/guard", "internal/retention", "internal/verify", "internal/poll", "internal/shell",
 		"internal/mapping",
@@ -109,7 +110,10 @@ var onlyIn = []struct {
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/metrics", "internal/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/cli"}},
 	{"go.yaml.in/yaml", "walpost's own file is read in one place, a connector's in another", []string{"internal/config", "internal/debezium/connectorconfig"}},
-	{"net/http", "the admin listener, and questions to a schema registry", []string{"internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
+	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
+	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
+	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
+	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
 }
 
 // pure packages do no I/O themselves. internal/route takes only the type of a record from sink.

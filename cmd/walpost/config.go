@@ -114,7 +114,7 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 			return setupExit(err)
 		}
 	}
-	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	at, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

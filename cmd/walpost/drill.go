@@ -20,7 +20,6 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/drill"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -108,16 +107,21 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 		return opt, cli.UsageError("a drill needs Kafka, and no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
 	opt.Brokers, opt.Polls = cfg.Kafka.Brokers, cfg.Source == config.SourcePoll
-	if opt.Conn, err = pg.ParseDSN(cfg.Postgres.DSN); err != nil {
+	if opt.Conn, err = wire.Postgres(cfg); err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	security, err := wire.Security(&cfg.Kafka, a.readFile)
+	security, err := wire.Security(cfg, a.readFile)
 	if err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
 	opt.TLS = security.TLS
 	if opt.SASL, err = security.SASL(); err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	if security.OAuth != nil { // the drill's own Kafka clients do not wait for a slow token service
+		if _, err := security.OAuth.Token(cmd.Context()); err != nil {
+			return opt, err
+		}
 	}
 	if opt.Config, err = json.Marshal(cfg); err != nil {
 		return opt, err
@@ -191,7 +195,7 @@ func (a *app) drillList(cmd *cobra.Command) error {
 		return err
 	}
 	if cfg.Postgres.DSN != "" {
-		conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+		conn, err := wire.Postgres(cfg)
 		if err != nil {
 			return &cli.Exit{Code: cli.Usage, Err: err}
 		}
@@ -268,7 +272,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	}
 	switch role {
 	case drill.RoleService:
-		conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+		conn, err := wire.Postgres(&cfg)
 		if err != nil {
 			return err
 		}

@@ -136,7 +136,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if f.print {
 		return a.printSQL(opt, print)
 	}
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

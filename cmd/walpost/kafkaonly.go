@@ -55,7 +55,7 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 		}
 		return a.inShares(shares, func() error { return a.kafkaOnly(cmd, reason, plan) })
 	}
-	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	at, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -179,7 +180,7 @@ func (a *app) operatorConn(ctx context.Context, cfg *config.Config, purpose stri
 
 // connectTo opens a connection to the server that lead gives.
 func connectTo(ctx context.Context, cfg *config.Config, purpose string, lead func(ctx context.Context, cfg *pgx.ConnConfig, slot, application string) *pgx.ConnConfig) (*pgx.Conn, error) {
-	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	at, err := wire.Postgres(cfg)
 	if err != nil {
 		return nil, setupExit(err)
 	}

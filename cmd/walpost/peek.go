@@ -89,7 +89,7 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if err != nil {
 		return err
 	}
-	at, err := pg.ParseDSN(cfg.Postgres.DSN)
+	at, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

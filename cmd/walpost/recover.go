@@ -82,7 +82,7 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	if cfg.Postgres.Shares > 1 {
 		return a.recoverShares(cmd, cfg, f)
 	}
-	config, err := pg.ParseDSN(cfg.Postgres.DSN)
+	config, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

@@ -49,7 +49,7 @@ func (a *app) status(cmd *cobra.Command) error {
 	if cfg.Postgres.Shares > 1 {
 		return a.sharesStatus(cmd, cfg)
 	}
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return setupExit(err)
 	}

@@ -90,9 +90,7 @@ func (a *app) kafkaCluster(ctx context.Context, cfg *config.Config, patience tim
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	return kafka.ClusterID(ctx)
+	return kafka.Reach(ctx, patience)
 }
 
 // kafkaToAsk is a sink that publishes nothing.

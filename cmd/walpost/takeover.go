@@ -94,7 +94,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return cli.UsageError(file+": snapshot.mode=initial_only: this connector does not stream, so there is nothing to take over",
 			`"walpost run --debezium FILE" publishes the rows of the table and ends`)
 	}
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
@@ -249,7 +249,7 @@ func (a *app) readTopic(cfg *config.Config) func(context.Context, string, func([
 		if len(cfg.Kafka.Brokers) == 0 {
 			return nil, errors.New("no brokers are named")
 		}
-		security, err := wire.Security(&cfg.Kafka, a.readFile)
+		security, err := wire.Security(cfg, a.readFile)
 		if err != nil {
 			return nil, err
 		}
@@ -265,7 +265,7 @@ func (a *app) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logge
 	if a.connector == nil || !a.connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
 		return
 	}
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return // it was right when the relay began
 	}

@@ -55,7 +55,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 	if spec == nil {
 		return nil, nil
 	}
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return nil, &cli.Exit{Code: cli.Usage, Err: err}
 	}
@@ -173,7 +173,7 @@ func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
 // connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication.
 func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return err
 	}

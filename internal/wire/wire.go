@@ -104,7 +104,8 @@ type Instance struct {
 // configuration.
 func New(opt Options) (*Instance, error) {
 	cfg, log := opt.Config, opt.Log
-	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	tokenLog.Store(log)
+	conn, err := Postgres(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -408,7 +409,7 @@ const lateAfter = 10 * time.Second
 
 // SinkOptions are those of the configuration.
 func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error)) (sink.Options, error) {
-	security, err := Security(&cfg.Kafka, readFile)
+	security, err := Security(cfg, readFile)
 	if err != nil {
 		return sink.Options{}, err
 	}
@@ -431,7 +432,8 @@ func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error))
 }
 
 // Security of the connections to the brokers, with the files that are named.
-func Security(cfg *config.Kafka, readFile func(path string) ([]byte, error)) (sink.Security, error) {
+func Security(all *config.Config, readFile func(path string) ([]byte, error)) (sink.Security, error) {
+	cfg := &all.Kafka
 	tlsConfig, err := cfg.TLS.ClientConfig(readFile)
 	if err != nil {
 		return sink.Security{}, fmt.Errorf("kafka.tls: %w", err)
@@ -444,7 +446,7 @@ func Security(cfg *config.Kafka, readFile func(path string) ([]byte, error)) (si
 		return now
 	}
 	return sink.Security{
-		TLS: tlsConfig, RereadTLS: reread,
+		TLS: tlsConfig, RereadTLS: reread, OAuth: kafkaOAuth(all, readFile),
 		Mechanism: cfg.SASL.Mechanism, Username: cfg.SASL.Username, Password: cfg.SASL.Password,
 	}, nil
 }

@@ -1,0 +1,69 @@
+package wire
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/cloudlogin"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/sink"
+)
+
+// A token source renews for the life of the process, so all clients with the same login share one.
+var (
+	tokenSources sync.Map                   // *cloudlogin.Source, by the settings that made it
+	tokenLog     atomic.Pointer[zap.Logger] // the relay's; nil in other commands
+)
+
+// sharedSource keeps source unless there is one for these settings already. An unused source does nothing.
+func sharedSource(source *cloudlogin.Source, settings ...any) *cloudlogin.Source {
+	shared, _ := tokenSources.LoadOrStore(fmt.Sprintf("%#v", settings), source)
+	return shared.(*cloudlogin.Source)
+}
+
+func warnOfRenewal(err *cloudlogin.Error) {
+	if log := tokenLog.Load(); log != nil {
+		log.Warn("cannot renew a login token; the current one is still valid", zap.Error(err), zap.String("hint", err.Hint()))
+	}
+}
+
+// Postgres returns the settings for connections to the configured database, with its token login
+// if it has one. Commands use it instead of pg.ParseDSN.
+func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
+	conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+	token := cfg.Postgres.Token
+	if err != nil || token.Source == "" {
+		return conn, err
+	}
+	source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: os.ReadFile, Warn: warnOfRenewal}), token, conn.Host)
+	return pg.WithTokens(conn, pg.Tokens{Token: source.Token, Refused: refusal(source)}), nil
+}
+
+// kafkaOAuth returns nil unless the mechanism is OAUTHBEARER.
+func kafkaOAuth(cfg *config.Config, readFile func(path string) ([]byte, error)) *sink.OAuth {
+	login := cfg.Kafka.SASL
+	if login.Mechanism != config.SASLOAuthBearer {
+		return nil
+	}
+	env := cloudlogin.Env{ReadFile: readFile, ClientSecret: cfg.Reread("kafka.sasl.oauth.client_secret"), Warn: warnOfRenewal}
+	source := sharedSource(cloudlogin.Kafka(&cfg.Kafka, env), login, cfg.Kafka.Brokers)
+	return &sink.OAuth{
+		Token:      func(ctx context.Context) (string, error) { return source.Token(ctx, "", "") },
+		Refused:    refusal(source),
+		Extensions: login.OAuth.Extensions,
+	}
+}
+
+func refusal(source *cloudlogin.Source) func() string {
+	return func() string {
+		source.Refused()
+		return source.RefusalHint()
+	}
+}
