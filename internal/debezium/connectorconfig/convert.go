@@ -130,7 +130,24 @@ func (s *Spec) secretComment(option string) string {
 				return "The client's key from " + o.Origin + " is not written here" + hint
 			}
 		}
+	case "kafka.sasl.oauth.client_secret", "kafka.sasl.oauth.ca_password", "kafka.sasl.aws.secret_access_key", "kafka.sasl.aws.session_token":
+		hint := ": put it into a file and name it with " + short(option) + "_file."
+		for _, k := range s.unread {
+			switch {
+			case short(option) != "client_secret" || !s.usesTokens():
+			case strings.HasSuffix(k.key, clientSecretKey):
+				return "The client secret is " + referenceText(k.raw) + hint
+			case strings.HasSuffix(k.key, "sasl.jaas.config"):
+				return "The login's options stand in " + referenceText(k.raw) + ": write them here, and name a file with the secret in client_secret_file."
+			}
+		}
+		if i := slices.IndexFunc(s.overlay, func(o Overlay) bool { return o.Name == option }); i >= 0 {
+			return "The secret from " + s.overlay[i].Origin + " is not written here" + hint
+		}
 	case "kafka.sasl.password":
+		if s.usesTokens() {
+			return ""
+		}
 		const hint = " is not written here: put it into a file and name it with password_file, or set WALPOST_KAFKA_SASL_PASSWORD."
 		for _, k := range s.unread {
 			if strings.HasSuffix(k.key, "sasl.jaas.config") {
@@ -144,6 +161,10 @@ func (s *Spec) secretComment(option string) string {
 		}
 	}
 	return ""
+}
+
+func (s *Spec) usesTokens() bool {
+	return slices.ContainsFunc(s.overlay, func(o Overlay) bool { return o.Name == "kafka.sasl.mechanism" && o.Text == config.SASLOAuthBearer })
 }
 
 // writeProperties writes the keys that have no option of walpost's own. Where the tables are

@@ -134,7 +134,7 @@ func (r *reading) prepareTables() {
 		r.tables = append(r.tables, group{r.aliasPrefix(), routerRules()})
 	}
 	for _, rules := range [][]rule{
-		identityRules(), databaseRules(), selectionRules(), replicationRules(), snapshotRules(),
+		identityRules(), databaseRules(), databaseTokenRules(), selectionRules(), replicationRules(), snapshotRules(),
 		valueRules(), topicNameRules(), connectRules(), otherRules(),
 	} {
 		r.tables = append(r.tables, group{"", rules})

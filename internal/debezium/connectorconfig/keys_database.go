@@ -86,8 +86,6 @@ func databaseRules() []rule {
 			return same("TCP keep-alives")
 		}},
 		{key: "database.initial.statements", own: true, decide: decideStatements},
-		{key: "database.connection.factory.class", own: true, decide: refuseUnless([]string{""},
-			"a Java class makes the connection", "remove it")},
 		{key: "database.query.timeout.ms", decide: ignore(pooled)},
 		{key: "database.ApplicationName", decide: ignore("walpost names its connections after itself and the slot")},
 		{key: "database.connectTimeout", decide: ignore(pooled)},

@@ -16,15 +16,15 @@ func (r *reading) secure() (tls, sasl bool) {
 // securityRules are about TLS and SASL to the brokers.
 func securityRules() []rule {
 	const goTLS = "walpost takes TLS 1.2 and later, with the ciphers that are safe today"
-	const unused = "it belongs to another mechanism than PLAIN and SCRAM"
+	const unused = "it belongs to a mechanism that walpost does not have"
 	const class = "it names a Java class"
-	return []rule{
+	return append(tokenRules(), []rule{
 		{key: "security.protocol", own: true, decide: decideProtocol},
 		{key: "sasl.mechanism", own: true, decide: decideMechanism},
 		{key: "sasl.jaas.config", own: true, decide: ofMechanism(decideJAAS)},
-		{key: "sasl.login.callback.handler.class", decide: ofMechanism(refuse(class, "remove it; walpost takes user and password from sasl.jaas.config"))},
-		{key: "sasl.client.callback.handler.class", decide: ofMechanism(refuse(class, "remove it; walpost takes user and password from sasl.jaas.config"))},
-		{key: "sasl.login.class", decide: ofMechanism(refuse(class, "remove it; walpost takes user and password from sasl.jaas.config"))},
+		{key: loginHandlerKey, own: true, decide: ofMechanism(decideHandler)},
+		{key: "sasl.client.callback.handler.class", own: true, decide: ofMechanism(decideHandler)},
+		{key: "sasl.login.class", decide: ofMechanism(refuse(class, "remove it; walpost takes the login from sasl.jaas.config"))},
 		{key: "sasl.*", decide: ignore(unused)},
 		{key: "security.providers", decide: refuse(class, "remove it")},
 		{key: "ssl.truststore.location", own: true, decide: decideTruststore},
@@ -66,7 +66,7 @@ func securityRules() []rule {
 		{key: "ssl.trustmanager.algorithm", decide: ignore(goTLS)},
 		{key: "ssl.secure.random.implementation", decide: ignore(goTLS)},
 		{key: "ssl.engine.factory.class", decide: refuse(class, "remove it")},
-	}
+	}...)
 }
 
 func decideProtocol(r *reading, s *setting) verdict {
@@ -88,6 +88,10 @@ func decideProtocol(r *reading, s *setting) verdict {
 	if r.producer("sasl.jaas.config") == nil {
 		return refused("SASL without sasl.jaas.config: no user is named", "add sasl.jaas.config beside it")
 	}
+	if r.usesTokens() && !tls {
+		r.over("kafka.sasl.allow_plaintext", "true", s)
+		return noted(v.does+"; the token travels in the clear, as with Debezium", "")
+	}
 	if mechanism == "PLAIN" && !tls {
 		r.over("kafka.sasl.allow_plaintext", "true", s)
 		return noted(v.does+"; the password travels in the clear, as with Debezium", "")
@@ -95,7 +99,7 @@ func decideProtocol(r *reading, s *setting) verdict {
 	return v
 }
 
-var mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
+var mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", mskMechanism}
 
 // ofMechanism decides about what belongs to the mechanism. Of a refused one nothing more is to be said.
 func ofMechanism(next decide) decide {
@@ -118,7 +122,10 @@ func decideMechanism(r *reading, s *setting) verdict {
 	}
 	v := strings.ToUpper(strings.TrimSpace(s.value))
 	if !slices.Contains(mechanisms, v) {
-		return refused("walpost has PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512", "make a user of one of these mechanisms for walpost")
+		return refused("walpost has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and AWS_MSK_IAM", "make a user of one of these mechanisms for walpost")
+	}
+	if r.usesTokens() {
+		return decideTokenMechanism(r, s)
 	}
 	r.over("kafka.sasl.mechanism", v, s)
 	return r.honour("sasl.mechanism", s, "SASL mechanism")
@@ -127,6 +134,9 @@ func decideMechanism(r *reading, s *setting) verdict {
 func decideJAAS(r *reading, s *setting) verdict {
 	if _, sasl := r.secure(); !sasl {
 		return ignored("security.protocol is without SASL")
+	}
+	if r.usesTokens() {
+		return decideTokenJAAS(r, s)
 	}
 	const hint = `write org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or the PlainLoginModule`
 	j, ok := parseJAAS(s.value)

@@ -193,6 +193,9 @@ func (f *finder) connect(spec *node) {
 				aside: "the brokers speak TLS with a certificate from a Secret", hint: "mount it, and set --kafka-tls and --kafka-tls-ca-file",
 			})
 		case "authentication":
+			if f.tokenLogin(spec, m) {
+				continue
+			}
 			p := pair{
 				key: "spec.authentication", value: m.value.scalar("type"), line: m.line,
 				aside: "the brokers want a user, whose password is in a Secret",

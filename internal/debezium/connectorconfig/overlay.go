@@ -43,6 +43,9 @@ func (d *Database) dsn(password bool) string {
 		}
 	}
 	add("sslmode", d.SSLMode)
+	if d.VerifyFull {
+		add("sslmode", "verify-full")
+	}
 	if d.SSLMode != "disable" { // else the Java driver does not read these files, and they may not be there
 		add("sslrootcert", d.SSLRootCert)
 		add("sslcert", d.SSLCert)

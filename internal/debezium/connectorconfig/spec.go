@@ -24,6 +24,8 @@ type Database struct {
 	SSLPassword                    string
 	KeepAlive                      bool
 	InitialStatements              string
+
+	VerifyFull bool // a token is sent, and SSLMode would not verify the server
 }
 
 // Kafka is what the file, or the worker's, says about the producer.
