@@ -47,7 +47,7 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start Kafka: %w", err)
 	}
-	c, err := start(ctx, opts, install, nil)
+	c, err := start(ctx, opts, install, opts.JVM)
 	if err != nil {
 		return nil, fmt.Errorf("start Kafka: %w", err)
 	}

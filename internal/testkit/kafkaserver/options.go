@@ -23,6 +23,8 @@ type Options struct {
 	Brokers int
 	// Settings are added to each broker's properties and win over our own.
 	Settings map[string]string
+	// JVM are further options of each broker's JVM, such as system properties.
+	JVM []string
 	// AutoCreateTopics lets clients create topics by using them.
 	AutoCreateTopics bool
 	// SASL adds a SASL_PLAINTEXT listener, TLS an SSL listener (which asks for
