@@ -103,10 +103,10 @@ func TestConfigPrint(t *testing.T) {
 		t.Fatalf("got %+v", got)
 	}
 	for _, want := range []string{
-		`postgres.dsn                    postgres://u:********@h/d      # env WALPOST_DSN`,
-		`postgres.slot                   orders                         # testdata/good.yaml:2`,
-		`topics.create                   true                           # flag --topics-create`,
-		`topics.partitions               -1                             # default`,
+		`postgres.dsn                            postgres://u:********@h/d      # env WALPOST_DSN`,
+		`postgres.slot                           orders                         # testdata/good.yaml:2`,
+		`topics.create                           true                           # flag --topics-create`,
+		`topics.partitions                       -1                             # default`,
 	} {
 		if !strings.Contains(got.stdout, want+"\n") {
 			t.Errorf("no line %q in\n%s", want, got.stdout)

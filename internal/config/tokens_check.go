@@ -43,7 +43,7 @@ func (l *loader) checkDatabaseToken() {
 	if conn, err := pg.ParseDSN(p.DSN); err == nil && !pg.Verified(&conn.Config) {
 		l.failAt(databaseSource, pg.UnverifiedText, pg.UnverifiedHint)
 	}
-	if l.setDirectly("postgres.dsn") && pg.HasPassword(p.DSN) {
+	if l.setDirectly(dsnKey) && pg.HasPassword(p.DSN) {
 		l.warn("the password in the DSN is not used, because "+databaseSource+" is set", "remove the password")
 	}
 }
