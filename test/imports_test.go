@@ -59,11 +59,29 @@ var mayImport = map[string][]string{
 	"internal/overwrite":     {},
 	"internal/shell":         {},
 	"internal/socket":        {},
+	"internal/rows": {
+		"checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "sink", "slot",
+	},
+	"internal/snapshot": {
+		"checkpoint", "internal/backfill", "internal/config", "internal/pg", "internal/relay", "internal/rows", "internal/shell", "sink", "slot",
+	},
+	"internal/topology": {
+		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/poll", "internal/relay", "internal/rows", "sink", "slot",
+	},
+	"internal/cleanup": {
+		"internal/admin", "internal/config", "internal/metrics", "internal/pg", "internal/relay", "internal/retention", "internal/route", "internal/rows",
+		"internal/topology", "sink", "slot",
+	},
+	"internal/tablecheck": {
+		"internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "internal/rows", "slot",
+	},
+	"internal/heartbeat": {
+		"internal/pg",
+	},
 	"internal/wire": {
-		"decoder", "checkpoint", "internal/backfill", "internal/cloudlogin",
-		"slot", "sink", "internal/relay", "internal/event", "internal/route", "internal/pg",
-		"internal/config", "internal/metrics", "internal/socket", "internal/admin", "internal/guard", "internal/retention", "internal/verify", "internal/poll", "internal/shell",
-		"internal/mapping",
+		"checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
+		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
+		"internal/shell", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
 	},
 	"internal/debezium": {
 		"decoder", "slot", "sink", "internal/route", "internal/pg", "internal/retry",
@@ -100,10 +118,10 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "cmd/walpost"}},
+		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "cmd/walpost",
+			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping",
 		}},

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -29,10 +30,10 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	var err error
 	opt.Conn, opt.Translator, opt.EventID, opt.Timed = conn, t.Translator, t.EventID, t.Timed
 	opt.Beside = t.Delivered != nil // only a connector's translation has it
-	if opt.Tables, err = OutboxTables(ctx, conn, t); err != nil {
+	if opt.Tables, err = rows.OutboxTables(ctx, conn, t); err != nil {
 		return nil, err
 	}
-	older, were, err := Renamed(ctx, conn, cfg.Postgres.Slot, opt.Tables, t.IDColumn)
+	older, were, err := rows.Renamed(ctx, conn, cfg.Postgres.Slot, opt.Tables, t.IDColumn)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +47,11 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 		tables = append(tables, def.Table)
 	}
 	opt.Known = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		known, _, err := Rows(ctx, conn, cfg.Postgres.Slot, tables, t.IDColumn, ids)
+		known, _, err := rows.Known(ctx, conn, cfg.Postgres.Slot, tables, t.IDColumn, ids)
 		return known, err
 	}
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		there, _, err := Rows(ctx, conn, "", tables, t.IDColumn, ids) // no slot has this name, and so no quarantine
+		there, _, err := rows.Known(ctx, conn, "", tables, t.IDColumn, ids) // no slot has this name, and so no quarantine
 		return there, err
 	}
 	kafka, err := KafkaToCompare(ctx, cfg, readFile)
@@ -134,8 +135,8 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 	opt := verify.Options{
 		Slot: w.opt.Config.Postgres.Slot, TimeColumn: w.opt.Config.Retention.TimeColumn, From: since.Add(-aroundSaved), Margin: aroundSaved, Shared: true, Limit: 1, Since: before,
 	}
-	if err := conn.QueryRow(ctx, "select clock_timestamp()").Scan(&opt.To); err != nil {
-		return 0, pg.Describe(err)
+	if opt.To, err = verify.ServerTime(ctx, conn); err != nil {
+		return 0, err
 	}
 	opt.Confirmed = func(ctx context.Context) (point string, err error) {
 		if point, err = slot.ConfirmedSeen(ctx, conn, opt.Slot, untilConfirmed); err == nil && point == "" {
@@ -155,4 +156,14 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 		return report.Counts[verify.Missing], nil // whatever else cannot be told
 	}
 	return 0, err
+}
+
+// inDatabase implements relay.Options.InDatabase.
+func (w *wiring) inDatabase(ctx context.Context, events []sink.Unmatched) (there []bool, certain bool, err error) {
+	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
+	if err != nil {
+		return nil, false, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return rows.InDatabase(ctx, conn, w.opt.Config.Postgres.Slot, w.translation, events)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
-	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
@@ -16,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/poll"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -32,12 +32,12 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
 			Table: w.translation.Tables[0], Marks: cfg.Postgres.MarkColumn, Key: KeyOf(cfg), ID: idOf(cfg), Payload: payloadOf(cfg),
-			Fits: w.fits, Begin: begin, Timeline: w.timeline,
+			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline,
 			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})
 		if err != nil {
-			w.failed(at, err)
+			w.servers.Failed(at, err)
 			return nil, err
 		}
 		if err := w.noteTopic(ctx); err != nil {
@@ -54,11 +54,11 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 		}
 		w.store.Stay(s.History().Server)
 		monitor.Follow(s)
-		w.streams(at, s)
-		w.decideOlderPolled(ctx, s.First())
+		w.servers.Streams(at, s)
+		w.snapshots.DecideOlderPolled(ctx, s.First())
 		return s, nil
 	}
-	opt.Cleanup = func() error { return cmp.Or(monitor.Unmarked(), w.uncleaned()) }
+	opt.Cleanup = func() error { return cmp.Or(monitor.Unmarked(), w.cleanup.Overdue()) }
 	w.store.FollowCursor()
 	opt.Store = cursorStore{w.store}
 	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
@@ -68,12 +68,12 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 
 // CheckCursor says why a relay with this configuration would not begin to poll.
 func CheckCursor(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	fits, err := CheckTable(cfg)
+	fits, err := rows.CheckTable(cfg)
 	if err != nil {
 		return err
 	}
 	name := cfg.Postgres.Slot
-	err = poll.Check(ctx, conn, poll.Options{Cursor: name, Table: SlotTables(cfg.Postgres.Tables)[0], Marks: cfg.Postgres.MarkColumn, Fits: fits, Key: KeyOf(cfg)})
+	err = poll.Check(ctx, conn, poll.Options{Cursor: name, Table: rows.SlotTables(cfg.Postgres.Tables)[0], Marks: cfg.Postgres.MarkColumn, Fits: fits, Key: KeyOf(cfg)})
 	if err != nil {
 		return err
 	}
@@ -87,22 +87,6 @@ func CheckDoubt(ctx context.Context, conn *pgx.Conn, name string) error {
 		return pg.Describe(err)
 	}
 	return relay.InDoubt(left)
-}
-
-// decideOlderPolled notes what the configuration decides on the rows from before the cursor, or warns that it decides nothing.
-// Only the first session of a cursor can publish them.
-func (w *wiring) decideOlderPolled(ctx context.Context, first bool) {
-	cfg := w.opt.Config
-	if note, err := w.store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotUndecided || w.confirmsNothing() {
-		return
-	}
-	if cfg.Origin("postgres.snapshot") != "default" && (first || cfg.Postgres.Snapshot != config.SnapshotInitial) {
-		_, _ = w.note(ctx, checkpoint.SnapshotNone) // if that fails, status goes on asking
-		return
-	}
-	w.olderTold.Do(func() {
-		w.opt.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", checkpoint.OlderPolledHint))
-	})
 }
 
 // MarksOf are the marks of the rows that are polled; empty: they have none.
@@ -133,7 +117,7 @@ func idOf(cfg *config.Config) poll.Key {
 // payloadOf names the column with the payloads of the events.
 func payloadOf(cfg *config.Config) poll.Key {
 	return func(def *slot.Definition) string {
-		if plan := planOf(cfg, def); plan != nil {
+		if plan := rows.PlanOf(cfg, def); plan != nil {
 			return plan.PayloadColumn()
 		}
 		return ""
@@ -142,7 +126,7 @@ func payloadOf(cfg *config.Config) poll.Key {
 
 // polledColumns are empty where the table makes no events.
 func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
+	mapper, err := event.NewMapper(rows.EventTables(cfg.Postgres.Tables))
 	if err != nil {
 		return "", ""
 	}
@@ -152,14 +136,6 @@ func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
 	}
 	id, _, key = plan.LookupColumns()
 	return id, key
-}
-
-// timeline is that of the server of the session; zero: it does not tell.
-func (w *wiring) timeline() int32 {
-	if here := w.hosts.Here(); here != nil {
-		return here.Timeline
-	}
-	return 0
 }
 
 // cursorStore is a checkpoint whose positions are none of the WAL: nothing is compared with it.

@@ -2,21 +2,16 @@ package wire
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
 // quarantine has no Store where nothing is delivered, or the slot must not move.
@@ -47,150 +42,19 @@ func (w *wiring) remake(ctx context.Context, was *checkpoint.Quarantined) (*sink
 	if err != nil {
 		return nil, false, err
 	}
-	again := Remaking{Translator: translator, Limit: int64(w.opt.Config.Relay.MaxEventBytes), Parts: w.store.Parts, Connect: func(ctx context.Context) (*pgx.Conn, func(), error) {
+	again := rows.Remaking{Translator: translator, Limit: int64(w.opt.Config.Relay.MaxEventBytes), Parts: w.store.Parts, Connect: func(ctx context.Context) (*pgx.Conn, func(), error) {
 		conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 		return conn, func() { _ = conn.Close(context.WithoutCancel(ctx)) }, err
 	}}
 	return again.Record(ctx, was)
 }
 
-// Remaking makes records of rows as the quarantine has them.
-type Remaking struct {
-	Translator route.Translator
-	// Limit is the size above which a row is too large, and Parts gives a whole row that was kept in pieces, at the
-	// position of its event; nothing: there are none.
-	Limit int64
-	Parts func(context.Context, checkpoint.Position) ([]byte, error)
-	// Connect gives a connection, and what to do with it in the end: a row that came from the table
-	// is read there again.
-	Connect func(context.Context) (*pgx.Conn, func(), error)
-	// Key takes the place of the aggregate's id, and Payload that of what was left out; nil: they
-	// stay.
-	Key     *string
-	Payload []byte
-}
-
-// Record is false when the event's row makes none.
-func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
-	c, err := relay.ChangeOf(was.Value)
-	if err != nil {
-		return nil, false, err
-	}
-	switch {
-	case c.Long > 0 && r.Payload != nil && (c.Long > r.Limit || was.Reason == sink.RowTooLarge):
-		for i := range c.New {
-			if c.New[i].Kind == decoder.Unchanged {
-				c.New[i] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[i], r.Payload)}
-			}
-		}
-	case c.Long > r.Limit:
-		return nil, false, relay.TooLarge(c, nil)
-	case c.Long > 0 && c.Transaction != nil && c.Transaction.XID == 0:
-		if err := r.fromTable(ctx, c); err != nil {
-			return nil, false, err
-		}
-	case c.Long > 0:
-		if err := r.complete(ctx, c, checkpoint.Position{Commit: was.Commit, Ordinal: was.Ordinal}); err != nil {
-			return nil, false, err
-		}
-	}
-	record := &sink.Record{Partition: sink.ByKey}
-	if c.Kind == decoder.KindMessage {
-		needed, err := r.Translator.Message(c, record)
-		return record, needed, err
-	}
-	plan, err := compile(ctx, r.Translator, c.Relation)
-	if err != nil {
-		return nil, false, err
-	}
-	if found, ok := plan.(route.LookupPlan); ok && r.Key != nil {
-		if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == found.Columns().AggregateID }); at >= 0 {
-			c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], []byte(*r.Key))}
-		}
-	}
-	needed, err := plan.Record(c, record)
-	return record, needed, err
-}
-
-// complete reads what was left out of a row for its size. The pieces have the position that the event has now: it gets
-// another one when the database is a dump, or the slot took the place of a cursor.
-func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoint.Position) error {
-	row, err := r.Parts(ctx, at)
-	if err != nil {
-		return err
-	}
-	if len(row) == 0 {
-		return fmt.Errorf("what was left out of the row for its size is not in walpost.quarantine_part any more, at %s, number %d", at.Commit, at.Ordinal)
-	}
-	return decoder.Complete(c, row)
-}
-
-// fromTable reads what was left out of a row that came from the table. What the quarantine says of
-// that counts only where the configuration and the catalogue say the same: under another name there
-// can be a view, which runs functions with our rights.
-func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
-	table := slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}
-	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {
-		return fmt.Errorf("the row is only in %s, which is not configured: replace or discard its event", table)
-	}
-	plan, err := compile(ctx, r.Translator, c.Relation)
-	if err != nil {
-		return err
-	}
-	id := -1
-	if found, ok := plan.(route.LookupPlan); ok {
-		id = slices.IndexFunc(c.Relation.Columns, func(column decoder.Column) bool { return column.Name == found.Columns().ID })
-	}
-	if id < 0 || c.New[id].Kind != decoder.Text {
-		return fmt.Errorf("the row is only in %s, and has no id by which it is found there", table)
-	}
-	conn, done, err := r.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	def, err := slot.FindTable(ctx, conn, table)
-	if err != nil {
-		return err
-	}
-	if def == nil {
-		return fmt.Errorf("%s is not there any more: replace or discard the event", table)
-	}
-	columns := make([]string, len(c.New))
-	for i := range columns {
-		columns[i] = pg.QuoteIdent(c.Relation.Columns[i].Name)
-	}
-	if c.Long > checkpoint.ReleaseBytes { // the copies of the event before go first: the collector would free them too late
-		debug.FreeOSMemory()
-	}
-	read := conn.PgConn().ExecParams(ctx, "select "+strings.Join(columns, ", ")+" from "+pg.QuoteQualified(table.Schema, table.Name)+
-		" where "+columns[id]+" = "+pg.QuoteLiteral(string(c.New[id].Data)), nil, nil, nil, nil).Read()
-	if read.Err != nil {
-		return pg.Describe(read.Err)
-	}
-	if len(read.Rows) != 1 {
-		return fmt.Errorf("the row is not in %s any more: replace or discard its event", table)
-	}
-	if len(read.Rows[0]) != len(c.New) {
-		return pg.WrongAnswer()
-	}
-	for i, v := range read.Rows[0] {
-		if c.New[i].Kind == decoder.Unchanged {
-			c.New[i] = decoder.Value{Kind: decoder.Text, Data: v}
-		}
-	}
-	c.Long = 0
-	return nil
-}
-
-func compile(ctx context.Context, translator route.Translator, rel *decoder.Relation) (route.Plan, error) {
-	if table, ok := translator.Lookup(rel.Namespace, rel.Name); ok {
-		return translator.Compile(ctx, rel, table)
-	}
-	for table := range translator.Tables() { // a partition, or renamed since
-		if plan, err := translator.Compile(ctx, rel, table); err == nil {
-			return plan, nil
-		}
-	}
-	return nil, fmt.Errorf("table %s.%s is not configured", rel.Namespace, rel.Name)
+// useOutbox lets the store read the values of events that are kept by reference. It needs that also where the option is
+// off: an earlier relay may have had it on.
+func (w *wiring) useOutbox() {
+	cfg := w.opt.Config
+	w.store.UseOutbox(rows.Values(cfg.Postgres.Slot, w.translation), cfg.Quarantine.ByReference, func(err error) {
+		w.opt.Log.Warn("payloads of events in quarantine cannot be read in the outbox", zap.Error(err),
+			zap.String("hint", "quarantine.by_reference needs SELECT on the outbox table, and an index on the event's id"))
+	})
 }

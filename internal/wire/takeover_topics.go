@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -30,7 +31,7 @@ const (
 // Reading the slot costs as much as relaying it, so it ends once every topic has come up that has recent records. On a first
 // start without a predecessor there is no such topic, and the slot is not read at all.
 func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
-	if w.translation.Delivered == nil || since.All && w.named == nil {
+	if w.translation.Delivered == nil || since.All && w.snapshots.Named == nil {
 		return since
 	}
 	used := w.usedTopics(ctx, since)
@@ -52,7 +53,7 @@ func (w *wiring) narrow(ctx context.Context, since *sink.Since) *sink.Since {
 		return since
 	}
 	narrowed, can := *since, since.Topics
-	narrowed.Topics = func(name string) bool { return can(name) && (coming[name] || since.All && w.named[name]) }
+	narrowed.Topics = func(name string) bool { return can(name) && (coming[name] || since.All && w.snapshots.Named[name]) }
 	return &narrowed
 }
 
@@ -68,7 +69,7 @@ func (w *wiring) usedTopics(ctx context.Context, since *sink.Since) map[string]b
 		w.opt.Log.Debug("cannot tell which topics have recent records", zap.Error(err))
 		return nil
 	}
-	maps.DeleteFunc(used, func(name string, _ bool) bool { return since.All && w.named[name] })
+	maps.DeleteFunc(used, func(name string, _ bool) bool { return since.All && w.snapshots.Named[name] })
 	return used
 }
 
@@ -87,7 +88,7 @@ func (w *wiring) coming(ctx context.Context, wanted map[string]bool) (map[string
 	if extras, ok := own.Translator.(route.Extras); ok && extras.HasExtras() {
 		return nil, errors.New("there are records beside the events")
 	}
-	seen, err := peek(ctx, w.opt.Config, w.hosts.Config(), w.name, &own, true, func(c *Coming) (bool, error) {
+	seen, err := rows.PeekTopics(ctx, w.opt.Config, w.hosts.Config(), w.name, &own, func(c *rows.Coming) (bool, error) {
 		if name := c.Record.Topic; !topics[name] {
 			if topics[name] = true; wanted[name] {
 				found++

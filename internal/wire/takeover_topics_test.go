@@ -11,6 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/snapshot"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -30,7 +32,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 
 	cfg := &config.Config{Topic: "<aggregate_type>"}
 	cfg.Postgres.Slot, cfg.Postgres.Publication, cfg.Postgres.Tables = name, "p", []config.Table{{Schema: "public", Name: "outbox"}}
-	own, err := OwnTranslation(cfg)
+	own, err := rows.OwnTranslation(cfg)
 	must.OK(t, err)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
@@ -51,7 +53,7 @@ func TestOtherTopicsNeedNoLook(t *testing.T) {
 		{true, map[string]bool{"older": true}, true, true, false},
 		{true, nil, true, true, true}, // not known
 	} {
-		w.named = test.named
+		w.snapshots = &snapshot.Reader{Named: test.named}
 		is := w.narrow(t.Context(), &sink.Since{Topics: any, All: test.all}).Topics
 		if is("order") != test.order || is("older") != test.older || is("other") != test.other {
 			t.Errorf("%+v: order %t, older %t, other %t", test, is("order"), is("older"), is("other"))

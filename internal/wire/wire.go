@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,14 +18,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/heartbeat"
 	"github.com/walpost/walpost/internal/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/snapshot"
+	"github.com/walpost/walpost/internal/topology"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -52,46 +53,7 @@ type Options struct {
 }
 
 // Translation says what makes records, and how the relay begins.
-type Translation struct {
-	Translator route.Translator
-	Tables     []slot.Table
-	// Selected are Tables with those that the Translator has adopted since; nil: it adopts none.
-	Selected func() []slot.Table
-	Fits     func(*decoder.Relation) error // says why rows of a table make no records
-	Messages bool                          // logical messages make records too
-	// IDColumn is the column of a table with the event's id; empty: it has none.
-	IDColumn func(*decoder.Relation) string
-	// EventID reads it from a record; nil: it is the header id as it stands.
-	EventID func(*sink.Record) []byte
-	NoID    bool // records can be without it, so that nothing tells which events are in Kafka
-	Timed   bool // no record's time is before its commit
-	// SnapshotMode is one of Debezium's: no_data, initial, initial_only, always,
-	// when_needed. Empty leaves it to the configuration.
-	SnapshotMode string
-	// SnapshotSelects are queries for the rows of the first snapshot, by schema.table.
-	SnapshotSelects map[string]string
-	Failover        bool // for a slot that is made
-	ConfirmNone     bool // the slot stays where it is
-	DropsSlot       bool // after a clean stop, so that it is missing at the start
-	// Delivered says in which topics another tool has published from the slot
-	// before, and its Records how far to look back where the records' timestamps
-	// mean something else than when; nil: none has.
-	Delivered *sink.Since
-	// Named are the topics of the rows that are in the tables; nil: they are not known.
-	Named func(context.Context, []*slot.Definition) (map[string]bool, error)
-	// Topics says in which topics events can be; nil: Delivered does.
-	Topics func(name string) bool
-	// Published says whether another tool has published the rows from before the
-	// slot, whether that is known, and why; nil: it is not.
-	Published func(context.Context) (published, known bool, why string)
-	// Heartbeat is a record that is sent now and then, with a query beside it; may
-	// be nil, and empty.
-	Heartbeat      *relay.Heartbeat
-	HeartbeatQuery string
-	AskTopics      bool // let a broker make missing topics, if it is set to
-	// Again makes another Translator like this one.
-	Again func(context.Context) (route.Translator, error)
-}
+type Translation = rows.Translation
 
 // Instance is a relay with its admin listener, ready to run.
 type Instance struct {
@@ -139,7 +101,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	cfg, log := opt.Config, opt.Log
 	translation := opt.Translation
 	if translation == nil {
-		if translation, err = OwnTranslation(cfg); err != nil {
+		if translation, err = rows.OwnTranslation(cfg); err != nil {
 			return nil, err
 		}
 	}
@@ -150,38 +112,39 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	if cfg.Sink == config.SinkStdout {
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
 	}
-	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m, look: make(chan struct{}, 1)}
+	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m}
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
 	w.useOutbox()
+	w.buildServices()
 	options := relay.Options{
 		SlotName:         cfg.Postgres.Slot,
 		Instance:         instance,
-		Locate:           w.locate,
-		CommitsElsewhere: w.commitsElsewhere,
+		Locate:           w.servers.Locate,
+		CommitsElsewhere: w.servers.CommitsElsewhere,
 		Follows:          w.hosts.Follows,
-		Cleanup:          w.uncleaned,
+		Cleanup:          w.cleanup.Overdue,
 		Open:             w.open,
 		NewSink:          w.sink,
 		NewMonitor:       w.monitor,
-		Initial:          w.initial,
-		Backfill:         w.backfillSource(),
+		Initial:          w.snapshots.Initial,
+		Backfill:         w.snapshots.Backfill(),
 		Messages:         w.opt.Config.Messages(),
 		CountMissing:     w.lackingFunc(),
 		KeepRows:         w.keepRows,
 		InDatabase:       w.inDatabase,
 		Timed:            translation.Timed,
 		Quarantine:       w.quarantine(),
-		Predecessor:      func() *sink.Since { return w.delivered },
+		Predecessor:      w.snapshots.Predecessor,
 		Narrow:           w.narrow,
 		Topics:           translation.Topics,
-		CopyDetector:     &copyDetector{wiring: w},
+		CopyDetector:     w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:            w.store,
 		Translator:       translation.Translator,
 		Heartbeat:        translation.Heartbeat,
 		Metrics:          m,
 		DrainTimeout:     cfg.Relay.DrainTimeout,
 		ConfirmNothing:   w.confirmsNothing(),
-		InitialOnly:      translation.SnapshotMode == modeInitialOnly,
+		InitialOnly:      translation.SnapshotMode == snapshot.ModeInitialOnly,
 		Log:              log,
 	}
 	switch cfg.Source {
@@ -194,40 +157,8 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	if err != nil {
 		return nil, err
 	}
-	w.relay, w.staleGaps = r, make(map[int32]checkpoint.Gap)
+	w.relay = r
 	return w, nil
-}
-
-// OwnTranslation is what walpost's own configuration says.
-func OwnTranslation(cfg *config.Config) (*Translation, error) {
-	router, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow})
-	if err != nil {
-		return nil, err
-	}
-	again := func(context.Context) (route.Translator, error) {
-		t, err := OwnTranslation(cfg)
-		if err != nil {
-			return nil, err
-		}
-		return t.Translator, nil
-	}
-	if cfg.Messages() {
-		messages, err := route.NewMessages(router)
-		if err != nil {
-			return nil, err
-		}
-		return &Translation{Translator: messages, Messages: true, Failover: true, Topics: router.Reaches, Timed: true, Again: again}, nil
-	}
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
-	if err != nil {
-		return nil, err
-	}
-	return &Translation{
-		Translator: route.NewRows(mapper, router), Tables: SlotTables(cfg.Postgres.Tables), Fits: Fits(mapper, router),
-		Failover: true, IDColumn: IDColumn(mapper), Topics: router.Reaches,
-		Timed: !slices.ContainsFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Columns.Timestamp != "" }),
-		Again: again,
-	}, nil
 }
 
 // Run relays until intake ends and everything is delivered, or hard ends.
@@ -261,16 +192,20 @@ func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
 // run runs the relay, and what runs as long as it does.
 func (w *wiring) run(intake, hard context.Context) error {
 	cfg := w.opt.Config
-	beside := []func(context.Context){w.watch}
+	beside := []func(context.Context){w.servers.Watch}
 	if cfg.Source != config.SourcePoll { // a cursor holds no WAL back
-		beside = append(beside, w.guard, w.lookAtStandbys)
+		beside = append(beside, w.guard, func(ctx context.Context) {
+			w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, w.metrics.StandbysSeen)
+		})
 	}
 	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
-		beside = append(beside, w.heartbeatQuery)
+		beside = append(beside, func(ctx context.Context) {
+			heartbeat.RunQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
+		})
 	}
 	var cleanup func(context.Context)
 	if (cfg.Retention.Published > 0 || cfg.Retention.PartitionsAhead > 0) && !w.confirmsNothing() {
-		cleanup = w.cleanup
+		cleanup = w.cleanup.Run
 	}
 	return runBeside(intake, hard, w.relay, cleanup, beside...)
 }
@@ -294,36 +229,49 @@ func runBeside(intake, hard context.Context, r *relay.Relay, cleanup func(contex
 
 // wiring makes the parts when the relay asks for them.
 type wiring struct {
-	opt            Options
-	hosts          *pg.Hosts
-	name           string // application_name
-	translation    *Translation
-	metrics        *metrics.Metrics
-	store          *checkpoint.Store
-	slotMonitor    *slot.Monitor
-	kafka          *sink.Kafka                    // nil: the sink is another one
-	stream         atomic.Pointer[session]        // the newest
-	look           chan struct{}                  // has room for one; see lookNow
-	primary        atomic.Pointer[written]        // nil: not known, or not asked
-	stage          atomic.Int32                   // a guard.Stage
-	guarded        atomic.Pointer[admin.WALGuard] // nil before the first look
-	cleanupBlocked atomic.Pointer[kept]           // nil: the last cleanup came to its end
-	stays          atomic.Pointer[pg.Error]
-	// partitionsBlocked is nil where there are all partitions for times to come.
-	partitionsBlocked atomic.Pointer[kept]
-	relay             *relay.Relay
-	compared          map[pg.Server]bool       // old primaries as they were then, and whether they had events; for watch alone
-	undecided         atomic.Bool              // the last Locate has found two primaries
-	onlyStale         atomic.Bool              // the last attempt at a session has found only an old primary
-	staleGaps         map[int32]checkpoint.Gap // by timeline; for watch alone
-	oldHasEvents      atomic.Bool              // one of them has, or is not compared yet
-	migration         atomic.Int32             // see migrate
-	topicNoted        bool                     // the topic template
-	// delivered is found out before the first session.
-	delivered *sink.Since
-	noted     sync.Map        // the tables whose mapping the log has described
-	olderTold sync.Once       // the log has told of rows from before the slot
-	named     map[string]bool // the topics of the rows that a snapshot reads; nil: not known
+	opt         Options
+	hosts       *pg.Hosts
+	name        string // application_name
+	translation *Translation
+	metrics     *metrics.Metrics
+	store       *checkpoint.Store
+	servers     *topology.Follower
+	snapshots   *snapshot.Reader
+	cleanup     *cleanup.Job
+	relay       *relay.Relay
+	slotMonitor *slot.Monitor
+	kafka       *sink.Kafka // nil: the sink is another one
+
+	stage      atomic.Int32                   // a guard.Stage
+	guarded    atomic.Pointer[admin.WALGuard] // nil before the first look
+	migration  atomic.Int32                   // see migrate
+	topicNoted bool                           // the topic template
+	noted      sync.Map                       // the tables whose mapping the log has described
+}
+
+// buildServices makes the parts that work for the relay. They reach it through closures, because it is made after them.
+func (w *wiring) buildServices() {
+	cfg, log := w.opt.Config, w.opt.Log
+	w.servers = topology.NewFollower(topology.Options{
+		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
+		ReadOnly: w.confirmsNothing(), Key: KeyOf(cfg), Log: log,
+		NoteGap: func(gap checkpoint.Gap) { w.relay.NoteGap(gap) },
+		Moved: func(to *pgx.ConnConfig) {
+			if w.slotMonitor != nil {
+				w.slotMonitor.Move(to)
+			}
+		},
+		AfterLocate: func(ctx context.Context) { w.migrate(ctx, migrationUnchecked) },
+		BeforeLook:  func(ctx context.Context) { w.migrate(ctx, migrationFailed) },
+	})
+	w.snapshots = &snapshot.Reader{
+		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
+		ReadOnly: w.confirmsNothing(), Failed: w.servers.Failed, Log: log,
+	}
+	w.cleanup = &cleanup.Job{
+		Config: cfg, Translation: w.translation, Hosts: w.hosts, Application: w.name, Metrics: w.metrics, Log: log,
+		Session: w.servers.Session, Snapshot: func() relay.Snapshot { return w.relay.Snapshot() }, WALIsScarce: w.walIsScarce,
+	}
 }
 
 func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
@@ -340,14 +288,14 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,
 	})
 	if err != nil {
-		w.failed(at, err)
+		w.servers.Failed(at, err)
 		return nil, err // not a typed nil in the interface
 	}
 	if err := w.noteTopic(ctx); err != nil {
 		s.Abort()
 		return nil, err
 	}
-	w.streams(at, s)
+	w.servers.Streams(at, s)
 	return s, nil
 }
 
@@ -373,7 +321,7 @@ func (w *wiring) monitor(watcher relay.Watcher) relay.Monitor {
 	m := slot.NewMonitor(slot.MonitorOptions{
 		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.translation.Tables,
 		Application: w.name, Connector: w.opt.Translation != nil, Interval: p.PollInterval, Log: w.opt.Log,
-		Primary: w.primaryWas,
+		Primary: w.servers.PrimaryWas,
 	})
 	m.OnPublicationBroken(watcher.Broken)
 	m.OnPublicationChanged(watcher.Changed)
@@ -449,90 +397,6 @@ func Security(all *config.Config, readFile func(path string) ([]byte, error)) (s
 		TLS: tlsConfig, RereadTLS: reread, OAuth: kafkaOAuth(all, readFile),
 		Mechanism: cfg.SASL.Mechanism, Username: cfg.SASL.Username, Password: cfg.SASL.Password,
 	}, nil
-}
-
-// SlotTables are the configured tables as the catalog names them.
-func SlotTables(configured []config.Table) []slot.Table {
-	list := make([]slot.Table, len(configured))
-	for i, t := range configured {
-		list[i] = slot.Table{Schema: t.Schema, Name: t.Name}
-	}
-	return list
-}
-
-// EventTables are the configured tables with their mapping.
-func EventTables(configured []config.Table) []event.Table {
-	list := make([]event.Table, len(configured))
-	for i, t := range configured {
-		list[i] = event.Table{Name: t.String(), Schema: t.Schema, Table: t.Name, Columns: event.Columns(t.Columns)}
-		for _, h := range t.Headers {
-			list[i].Headers = append(list[i].Headers, event.HeaderColumn(h))
-		}
-	}
-	return list
-}
-
-// CheckTable says of a table in the catalog whether it is an outbox. It is nil where there is none.
-func CheckTable(cfg *config.Config) (func(*slot.Definition) error, error) {
-	if cfg.Messages() {
-		return nil, nil
-	}
-	t, err := OwnTranslation(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return func(def *slot.Definition) error { return checkDefinition(def, t.Fits, cfg.Postgres.Publication) }, nil
-}
-
-// Unpublished are the generated columns from which events would have something, if PostgreSQL published
-// them. It does from 18 on, where the publication says so.
-func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (columns []string, err error) {
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range SlotTables(cfg.Postgres.Tables) {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil {
-			return nil, err
-		}
-		index, ok := mapper.Lookup(t.Schema, t.Name)
-		if def == nil || !ok {
-			continue
-		}
-		first := len(def.Columns)
-		def.Columns = append(def.Columns, def.Generated...)
-		plan, err := mapper.Compile(relay.RelationOf(def), index)
-		if err != nil {
-			continue // the log has said why
-		}
-		for i, c := range def.Generated {
-			if plan.Uses(first + i) {
-				columns = append(columns, c.Name+" of "+t.String())
-			}
-		}
-	}
-	return columns, nil
-}
-
-// Fits says of a relation what the mapper would say of its first row.
-func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) error {
-	return func(rel *decoder.Relation) error {
-		index, ok := mapper.Lookup(rel.Namespace, rel.Name)
-		if !ok {
-			return fmt.Errorf("table %s is not configured", slot.Table{Schema: rel.Namespace, Name: rel.Name})
-		}
-		plan, err := mapper.Compile(rel, index)
-		if err != nil {
-			return err
-		}
-		return router.Check(mapper.Tables()[index].Name, plan)
-	}
-}
-
-// FitsDefinition asks the same of a table in the catalog.
-func FitsDefinition(fits func(*decoder.Relation) error) func(*slot.Definition) error {
-	return func(def *slot.Definition) error { return checkDefinition(def, fits, "") }
 }
 
 // ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.

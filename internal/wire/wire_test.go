@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/metrics"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -26,7 +27,7 @@ func (noMonitor) Latest() slot.Observation      { return slot.Observation{} }
 // TestRelayEndsByItself: then all that runs beside it ends, too.
 func TestRelayEndsByItself(t *testing.T) {
 	t.Parallel()
-	own, err := OwnTranslation(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}})
+	own, err := rows.OwnTranslation(&config.Config{Postgres: config.Postgres{Tables: []config.Table{{Schema: "public", Name: "outbox_events"}}}})
 	must.OK(t, err)
 	r, err := relay.New(relay.Options{
 		SlotName: "walpost", Translator: own.Translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),

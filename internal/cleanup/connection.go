@@ -1,0 +1,66 @@
+package cleanup
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/topology"
+)
+
+// sessionAge is how long one connection serves cleanups. The server keeps the plans of all of them for that time.
+const sessionAge = time.Minute
+
+// cleanupSession is the connection of a relay's cleanups. A new connection costs the server more than the
+// deletion of some thousand rows. So cleanups that follow each other closely use the same one.
+type connection struct {
+	connect func(context.Context) (*pgx.Conn, error)
+
+	conn   *pgx.Conn // nil: there is none
+	opened time.Time
+	stream *topology.Session
+}
+
+// open gives a connection that works.
+func (c *connection) open(ctx context.Context) (_ *pgx.Conn, err error) {
+	if c.conn != nil {
+		call, cancel := context.WithTimeout(ctx, sessionAge)
+		defer cancel()
+		c.closeAfter(ctx, c.conn.Ping(call))
+	}
+	if c.conn == nil {
+		c.conn, err = c.connect(ctx)
+		c.opened = time.Now()
+	}
+	return c.conn, err
+}
+
+// follow closes the connection when the relay has another stream than before: that may come from another server.
+func (c *connection) follow(ctx context.Context, s *topology.Session) {
+	if s != c.stream {
+		c.close(ctx)
+	}
+	c.stream = s
+}
+
+// closeAfter closes the connection after a failure, which may have left a lock behind.
+func (c *connection) closeAfter(ctx context.Context, err error) {
+	if err != nil {
+		c.close(ctx)
+	}
+}
+
+// closeBefore closes a connection that would be too old at its next use.
+func (c *connection) closeBefore(ctx context.Context, next time.Time) {
+	if next.Sub(c.opened) >= sessionAge {
+		c.close(ctx)
+	}
+}
+
+func (c *connection) close(ctx context.Context) {
+	if c.conn != nil {
+		_ = c.conn.Close(context.WithoutCancel(ctx))
+		c.conn = nil
+	}
+}

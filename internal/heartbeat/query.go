@@ -1,0 +1,53 @@
+// Package heartbeat runs a connector's heartbeat.action.query.
+package heartbeat
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// heartbeatQuery runs a connector's heartbeat.action.query with every heartbeat, on a
+// connection of its own, until ctx ends. It logs a failure, and tries again with the next
+// heartbeat.
+func RunQuery(ctx context.Context, hosts *pg.Hosts, application, query string, every time.Duration, log *zap.Logger) {
+	var conn *pgx.Conn
+	var at *pgx.ConnConfig // the session's, when it was made
+	defer func() {
+		if conn != nil {
+			_ = conn.Close(context.WithoutCancel(ctx))
+		}
+	}()
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		err := func() (err error) {
+			if conn != nil && at != hosts.Config() {
+				_ = conn.Close(ctx)
+			}
+			if conn == nil || conn.IsClosed() {
+				at = hosts.Config()
+				if conn, err = pg.Connect(ctx, hosts.Writable(), application+"/heartbeat"); err != nil {
+					return err
+				}
+				if _, err = conn.Exec(ctx, pg.OwnPath); err != nil {
+					return err
+				}
+			}
+			_, err = conn.Exec(ctx, query, pgx.QueryExecModeSimpleProtocol)
+			return err
+		}()
+		if err != nil && ctx.Err() == nil {
+			log.Warn("heartbeat.action.query failed", zap.Error(err))
+		}
+	}
+}

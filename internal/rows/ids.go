@@ -1,0 +1,163 @@
+package rows
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// inDatabase implements relay.Options.InDatabase.
+func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translation *Translation, events []sink.Unmatched) (there []bool, certain bool, err error) {
+	ids := make([]string, len(events))
+	for i, e := range events {
+		if translation.EventID != nil {
+			ids[i] = string(translation.EventID(&sink.Record{Headers: e.Headers}))
+			continue
+		}
+		ids[i] = string(sink.EventID(e.Headers))
+	}
+	there = make([]bool, len(events))
+	known, certain, err := Known(ctx, conn, slotName, translation.Current(), translation.IDColumn, ids)
+	if err != nil || len(known) == 0 {
+		return there, certain, err
+	}
+	// A sequence gives an id once more that a lost event had.
+	made, err := digestsOf(ctx, conn, translation, known)
+	for i, id := range ids {
+		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Digest))
+	}
+	return there, certain, err
+}
+
+// made says what the rows with these ids say as records. One that is only in quarantine is left
+// out, as is a row that makes none.
+func digestsOf(ctx context.Context, conn *pgx.Conn, translation *Translation, known map[string]bool) (map[string][][16]byte, error) {
+	translator, err := translation.Again(ctx) // the relay's own belongs to the stream
+	if err != nil {
+		return nil, err
+	}
+	ids, digests := slices.Collect(maps.Keys(known)), make(map[string][][16]byte)
+	for _, t := range translation.Current() {
+		def, c, err := idColumnOf(ctx, conn, t, translation.IDColumn)
+		if err != nil {
+			return nil, err
+		}
+		_, ok := translator.Lookup(t.Schema, t.Name)
+		if c == nil || !ok || c.Type == "uuid" { // no UUID is given twice
+			continue
+		}
+		// The connection may be pg.Pooled.
+		err = pg.InTransaction(ctx, conn, func() error {
+			return eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
+		})
+		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+			return nil, err
+		}
+	}
+	return digests, nil
+}
+
+// idColumnOf finds a table and its column of the event's id; nil: there is none.
+func idColumnOf(ctx context.Context, conn *pgx.Conn, t slot.Table, idColumn func(*decoder.Relation) string) (*slot.Definition, *slot.Column, error) {
+	def, err := slot.FindTable(ctx, conn, t)
+	if err != nil || def == nil {
+		return nil, nil, err
+	}
+	return def, idColumnIn(def, idColumn), nil
+}
+
+// idColumnIn is that column of a table; nil: there is none.
+func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
+	name := idColumn(relay.RelationOf(def))
+	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
+	if at < 0 {
+		return nil
+	}
+	return &def.Columns[at]
+}
+
+const quarantinedSQL = `select event_id from walpost.quarantine where slot = $1 and event_id = any ($2)`
+
+// Rows says for which event ids the database has a row, in an outbox table or in
+// quarantine. certain is false where a table may not be read, or is empty: then its rows
+// may be deleted as soon as they are written. It is false as well where there is no table.
+func Known(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
+	known, certain = make(map[string]bool), len(tables) > 0
+	look := func(sql string, args ...any) error {
+		rows, err := conn.Query(ctx, sql, args...)
+		if err != nil {
+			return err
+		}
+		var id string
+		_, err = pgx.ForEachRow(rows, []any{&id}, func() error { known[id] = true; return nil })
+		return err
+	}
+	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != pgerrcode.UndefinedTable && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+		return nil, false, pg.Describe(err)
+	}
+	for _, t := range tables {
+		def, c, err := idColumnOf(ctx, conn, t, idColumn)
+		if err != nil {
+			return nil, false, err
+		}
+		if c == nil {
+			certain = false // what was in it may have been published
+			continue
+		}
+		where, usable := byID(*c, ids)
+		err = look("select concat("+pg.QuoteIdent(c.Name)+") from "+pg.QuoteQualified(def.Schema, def.Name)+where, usable)
+		if err == nil && len(known) == 0 {
+			var any bool
+			err = conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(def.Schema, def.Name)+")").Scan(&any)
+			certain = certain && any
+		}
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+			certain = false
+			continue
+		}
+		if err != nil {
+			return nil, false, pg.Describe(err)
+		}
+	}
+	return known, certain, nil
+}
+
+// byID asks in the column's own type, so that its index is used, for those ids that can be
+// of that type.
+func byID(c slot.Column, ids []string) (where string, usable []string) {
+	column := pg.QuoteIdent(c.Name)
+	fits, cast := func(string) bool { return true }, ""
+	switch c.Type {
+	case "uuid":
+		fits, cast = func(id string) bool { return len(id) == 36 && uuid.Validate(id) == nil }, "uuid"
+	case "bigint", "integer", "smallint":
+		fits, cast = func(id string) bool { _, err := strconv.ParseInt(id, 10, 64); return err == nil }, "bigint"
+	case "text":
+		cast = "text"
+	default:
+		if strings.HasPrefix(c.Type, "character(") { // a cast to text would take its spaces off
+			cast = "bpchar"
+		}
+	}
+	for _, id := range ids {
+		if fits(id) {
+			usable = append(usable, id)
+		}
+	}
+	if cast == "" {
+		return " where " + column + "::text = any ($1::text[])", usable
+	}
+	return " where " + column + " = any ($1::text[]::" + cast + "[])", usable
+}

@@ -1,0 +1,91 @@
+package rows
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Counted are the tables whose ids come from a sequence.
+func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn func(*decoder.Relation) string) (counted []string, err error) {
+	for _, t := range tables {
+		def, c, err := idColumnOf(ctx, conn, t, idColumn)
+		if err != nil {
+			return nil, err
+		}
+		if c == nil {
+			continue
+		}
+		if sequence, _, err := slot.Sequence(ctx, conn, def, c.Name); err != nil {
+			return nil, err
+		} else if sequence != "" {
+			counted = append(counted, t.String())
+		}
+	}
+	return counted, nil
+}
+
+// Reused is a slot.Error where a sequence is below the ids of events that only Kafka has, or that are
+// in the table whose place this one took, and so gives them to new events.
+func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string) error {
+	lost, err := checkpoint.LastLostID(ctx, conn, slotName)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return nil
+	}
+	if err != nil {
+		return pg.Describe(err)
+	}
+	for _, t := range tables {
+		def, c, err := idColumnOf(ctx, conn, t, idColumn)
+		if err != nil {
+			return err
+		}
+		if c == nil {
+			continue
+		}
+		sequence, last, err := slot.Sequence(ctx, conn, def, c.Name)
+		if err != nil {
+			return err
+		}
+		if sequence != "" && last < lost {
+			return &slot.Error{
+				Kind:     slot.ErrTable,
+				Text:     fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that remember ids drop the new ones", sequence, t, lost),
+				HintText: goOnBehind(sequence, lost),
+			}
+		}
+		if sequence == "" {
+			continue
+		}
+		older, _, err := Renamed(ctx, conn, slotName, []*slot.Definition{def}, func(*decoder.Relation) string { return c.Name })
+		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+			return err
+		}
+		for _, o := range older {
+			var given int64
+			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(o.Schema, o.Name)).Scan(&given)
+			if err == nil && last < given {
+				return &slot.Error{
+					Kind:     slot.ErrTable,
+					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that remember ids drop the new ones", sequence, t, o, given),
+					HintText: goOnBehind(sequence, given),
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// goOnBehind is a statement after which a sequence gives no value up to last any more. It never sets the sequence back: an
+// operator may run it when the sequence is beyond that. The sequence is quoted.
+func goOnBehind(sequence string, last int64) string {
+	return fmt.Sprintf("select setval(%s, greatest(%d, (select last_value from %s)))", pg.QuoteLiteral(sequence), last, sequence)
+}

@@ -1,0 +1,35 @@
+package rows
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestSequenceGoesOn: the statement that takes a sequence past the ids of lost events can come late. It does not
+// give ids again that the sequence has given meanwhile.
+func TestSequenceGoesOn(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost", `create table "Out" (id bigint generated always as identity primary key, n int)`}, checkpoint.Statements()...)...)
+	testkit.Exec(t, dsn, "insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain) values ('orders', 'order', 0, 1, 1, '63', '', now(), false)",
+		`insert into "Out" (n) values (1)`)
+	conn := testkit.Connect(t, dsn)
+	err := Reused(t.Context(), conn, "orders", []slot.Table{{Schema: "public", Name: "Out"}}, func(*decoder.Relation) string { return "id" })
+	reused, ok := errors.AsType[*slot.Error](err)
+	if !ok {
+		t.Fatalf("got %v, want the statement", err)
+	}
+	for _, want := range []int64{64, 165} {
+		testkit.Exec(t, dsn, reused.HintText)
+		var id int64
+		if err := conn.QueryRow(t.Context(), `insert into "Out" (n) values (1) returning id`).Scan(&id); err != nil || id != want {
+			t.Errorf("the next id is %d, want %d: %v", id, want, err)
+		}
+		testkit.Exec(t, dsn, `insert into "Out" (n) select 1 from generate_series(1, 100)`)
+	}
+}

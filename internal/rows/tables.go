@@ -1,0 +1,111 @@
+package rows
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
+)
+
+// OutboxTables are the tables to read, where the rows that are there are wanted. A partition
+// is left out where a table above it is read, which gives its rows.
+func OutboxTables(ctx context.Context, conn *pgx.Conn, translation *Translation) ([]*slot.Definition, error) {
+	var tables []*slot.Definition
+	all := translation.Current()
+	for i, t := range all {
+		def, err := slot.FindTable(ctx, conn, t)
+		if err != nil {
+			return nil, err
+		}
+		if def == nil && translation.Selected != nil && (len(tables) > 0 || i < len(all)-1) {
+			continue // the lists of a connector select partitions, too, of which old ones are dropped
+		}
+		if def == nil {
+			return nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist", HintText: "it was dropped this moment"}
+		}
+		if err := def.Check(FitsDefinition(translation.Fits)); err != nil {
+			return nil, err
+		}
+		tables = append(tables, def)
+	}
+	oids := make([]int64, len(tables))
+	for i, def := range tables {
+		oids[i] = int64(def.OID)
+	}
+	rows, err := conn.Query(ctx, coveredSQL, oids)
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	covered, err := pgx.CollectRows(rows, pgx.RowTo[int64])
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	return slices.DeleteFunc(tables, func(def *slot.Definition) bool { return slices.Contains(covered, int64(def.OID)) }), nil
+}
+
+const coveredSQL = `
+select t.oid from unnest($1::bigint[]) as t (oid)
+ where exists (select from pg_partition_ancestors(t.oid::oid::regclass) a
+                where a.relid::oid::bigint <> t.oid and a.relid::oid::bigint = any ($1::bigint[]))`
+
+// renamedSQL finds the tables that once had the name of an outbox table, and have
+// another one now.
+const renamedSQL = `
+select n.nspname, c.relname, split_part(e, ' ', 2)
+  from walpost.checkpoint k, unnest(k.tables) e
+  join pg_class c on c.oid = split_part(e, ' ', 1)::oid and c.relkind in ('r', 'p') and not c.relispartition
+  join pg_namespace n on n.oid = c.relnamespace
+ where k.slot = $1 and split_part(e, ' ', 2) = any ($2) and c.oid::bigint <> all ($3)
+ order by c.oid`
+
+// Renamed are the tables that had the names which others have now, and those names by their OIDs. Their
+// rows are older. What the others have copied of them is passed over.
+func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slot.Definition, idColumn func(*decoder.Relation) string) (older []*slot.Definition, were map[uint32]slot.Table, err error) {
+	names, oids := make([]string, len(tables)), make([]int64, len(tables))
+	byName := make(map[string]slot.Table)
+	for i, def := range tables {
+		names[i], oids[i] = def.Table.String(), int64(def.OID)
+		byName[names[i]] = def.Table
+	}
+	rows, err := conn.Query(ctx, renamedSQL, slotName, names, oids)
+	if err != nil {
+		return nil, nil, pg.Describe(err)
+	}
+	type renamed struct {
+		Schema, Name, Was string
+	}
+	found, err := pgx.CollectRows(rows, pgx.RowToStructByPos[renamed])
+	if err != nil {
+		return nil, nil, pg.Describe(err)
+	}
+	were = make(map[uint32]slot.Table)
+	for _, t := range found {
+		def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name})
+		if err != nil {
+			return nil, nil, err
+		}
+		if def != nil {
+			older, were[def.OID] = append(older, def), byName[t.Was]
+		}
+	}
+	for i, def := range slices.Concat(older, tables) {
+		name := def.Table
+		if was, renamed := were[def.OID]; renamed {
+			name = was
+		}
+		for _, before := range older[:min(i, len(older))] {
+			if were[before.OID] != name {
+				continue
+			}
+			if err := def.PassCopies(ctx, conn, before, idColumn(relay.RelationOf(def))); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	return older, were, nil
+}

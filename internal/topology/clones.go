@@ -1,0 +1,248 @@
+package topology
+
+import (
+	"context"
+	"crypto/rand"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/sink"
+)
+
+// CopyDetector returns the detector of relays that stream from a copy of this database. kafka returns the relay's
+// sink once that exists.
+func (f *Follower) CopyDetector(kafka func() *sink.Kafka) relay.CopyDetector {
+	return &copyDetector{Follower: f, kafka: kafka}
+}
+
+// copyDetector implements relay.CopyDetector. All relays of a database are members of one consumer
+// group, which reads no topic. The name of a member says when its server was started, and which
+// database of the server it is. That tells a copy from its original. The name also has the address of
+// the server, for people.
+type copyDetector struct {
+	*Follower
+	kafka func() *sink.Kafka // returns nil for another sink
+	leave func()             // nil: we are no member
+
+	mu     sync.Mutex
+	said   bool
+	since  time.Time // of off
+	off    string    // why others do not see us, or we do not see them
+	inVain bool      // off is a fault that passes, and was waited for in vain
+}
+
+// lookTimeout bounds what this protection may cost a start while Kafka answers.
+const lookTimeout = 5 * time.Second
+
+// coordinatorStart is how long a new cluster may take until it has a coordinator. The log is silent for that time.
+const coordinatorStart = 30 * time.Second
+
+var unnameable = regexp.MustCompile(`[^A-Za-z0-9.-]`)
+
+// Join implements relay.CopyDetector.
+func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installation string, inVain bool) (elsewhere string, serving bool) {
+	here := h.Hosts.Here()
+	if h.kafka() == nil || here == nil || here.Started == "" || h.leave != nil {
+		return "", false
+	}
+	id := group(systemID, databaseID, installation, h.Config.Postgres.Slot)
+	wait := lookTimeout
+	if _, waited := h.Off(); waited || inVain {
+		wait /= 10
+	}
+	members, err := h.kafka().GroupMembers(ctx, id, wait)
+	if ctx.Err() == nil {
+		h.tell(ctx, id, err)
+	}
+	elsewhere, serving, err = askElsewhere(ctx, h.kafka(), id, path.Base(h.Application), members, here, h.Config.Postgres.Slot)
+	if err != nil {
+		h.Log.Debug("the other relay was not asked", zap.Error(err))
+	}
+	if elsewhere != "" {
+		return elsewhere, serving
+	}
+	there, leave := context.WithCancel(context.WithoutCancel(ctx))
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		for here != nil {
+			here = h.stay(there, id, here)
+		}
+	}()
+	h.leave = func() {
+		leave()
+		<-gone
+	}
+	return "", false
+}
+
+// askElsewhere gives the server of a member that streams from another one than here, and still lives; empty: there is none.
+// With an error it is not known whether that member lives.
+func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
+	name := firstElsewhere(members, nil, here, slot)
+	if name == "" {
+		return "", false, nil
+	}
+	serves, err := kafka.CallMembers(ctx, group, "_"+caller)
+	if err == nil { // that member may have been killed, and another one live
+		name = firstElsewhere(slices.Sorted(maps.Keys(serves)), serves, here, slot)
+	}
+	_, address, _ := strings.Cut(name, "_")
+	address, _, _ = strings.Cut(address, beforeSlot)
+	return strings.ReplaceAll(address, "_", ":"), serves[name] && !here.InRecovery, err
+}
+
+// firstElsewhere gives a member that streams from another server; if there is one, one whose server answers. Empty: there is none.
+func firstElsewhere(members []string, serves map[string]bool, here *pg.Server, slot string) (found string) {
+	for _, name := range members {
+		if isElsewhere(name, here, slot) && (found == "" || serves[name] && !serves[found]) {
+			found = name
+		}
+	}
+	return found
+}
+
+// RefuseCopy is for a command that publishes without a relay. It is an error while a relay of this database streams from another
+// primary. Where Kafka or the server does not tell, the command goes on, as a relay does (I10).
+func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot string, left *checkpoint.Checkpoint) error {
+	here, _ := pg.Identify(ctx, conn.PgConn())
+	if here == nil || left == nil {
+		return nil
+	}
+	id := group(left.SystemID, left.DatabaseID, left.Installation, slot)
+	look, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	members, _ := kafka.GroupMembers(look, id, lookTimeout/10)
+	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here, ""); serving { // no slot: a relay on a standby may be ours
+		return relay.StreamsFrom(server)
+	}
+	return nil
+}
+
+// stay makes the relay a member of the group until ctx ends. While rows of a table are published, no session
+// ends when PostgreSQL restarts or fails over. Then stay gives the new server, under whose name the relay has to
+// join again: other relays would take it for the relay of a copy.
+func (h *copyDetector) stay(ctx context.Context, id string, here *pg.Server) (now *pg.Server) {
+	ctx, leave := context.WithCancel(ctx)
+	moved := make(chan *pg.Server, 1)
+	go func() {
+		defer close(moved)
+		tick := time.NewTicker(time.Second)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+			if now := h.Hosts.Here(); now != nil && now.Started != "" && now.Started != here.Started {
+				moved <- now
+				leave()
+				return
+			}
+		}
+	}()
+	h.kafka().StayInGroup(ctx, id, memberName(here, h.Config.Postgres.Slot),
+		func(ctx context.Context) bool {
+			serves := h.Hosts.Serves(ctx, here)
+			if !serves {
+				h.lookNow() // the other relay waits for this one to move
+			}
+			return serves
+		}, func(err error) { h.tell(ctx, id, err) })
+	leave()
+	return <-moved
+}
+
+// beforeDatabase is in no time.
+const beforeDatabase = "-"
+
+// beforeSlot is in no address. Without the slot, two relays of one server would have one name.
+const beforeSlot = ".."
+
+// onStandby ends the name of a member that decodes on a standby. No slot has a hyphen in its name.
+const onStandby = "..on-standby"
+
+func memberName(here *pg.Server, slot string) string {
+	name := here.Started + beforeDatabase + here.Database + "_" + unnameable.ReplaceAllString(here.Address, "_") + beforeSlot + slot
+	if here.InRecovery {
+		name += onStandby
+	}
+	return name
+}
+
+// group is the same for all relays of a database, on its primary and on its standbys.
+func group(systemID, databaseID, installation, slot string) string {
+	id := "walpost-" + databaseID
+	if databaseID == "" {
+		id = "walpost-" + systemID + "-" + slot
+	}
+	if installation != "" {
+		id += "-" + installation
+	}
+	return id
+}
+
+// isElsewhere says whether a member streams from another server, or from another database of this
+// one. One that only asks has no server in its name, and one of an older release no database.
+//
+// The slots of one database may be on several standbys, and on their primary. So where one of the two
+// servers is a standby, only a relay of the same slot counts.
+func isElsewhere(name string, here *pg.Server, slot string) bool {
+	name, standby := strings.CutSuffix(name, onStandby)
+	if (standby || here.InRecovery) && !strings.HasSuffix(name, beforeSlot+slot) {
+		return false
+	}
+	server, _, _ := strings.Cut(name, "_")
+	started, database, _ := strings.Cut(server, beforeDatabase)
+	return started != "" && (started != here.Started || database != "" && database != here.Database)
+}
+
+// tell notes whether this protection works.
+func (h *copyDetector) tell(ctx context.Context, id string, err error) {
+	why := ""
+	if err != nil {
+		why = h.kafka().ExplainGroupError(ctx, id, err)
+	}
+	h.mu.Lock()
+	if h.off == "" {
+		h.since = time.Now()
+	}
+	h.off, h.inVain = why, err != nil && sink.IsPassing(err)
+	first := !h.said && err != nil && (!h.inVain || time.Since(h.since) > coordinatorStart)
+	h.said = h.said || first
+	h.mu.Unlock()
+	if first {
+		reason, hint, _ := strings.Cut(why, "; ")
+		h.Log.Warn("relays of copies of this database do not see each other", zap.String("reason", reason), zap.String("hint", hint))
+	}
+}
+
+// Off implements relay.CopyDetector.
+func (h *copyDetector) Off() (why string, inVain bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.off, h.inVain
+}
+
+// Leave implements relay.CopyDetector.
+func (h *copyDetector) Leave() {
+	if h.leave != nil {
+		h.leave()
+		h.leave = nil
+	}
+}
+
+// Doubt implements relay.CopyDetector.
+func (h *copyDetector) Doubt(ctx context.Context, why string) error { return h.Store.Doubt(ctx, why) }
