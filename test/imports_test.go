@@ -78,6 +78,9 @@ var mayImport = map[string][]string{
 	"internal/heartbeat": {
 		"internal/pg",
 	},
+	"internal/ops": {
+		"checkpoint", "internal/cli", "internal/config", "internal/pg", "internal/wire", "slot",
+	},
 	"internal/wire": {
 		"checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
 		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
@@ -121,7 +124,7 @@ var onlyIn = []struct {
 		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "cmd/walpost",
+			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping",
 		}},

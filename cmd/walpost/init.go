@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
@@ -398,26 +397,4 @@ func followUp(cmd *cobra.Command, cfg *config.Config) string {
 		next += " --brokers HOST:9092"
 	}
 	return next
-}
-
-// setupExit gives an error of slot, publication or server its exit code. An error that
-// passes can be tried again. A wrong setting has to be corrected. When an object exists
-// but does not fit, the operator has to decide.
-func setupExit(err error) error {
-	code := cli.Failure
-	state := pg.SQLState(err)
-	e, typed := errors.AsType[*slot.Error](err)
-	if typed {
-		state = e.SQLState
-	}
-	switch {
-	case typed && (errors.Is(e.Kind, slot.ErrInUse) || state == pgerrcode.LockNotAvailable || state == pgerrcode.QueryCanceled):
-	case typed && (e.Kind == slot.ErrTable || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied):
-		code = cli.Usage
-	case typed:
-		code = cli.Decision
-	case strings.HasPrefix(state, "28"), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege: // role, password, pg_hba, database
-		code = cli.Usage
-	}
-	return &cli.Exit{Code: code, Err: err}
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/setup"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -176,22 +175,4 @@ func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 // operatorConn connects to the newest primary, for a command that writes.
 func (a *app) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
 	return connectTo(ctx, cfg, purpose, pg.Writable)
-}
-
-// connectTo opens a connection to the server that lead gives.
-func connectTo(ctx context.Context, cfg *config.Config, purpose string, lead func(ctx context.Context, cfg *pgx.ConnConfig, slot, application string) *pgx.ConnConfig) (*pgx.Conn, error) {
-	at, err := wire.Postgres(cfg)
-	if err != nil {
-		return nil, setupExit(err)
-	}
-	switch purpose {
-	case "cleanup", "replay", "verify": // these commands need a session of their own, though the relay may not need one
-		at = pg.Direct(at)
-	}
-	name := "walpost/" + cfg.Postgres.Slot + "/" + purpose
-	conn, err := pg.Connect(ctx, lead(ctx, at, cfg.Postgres.Slot, name), name)
-	if err != nil {
-		return nil, setupExit(err)
-	}
-	return conn, nil
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -260,24 +259,6 @@ func (a *app) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, 
 		return nil, verifyExit(err, conn)
 	}
 	return report, nil
-}
-
-// verifyExit names what walpost's tables need to be read.
-func verifyExit(err error, conn *pgx.Conn) error {
-	hint := ""
-	_, typed := errors.AsType[*slot.Error](err)
-	switch state := pg.SQLState(err); {
-	case typed: // it says what to do
-	case state == pgerrcode.InsufficientPrivilege:
-		role := pg.QuoteIdent(conn.Config().User)
-		hint = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
-	case pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
-		hint = `"walpost init" makes the tables, and upgrades old ones`
-	}
-	if hint == "" {
-		return setupExit(err)
-	}
-	return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
 }
 
 // refilled says that "walpost recover" publishes what is missing, before anything else does.
