@@ -90,14 +90,15 @@ func (s story) refusal(at time.Duration, n int) {
 	decided := at + 2*time.Second + s.within(3*time.Second)
 	switch s.r.IntN(6) {
 	case 0, 1, 2:
-		backup := at + latency/2 // it has the row, and not its entry in quarantine
-		if s.r.IntN(3) > 0 {
-			backup = at - time.Second + s.within(decided-at+time.Second)
-		}
+		backup := at - time.Second + s.within(decided-at+time.Second)
 		s.add("restore", backup, decided-backup-time.Second+s.within(6*time.Second))
+		if last := &s.Steps[len(s.Steps)-1]; s.r.IntN(3) == 0 { // it has the row, and not its entry in quarantine
+			last.At, last.For = at+latency/2, s.within(decided-at)
+			last.N = []int{diskSnapshot, advancedSlot}[s.r.IntN(2)]
+		}
 	case 3:
 		s.add("slot-drop", at-time.Second, s.within(time.Second))
-		decided = at // during the backfill
+		decided = at                     // during the backfill
 	case 4:
 		s.incident(decided + s.within(3*time.Second))
 	}

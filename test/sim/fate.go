@@ -143,9 +143,12 @@ func (pg *postgres) mayStayOpen(g *gapRow) bool {
 // decide discards or replaces an event in quarantine.
 func (pg *postgres) decide(k *kept, discard bool) {
 	f, c := pg.fate(k.EventID), pg.world.cluster
-	if !f.discarded && !f.replaced || discard && !f.discarded {
-		c.with(func() { f.decidedAt, f.mayRepeat = c.order, f.mayRepeat || len(c.copies[k.EventID]) > 0 })
-	}
+	c.with(func() {
+		if !f.discarded && (discard || !f.replaced) {
+			f.decidedAt = c.order
+		}
+		f.mayRepeat = f.mayRepeat || len(c.copies[k.EventID]) > 0
+	})
 	f.decisionLost = false
 	if discard {
 		f.discarded = true

@@ -97,7 +97,7 @@ func (w *world) advanceSlot(s step) {
 	w.disturbed.Store(true)
 	w.avoidBackfill(advancedDuringBackfill)
 	w.postgres.operate(func() {
-		if w.postgres.gone == nil {
+		if w.postgres.gone == nil && (!w.avoids(advancedDuringBackfill) || len(w.postgres.openGapRows()) == 0) {
 			w.postgres.advanceSlot()
 		}
 	})

@@ -11,7 +11,7 @@ import (
 type openFault string
 
 const (
-	// A slot that is advanced during a backfill leaves no gap: the relay takes the move for its own.
+	// A slot that is advanced during a backfill, or before one of some topics, leaves no gap: the relay takes the move for its own.
 	advancedDuringBackfill openFault = "advanced-during-backfill"
 	// When the slot is lost again during an automatic backfill, the relay streams before it fills the second gap.
 	droppedDuringBackfill openFault = "dropped-during-backfill"
@@ -22,6 +22,8 @@ const (
 	checkpointUnread openFault = "checkpoint-unread"
 	// A relay stops cleanly, the next one is killed right after its claim, and the server restarts: that makes a false gap.
 	killedAfterClaim openFault = "killed-after-claim"
+	// A backfill quarantines an event a second time if a killed relay was releasing it, and both are published.
+	releasingKeptTwice openFault = "releasing-kept-twice"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
 	// A gap for what Kafka has lost closes over rows that were deleted just before the delete counter was reset.
@@ -29,7 +31,8 @@ const (
 )
 
 var openFaults = []openFault{
-	advancedDuringBackfill, droppedDuringBackfill, repeatRefused, checkpointUnread, killedAfterClaim, deletedBeforeStreamed, deletedBeforeCounterReset,
+	advancedDuringBackfill, droppedDuringBackfill, repeatRefused, checkpointUnread, killedAfterClaim,
+	releasingKeptTwice, deletedBeforeStreamed, deletedBeforeCounterReset,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
@@ -41,6 +44,18 @@ func (w *world) avoidBackfill(f openFault) {
 	if backfills && w.avoids(f) {
 		w.pause(true)()
 	}
+}
+
+// avoidReleases comes before a backfill. It forgets a release of which Kafka has nothing. The server's mutex is held.
+func (pg *postgres) avoidReleases() {
+	c := pg.world.cluster
+	c.with(func() {
+		if pg.world.avoids(releasingKeptTwice) && !slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.releasing && len(c.copies[k.EventID]) > 0 }) {
+			for _, k := range pg.quarantine {
+				k.releasing = false
+			}
+		}
+	})
 }
 
 // refusable says that Kafka refuses an event while a topic has a low limit. The cluster's mutex is held.
