@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -258,14 +258,14 @@ func (r *replaying) prepare(ctx context.Context) error {
 		return startExit(err)
 	}
 	r.source.Translator = translation.Translator
-	if r.source.Tables, err = wire.OutboxTables(ctx, r.conn, translation); err != nil {
+	outbox, err := rows.Resolve(ctx, r.conn, slotName, translation)
+	if err != nil && outbox.Current == nil {
 		return setupExit(err)
 	}
-	older, were, err := wire.Renamed(ctx, r.conn, slotName, r.source.Tables, translation.IDColumn)
 	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
 		return verifyExit(err, r.conn)
 	}
-	r.source.Tables, r.source.Were = append(older, r.source.Tables...), were
+	r.source.Tables, r.source.Were = outbox.All(), outbox.Were
 	r.sel.Order = cfg.Postgres.SnapshotOrder
 	if r.before == nil {
 		r.sel.Ordered = r.sel.Order

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -29,12 +30,17 @@ func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translatio
 		ids[i] = string(sink.EventID(e.Headers))
 	}
 	there = make([]bool, len(events))
-	known, certain, err := Known(ctx, conn, slotName, translation.Current(), translation.IDColumn, ids)
+	outbox, complete, err := resolveLeniently(ctx, conn, slotName, translation.Current())
+	if err != nil {
+		return there, false, err
+	}
+	known, certain, err := outbox.Known(ctx, conn, slotName, translation.IDColumn, ids)
+	certain = certain && complete
 	if err != nil || len(known) == 0 {
 		return there, certain, err
 	}
 	// A sequence gives an id once more that a lost event had.
-	made, err := digestsOf(ctx, conn, translation, known)
+	made, err := outbox.digests(ctx, conn, translation, known)
 	for i, id := range ids {
 		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], events[i].Digest))
 	}
@@ -43,18 +49,16 @@ func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translatio
 
 // made says what the rows with these ids say as records. One that is only in quarantine is left
 // out, as is a row that makes none.
-func digestsOf(ctx context.Context, conn *pgx.Conn, translation *Translation, known map[string]bool) (map[string][][16]byte, error) {
+func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Translation, known map[string]bool) (map[string][][16]byte, error) {
 	translator, err := translation.Again(ctx) // the relay's own belongs to the stream
 	if err != nil {
 		return nil, err
 	}
 	ids, digests := slices.Collect(maps.Keys(known)), make(map[string][][16]byte)
-	for _, t := range translation.Current() {
-		def, c, err := idColumnOf(ctx, conn, t, translation.IDColumn)
-		if err != nil {
-			return nil, err
-		}
-		_, ok := translator.Lookup(t.Schema, t.Name)
+	for _, def := range o.All() {
+		c := idColumnIn(def, translation.IDColumn)
+		name := cmp.Or(o.Were[def.OID], def.Table)
+		_, ok := translator.Lookup(name.Schema, name.Name)
 		if c == nil || !ok || c.Type == "uuid" { // no UUID is given twice
 			continue
 		}
@@ -94,7 +98,17 @@ const quarantinedSQL = `select event_id from walpost.quarantine where slot = $1 
 // quarantine. certain is false where a table may not be read, or is empty: then its rows
 // may be deleted as soon as they are written. It is false as well where there is no table.
 func Known(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
-	known, certain = make(map[string]bool), len(tables) > 0
+	outbox, complete, err := resolveLeniently(ctx, conn, slotName, tables)
+	if err != nil {
+		return nil, false, err
+	}
+	known, certain, err = outbox.Known(ctx, conn, slotName, idColumn, ids)
+	return known, certain && complete, err
+}
+
+// Known is the function Known for tables that are resolved already.
+func (o Outbox) Known(ctx context.Context, conn *pgx.Conn, slotName string, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
+	known, certain = make(map[string]bool), len(o.Current) > 0
 	look := func(sql string, args ...any) error {
 		rows, err := conn.Query(ctx, sql, args...)
 		if err != nil {
@@ -107,18 +121,15 @@ func Known(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.T
 	if err := look(quarantinedSQL, slotName, ids); err != nil && pg.SQLState(err) != pgerrcode.UndefinedTable && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, false, pg.Describe(err)
 	}
-	for _, t := range tables {
-		def, c, err := idColumnOf(ctx, conn, t, idColumn)
-		if err != nil {
-			return nil, false, err
-		}
+	for _, def := range o.All() {
+		c := idColumnIn(def, idColumn)
 		if c == nil {
 			certain = false // what was in it may have been published
 			continue
 		}
 		where, usable := byID(*c, ids)
 		err = look("select concat("+pg.QuoteIdent(c.Name)+") from "+pg.QuoteQualified(def.Schema, def.Name)+where, usable)
-		if err == nil && len(known) == 0 {
+		if _, renamed := o.Were[def.OID]; err == nil && len(known) == 0 && !renamed {
 			var any bool
 			err = conn.QueryRow(ctx, "select exists (select from "+pg.QuoteQualified(def.Schema, def.Name)+")").Scan(&any)
 			certain = certain && any

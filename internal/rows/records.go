@@ -77,15 +77,11 @@ func Values(slotName string, t *Translation) checkpoint.Values {
 				return err
 			}
 		}
-		tables, err := OutboxTables(ctx, conn, t)
+		outbox, err := Resolve(ctx, conn, slotName, t)
 		if err != nil {
 			return err
 		}
-		older, _, err := Renamed(ctx, conn, slotName, tables, t.IDColumn)
-		if err != nil {
-			return err
-		}
-		for _, def := range slices.Concat(tables, older) {
+		for _, def := range slices.Concat(outbox.Current, outbox.Older) {
 			if id := idColumnIn(def, t.IDColumn); id != nil {
 				if err := eachRecord(ctx, conn, translator, def, *id, ids, func(id string, r *sink.Record) { each(id, r.Value) }); err != nil {
 					return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
@@ -11,6 +12,45 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
+
+// Outbox is the set of tables that can hold a slot's events.
+type Outbox struct {
+	Current []*slot.Definition    // the configured tables
+	Older   []*slot.Definition    // tables that had one of their names before
+	Were    map[uint32]slot.Table // those names, by OID
+}
+
+// All returns the tables with the oldest rows first.
+func (o Outbox) All() []*slot.Definition { return slices.Concat(o.Older, o.Current) }
+
+// Resolve says which tables are the outbox. Whoever looks for events that were already written uses it. If only the
+// lookup of renamed tables fails, the result has Current beside the error.
+func Resolve(ctx context.Context, conn *pgx.Conn, slotName string, t *Translation) (o Outbox, err error) {
+	if o.Current, err = OutboxTables(ctx, conn, t); err != nil {
+		return Outbox{}, err
+	}
+	o.Older, o.Were, err = Renamed(ctx, conn, slotName, o.Current, t.IDColumn)
+	return o, err
+}
+
+// resolveLeniently is Resolve for lookups by id, which must work with a table that is missing or unfit, and without
+// a readable checkpoint. complete is false if a table is missing.
+func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) (o Outbox, complete bool, err error) {
+	for _, t := range tables {
+		def, err := slot.FindTable(ctx, conn, t)
+		if err != nil {
+			return o, false, err
+		}
+		if def != nil {
+			o.Current = append(o.Current, def)
+		}
+	}
+	o.Older, o.Were, err = findRenamed(ctx, conn, slotName, o.Current)
+	if state := pg.SQLState(err); pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || state == pgerrcode.InsufficientPrivilege {
+		err = nil
+	}
+	return o, len(o.Current) == len(tables), err
+}
 
 // OutboxTables are the tables to read, where the rows that are there are wanted. A partition
 // is left out where a table above it is read, which gives its rows.
@@ -63,9 +103,31 @@ select n.nspname, c.relname, split_part(e, ' ', 2)
  where k.slot = $1 and split_part(e, ' ', 2) = any ($2) and c.oid::bigint <> all ($3)
  order by c.oid`
 
-// Renamed are the tables that had the names which others have now, and those names by their OIDs. Their
-// rows are older. What the others have copied of them is passed over.
+// Renamed returns the tables that once had the names of the given ones, and those names by OID. It also marks each
+// table so that a reader skips the rows that were copied into it from an older one.
 func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slot.Definition, idColumn func(*decoder.Relation) string) (older []*slot.Definition, were map[uint32]slot.Table, err error) {
+	if older, were, err = findRenamed(ctx, conn, slotName, tables); err != nil {
+		return nil, nil, err
+	}
+	for i, def := range slices.Concat(older, tables) {
+		name := def.Table
+		if was, renamed := were[def.OID]; renamed {
+			name = was
+		}
+		for _, before := range older[:min(i, len(older))] {
+			if were[before.OID] != name {
+				continue
+			}
+			if err := def.PassCopies(ctx, conn, before, idColumn(relay.RelationOf(def))); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	return older, were, nil
+}
+
+// findRenamed looks the renamed tables up in the checkpoint.
+func findRenamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slot.Definition) (older []*slot.Definition, were map[uint32]slot.Table, err error) {
 	names, oids := make([]string, len(tables)), make([]int64, len(tables))
 	byName := make(map[string]slot.Table)
 	for i, def := range tables {
@@ -91,20 +153,6 @@ func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slo
 		}
 		if def != nil {
 			older, were[def.OID] = append(older, def), byName[t.Was]
-		}
-	}
-	for i, def := range slices.Concat(older, tables) {
-		name := def.Table
-		if was, renamed := were[def.OID]; renamed {
-			name = was
-		}
-		for _, before := range older[:min(i, len(older))] {
-			if were[before.OID] != name {
-				continue
-			}
-			if err := def.PassCopies(ctx, conn, before, idColumn(relay.RelationOf(def))); err != nil {
-				return nil, nil, err
-			}
 		}
 	}
 	return older, were, nil

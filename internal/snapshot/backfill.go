@@ -19,11 +19,14 @@ func (r *Reader) Backfill() backfill.Source {
 	if r.Config.Sink == config.SinkStdout {
 		return nil
 	}
-	return outboxSource{r}
+	return outboxSource{r, smallSize}
 }
 
 // outboxSource implements backfill.Source.
-type outboxSource struct{ *Reader }
+type outboxSource struct {
+	*Reader
+	smallSize int64
+}
 
 func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, err error) {
 	at := r.Hosts.Config()
@@ -32,21 +35,11 @@ func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, 
 	if err != nil {
 		return nil, err
 	}
-	tables, err := r.snapshotTables(ctx, conn)
-	var older []*slot.Definition
-	if err == nil {
-		older, _, err = rows.Renamed(ctx, conn, r.Config.Postgres.Slot, tables, r.Translation.IDColumn)
-	}
-	if err == nil {
-		var former []*slot.Definition
-		former, err = r.former(ctx, conn, append(older, tables...))
-		older = append(former, older...)
-	}
+	tables, err := r.tables(ctx, conn)
 	_ = conn.Close(context.WithoutCancel(ctx)) // roles may have few connections
 	if err != nil {
 		return nil, err
 	}
-	tables = append(older, tables...)
 	s, err := r.openSnapshot(ctx, slot.SnapshotOptions{
 		Config: at, Application: r.Application, Slot: r.Config.Postgres.Slot, Existing: true,
 		Tables: tables, Order: r.Config.Postgres.SnapshotOrder, WrittenSince: since,
@@ -60,6 +53,16 @@ func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, 
 		return nil, err
 	}
 	return &missing{Snapshot: s, tables: tables, cfg: r.Config}, nil
+}
+
+// tables returns all that a backfill reads, oldest first.
+func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, error) {
+	outbox, err := rows.Resolve(ctx, conn, r.Config.Postgres.Slot, r.Translation)
+	if err != nil {
+		return nil, err
+	}
+	former, err := r.former(ctx, conn, outbox.All())
+	return append(former, outbox.All()...), err
 }
 
 // former gives the tables that had the name of an outbox table before a dump.
@@ -193,7 +196,7 @@ func (r outboxSource) Small(ctx context.Context) (small bool, err error) {
 		return false, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	tables, err := r.snapshotTables(ctx, conn)
+	tables, err := r.tables(ctx, conn)
 	if err != nil {
 		return false, err
 	}
@@ -201,7 +204,7 @@ func (r outboxSource) Small(ctx context.Context) (small bool, err error) {
 	for i, def := range tables {
 		oids[i] = int64(def.OID)
 	}
-	if err := pg.InquireRow(ctx, conn, smallSQL, oids, smallSize).Scan(&small); err != nil {
+	if err := pg.InquireRow(ctx, conn, smallSQL, oids, r.smallSize).Scan(&small); err != nil {
 		return false, pg.Describe(err)
 	}
 	if !small {

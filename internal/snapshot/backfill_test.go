@@ -2,13 +2,18 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -49,6 +54,33 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 		must.OK(t, err)
 		if known != slot.ByNumber || b.Kept != want || b.NeverTruncated != want {
 			t.Errorf("%s: a is known by %d, want by its numbers; b has %+v", truncate, known, b)
+		}
+	}
+}
+
+// A backfill reads renamed outbox tables too, so they count towards the size up to which it starts unasked.
+func TestSmallCountsRenamedTables(t *testing.T) {
+	t.Parallel()
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
+	testkit.Exec(t, dsn, "create table outbox (event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload text)",
+		"insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables) values ('s', '7', 1, '0/1', 'k', array['outbox'::regclass::oid || ' public.outbox'])",
+		"insert into outbox select gen_random_uuid(), 'order', '1', 'x', repeat('x', 1000) from generate_series(1, 500)",
+		"alter table outbox rename to outbox_old", "create table outbox (like outbox_old including all)")
+	cfg := &config.Config{Topic: "<aggregate_type>"}
+	cfg.Postgres.Slot, cfg.Postgres.Tables = "s", []config.Table{{Schema: "public", Name: "outbox"}}
+	own, err := rows.OwnTranslation(cfg)
+	must.OK(t, err)
+	at, err := pg.ParseDSN(dsn)
+	must.OK(t, err)
+	r := &Reader{Config: cfg, Translation: own, Hosts: pg.NewHosts(at, "s", "walpost/test"), Application: "walpost/test"}
+	for limit, want := range map[int64]bool{100 << 10: false, 10 << 20: true} {
+		small, err := outboxSource{r, limit}.Small(t.Context())
+		if errors.Is(err, backfill.ErrOlder) { // a transaction of another test
+			err = nil
+		}
+		if err != nil || small != want {
+			t.Errorf("500 kB in a renamed table, limit %d: small is %t, %v", limit, small, err)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -92,7 +93,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		}
 		info.Exists, what = false, planSnapshot
 	}
-	tables, err := r.snapshotTables(ctx, conn)
+	tables, err := rows.OutboxTables(ctx, conn, r.Translation)
 	if err != nil {
 		return nil, err
 	}

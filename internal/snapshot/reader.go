@@ -38,10 +38,6 @@ type Reader struct {
 // determines it.
 func (r *Reader) Predecessor() *sink.Since { return r.delivered }
 
-func (r *Reader) snapshotTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, error) {
-	return rows.OutboxTables(ctx, conn, r.Translation)
-}
-
 // openSnapshot is slot.OpenSnapshot on the server of the session.
 func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
 	defer r.tellRunning(ctx)()

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,31 +26,23 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 			HintText: "leave id out of the headers of DropHeaders; events from before that stay without it",
 		}
 	}
-	var err error
 	opt.Conn, opt.Translator, opt.EventID, opt.Timed = conn, t.Translator, t.EventID, t.Timed
 	opt.Beside = t.Delivered != nil // only a connector's translation has it
-	if opt.Tables, err = rows.OutboxTables(ctx, conn, t); err != nil {
-		return nil, err
-	}
-	older, were, err := rows.Renamed(ctx, conn, cfg.Postgres.Slot, opt.Tables, t.IDColumn)
+	outbox, err := rows.Resolve(ctx, conn, cfg.Postgres.Slot, t)
 	if err != nil {
 		return nil, err
 	}
-	opt.Tables, opt.Were = append(older, opt.Tables...), were
+	opt.Tables, opt.Were = outbox.All(), outbox.Were
 	if opt.Written, err = checkpoint.WrittenTopics(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return nil, err
 	}
 	opt.Topics = writtenTopics(opt.Written, t)
-	tables := slices.Clone(t.Tables)
-	for _, def := range older {
-		tables = append(tables, def.Table)
-	}
 	opt.Known = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		known, _, err := rows.Known(ctx, conn, cfg.Postgres.Slot, tables, t.IDColumn, ids)
+		known, _, err := outbox.Known(ctx, conn, cfg.Postgres.Slot, t.IDColumn, ids)
 		return known, err
 	}
 	opt.InTables = func(ctx context.Context, ids []string) (map[string]bool, error) {
-		there, _, err := rows.Known(ctx, conn, "", tables, t.IDColumn, ids) // no slot has this name, and so no quarantine
+		there, _, err := outbox.Known(ctx, conn, "", t.IDColumn, ids) // no slot has this name, and so no quarantine
 		return there, err
 	}
 	kafka, err := KafkaToCompare(ctx, cfg, readFile)
