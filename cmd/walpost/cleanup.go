@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 type cleanupFlags struct {
@@ -82,7 +82,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	if err != nil {
 		return startExit(err)
 	}
-	tables, err := wire.RetentionTables(ctx, conn, translation, cfg.Retention.TimeColumn)
+	tables, err := cleanup.Tables(ctx, conn, translation, cfg.Retention.TimeColumn)
 	if err != nil {
 		return setupExit(err)
 	}
@@ -90,7 +90,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
 		p := cli.NewProgress(a.stderr, nil)
 		defer p.End()
-		s := wire.Retaining(cfg, conn)
+		s := cleanup.Sweeper(cfg, conn)
 		s.Plan, s.Wait = plan, f.wait
 		s.Ask = ask
 		s.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }

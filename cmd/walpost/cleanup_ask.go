@@ -10,11 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
@@ -22,7 +22,7 @@ import (
 func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
 	var ofKafka retention.Live
 	relay, at := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
-	if relay == nil || !hasSession(ctx, conn, relay) { // what another relay says can only keep more rows
+	if relay == nil || !ops.HasSession(ctx, conn, relay) { // what another relay says can only keep more rows
 		var err error
 		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
 			ofKafka.Unknown = err.Error()
@@ -32,17 +32,10 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 		if time.Since(at) >= time.Second {
 			relay, at = askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
 		}
-		live := wire.LiveOf(relay)
+		live := cleanup.LiveOf(relay)
 		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
 		return live
 	}
-}
-
-// hasSession says that a relay is connected to this database. The relay of another one, or of a copy, can have the same slot name and address.
-func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
-	// The server cuts a long name off. Without the instance it tells nothing.
-	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
-	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
 }
 
 // lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.

@@ -10,7 +10,9 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/internal/tablecheck"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -104,11 +106,11 @@ you pass --connect.`,
 
 // checkTables looks at the outbox tables with the eyes of run.
 func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
-	check, err := wire.CheckTable(cfg)
+	check, err := rows.CheckTable(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	opt := setup.Options{Tables: wire.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: wire.CheckIDs(cfg)}
+	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
 	if a.connector != nil {
 		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
 			return setupExit(err)

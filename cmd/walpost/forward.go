@@ -4,9 +4,11 @@ import (
 	"github.com/walpost/walpost/internal/ops"
 )
 
-// Short names for the functions of package ops that nearly every command calls.
+// Short names for the functions of package ops that many commands call.
 var (
-	connectTo  = ops.Connect
-	setupExit  = ops.Exit
-	verifyExit = ops.StoreExit
+	inspect       = ops.Inspect
+	refuseInDoubt = ops.RefuseInDoubt
+	connectTo     = ops.Connect
+	setupExit     = ops.Exit
+	verifyExit    = ops.StoreExit
 )

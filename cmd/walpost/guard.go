@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -180,7 +180,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		}
 		return setupExit(err)
 	}
-	plan, err := guard.PlanRelease(ctx, r.conn, r.checkpointConn, r.info, wire.SlotTables(r.cfg.Postgres.Tables))
+	plan, err := guard.PlanRelease(ctx, r.conn, r.checkpointConn, r.info, rows.SlotTables(r.cfg.Postgres.Tables))
 	if err != nil {
 		return exit(err)
 	}

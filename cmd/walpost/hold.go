@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 type holdFlags struct {
@@ -158,7 +158,7 @@ func (a *app) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 	if err != nil {
 		return 0, err
 	}
-	tables, err := wire.RetentionTables(ctx, conn, translation, cfg.Retention.TimeColumn)
+	tables, err := cleanup.Tables(ctx, conn, translation, cfg.Retention.TimeColumn)
 	if err != nil {
 		return 0, err
 	}

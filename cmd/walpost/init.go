@@ -15,7 +15,9 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/internal/tablecheck"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -101,7 +103,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return err
 	}
-	check, err := wire.CheckTable(cfg)
+	check, err := rows.CheckTable(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
@@ -112,9 +114,9 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		return err
 	}
 	opt := setup.Options{
-		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: wire.SlotTables(cfg.Postgres.Tables),
+		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Tables),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
-		CheckIDs:  wire.CheckIDs(cfg),
+		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Messages:  cfg.Messages(),
 		Marks:     cfg.Postgres.MarkColumn,
 		Shares:    cfg.Postgres.Shares,
@@ -270,10 +272,10 @@ func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
 		a.warnOfServer(cfg, info)
 	}
-	if reused, ok := errors.AsType[*slot.Error](wire.Reused(ctx, conn, cfg.Postgres.Slot, tables, idColumn)); ok {
+	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, conn, cfg.Postgres.Slot, tables, idColumn)); ok {
 		a.warn(reused.Error(), reused.Hint())
 	}
-	counted, err := wire.Counted(ctx, conn, tables, idColumn)
+	counted, err := rows.Counted(ctx, conn, tables, idColumn)
 	if err == nil && len(counted) > 0 {
 		a.warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can give them once more, and consumers that remember ids drop the new events",
 			"use UUIDs, as docs/contract.md says")
@@ -294,7 +296,7 @@ func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.C
 	if a.connector != nil {
 		return // Debezium does without, too
 	}
-	if columns, err := wire.Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
+	if columns, err := tablecheck.Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
 		a.warn("PostgreSQL does not publish generated columns: events come without what "+strings.Join(columns, ", ")+" would give",
 			"make it an ordinary column, which the application or a trigger before the insert fills")
 	}
@@ -317,7 +319,7 @@ func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 			}
 		}
 		if a.connector == nil {
-			for _, w := range wire.MappingWarnings(ctx, conn, cfg, def) {
+			for _, w := range tablecheck.MappingWarnings(ctx, conn, cfg, def) {
 				a.warn(w.Text, w.HintText)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -30,7 +31,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 			closeConn()
 		}
 	}()
-	info, err := inspect(ctx, conn, cfg)
+	info, err := ops.Inspect(ctx, conn, cfg)
 	if err != nil {
 		return nil, setupExit(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/tablecheck"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -26,7 +26,7 @@ func (a *app) proposeMapping(cmd *cobra.Command, cfg *config.Config, failure err
 		return errors.Join(failure, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	file, err := wire.ProposeMapping(ctx, conn, cfg)
+	file, err := tablecheck.ProposeMapping(ctx, conn, cfg)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -121,10 +122,10 @@ func (a *app) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.
 		return nil, err
 	}
 	// What a sequence has given once, it may have given to another event since.
-	if counted, err := wire.Counted(ctx, conn, tables, idColumn); err != nil || len(counted) > 0 {
+	if counted, err := rows.Counted(ctx, conn, tables, idColumn); err != nil || len(counted) > 0 {
 		return list, err
 	}
-	known, certain, err := wire.Rows(ctx, conn, cfg.Postgres.Slot, tables, idColumn, ids)
+	known, certain, err := rows.Known(ctx, conn, cfg.Postgres.Slot, tables, idColumn, ids)
 	if err != nil || !certain {
 		return list, err
 	}
@@ -146,11 +147,11 @@ func (a *app) idColumn(cfg *config.Config) (func(*decoder.Relation) string, erro
 	if cfg.Messages() {
 		return func(*decoder.Relation) string { return "" }, nil
 	}
-	mapper, err := event.NewMapper(wire.EventTables(cfg.Postgres.Tables))
+	mapper, err := event.NewMapper(rows.EventTables(cfg.Postgres.Tables))
 	if err != nil {
 		return nil, err
 	}
-	return wire.IDColumn(mapper), nil
+	return rows.IDColumn(mapper), nil
 }
 
 // reportKafkaOnly is an event for scripts; or several that are not named.

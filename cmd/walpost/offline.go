@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
@@ -21,14 +22,6 @@ import (
 func addOfflineFlags(cmd *cobra.Command, offline *bool) {
 	cmd.Flags().BoolVar(offline, "offline", false, "do the work in this process if no relay is running")
 	addRelayFlags(cmd)
-}
-
-// inspect looks at the slot. Where the relay polls there is none, and the server may refuse the question.
-func inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Info, error) {
-	if cfg.Source == config.SourcePoll {
-		return &slot.Info{Name: cfg.Postgres.Slot}, nil
-	}
-	return slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 }
 
 // refuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
@@ -56,7 +49,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 	if err != nil {
 		return nil, err
 	}
-	info, err := inspect(ctx, conn, cfg)
+	info, err := ops.Inspect(ctx, conn, cfg)
 	if err != nil {
 		return nil, setupExit(err)
 	}
@@ -67,7 +60,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 	if info.Active || len(users) > 0 {
 		return nil, nil
 	}
-	next, err := replacedBy(ctx, conn, info)
+	next, err := ops.ReplacedBy(ctx, conn, info)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 )
 
 // TestInspectPolled: where a relay polls, the server is not asked for a slot. It may refuse to tell where its WAL ends.
@@ -12,7 +13,7 @@ func TestInspectPolled(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{Source: config.SourcePoll}
 	cfg.Postgres.Slot = "orders.poll"
-	if info, err := inspect(t.Context(), nil, cfg); err != nil || info.Name != "orders.poll" || info.Exists {
+	if info, err := ops.Inspect(t.Context(), nil, cfg); err != nil || info.Name != "orders.poll" || info.Exists {
 		t.Errorf("got %+v, %v", info, err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -177,7 +178,7 @@ func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) err
 		return err
 	}
 	n := 0
-	reached, err := wire.Peek(reading, p.cfg, at, name, translation, func(c *wire.Coming) (bool, error) {
+	reached, err := rows.Peek(reading, p.cfg, at, name, translation, func(c *rows.Coming) (bool, error) {
 		known, err := checkpoint.KnowsPosition(ctx, p.conn, p.cfg.Postgres.Slot, checkpoint.Position{Commit: c.Commit, Ordinal: c.Ordinal})
 		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 			return false, err
@@ -203,7 +204,7 @@ func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) err
 }
 
 // waitsFor says what has to happen before an event of the slot is published.
-func (p *peeking) waitsFor(ctx context.Context, c *wire.Coming) (string, error) {
+func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) {
 	if c.Err != nil {
 		return "the relay sets it aside: " + oneLine(c.Err.Error()), nil
 	}

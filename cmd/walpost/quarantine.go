@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -294,7 +294,7 @@ func (r *quarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) 
 			return nil, err
 		}
 		t.Again = func(context.Context) (route.Translator, error) { return t.Translator, nil } // no stream uses it
-		r.values = wire.Values(r.slot, t)
+		r.values = rows.Values(r.slot, t)
 	}
 	list := []checkpoint.Quarantined{*q}
 	err := r.values.Fill(ctx, r.conn, list)

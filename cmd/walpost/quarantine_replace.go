@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -26,7 +26,7 @@ type replacing struct {
 	run        *quarantineRun
 	topic, key *string
 	payload    []byte
-	remaking   *wire.Remaking // for rows that have made no event; nil: none has come yet
+	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
 	// For the plan:
 	bare    bool   // an event is made of the flags alone
 	moved   bool   // an event leaves its topic or its key
@@ -321,7 +321,7 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 		if err != nil {
 			return errors.Join(errNoTranslation, err)
 		}
-		f.remaking = &wire.Remaking{
+		f.remaking = &rows.Remaking{
 			Translator: translator, Limit: int64(r.cfg.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
 			Parts: func(ctx context.Context, at checkpoint.Position) ([]byte, error) {
 				return checkpoint.ReadParts(ctx, r.conn, r.slot, at)

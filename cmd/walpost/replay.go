@@ -14,15 +14,14 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
 type replayFlags struct {
@@ -144,7 +143,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 		return err
 	}
 	defer r.close(ctx)
-	if r.left, err = refuseInDoubt(ctx, r.conn, cfg); err != nil {
+	if r.left, err = ops.RefuseInDoubt(ctx, r.conn, cfg); err != nil {
 		return err
 	}
 	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
@@ -301,29 +300,13 @@ func (r *replaying) readReplacement(ctx context.Context, e checkpoint.EventName)
 	return relay.RecordOf(was), nil
 }
 
-// briefly is how long replay waits for open transactions. Most end soon, and then nothing is left out because of them.
-const briefly = time.Second
-
 // findPublishedPoint finds the point before which everything is published, or was set aside.
 func (r *replaying) findPublishedPoint(ctx context.Context) error {
-	var next uint64
-	for deadline := time.Now().Add(briefly); ; {
-		var oldest, newest uint64
-		err := r.conn.QueryRow(ctx, "select pg_snapshot_xmin(s)::text::bigint, pg_snapshot_xmax(s)::text::bigint from pg_current_snapshot() s").Scan(&oldest, &newest)
-		if err != nil {
-			return setupExit(pg.Describe(err))
-		}
-		if next == 0 {
-			next = newest
-		}
-		if oldest >= next || time.Now().After(deadline) {
-			break
-		}
-		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+	next, err := ops.AwaitOpenTransactions(ctx, r.conn)
+	if err != nil {
+		return err
 	}
-	point, behind, err := publishedBefore(ctx, r.conn, r.cfg, r.flags.wait)
+	point, behind, err := ops.PublishedBefore(ctx, r.conn, r.cfg, r.flags.wait)
 	if err == nil && point == "" {
 		err = &cli.Exit{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
 			HintText: `run this beside the relay ("walpost run"), which confirms them`}
@@ -333,53 +316,4 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 		r.sel.AskedBefore = strconv.FormatUint(next, 10)
 	}
 	return err
-}
-
-// publishedBefore gives that point, as pg.WrittenAfter takes it; empty: it is not known. behind says that the relay has not
-// confirmed in time what is committed now.
-func publishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wait time.Duration) (point string, behind bool, err error) {
-	name := cfg.Postgres.Slot
-	for deadline := time.Now().Add(wait); ; {
-		cursor, err := checkpoint.ReadCursor(ctx, conn, name)
-		if err != nil {
-			return "", false, verifyExit(pg.Describe(err), conn)
-		}
-		if cursor == nil && cfg.Source == config.SourcePoll {
-			return "", true, nil
-		}
-		if cursor == nil {
-			break
-		}
-		publishing := cursor.Held && cursor.Windows > 0
-		if !publishing || time.Now().After(deadline) {
-			return cursor.Published, publishing || !cursor.Held, nil // where no relay runs, what was committed since is not published
-		}
-		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
-			return "", false, err
-		}
-	}
-	point, err = whileActive(ctx, conn, name, wait, slot.ConfirmedBefore)
-	if err != nil || point != "" {
-		return point, false, err
-	}
-	point, err = checkpoint.PublishedBefore(ctx, conn, name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return "", false, setupExit(pg.Describe(err))
-	}
-	return point, true, nil
-}
-
-// whileActive asks what is confirmed, and waits only where a relay can confirm something.
-func whileActive(ctx context.Context, conn *pgx.Conn, name string, wait time.Duration, confirmed func(context.Context, *pgx.Conn, string, time.Duration) (string, error)) (point string, err error) {
-	info, err := slot.Inspect(ctx, conn, name)
-	if err == nil {
-		if !info.Active {
-			wait = 0
-		}
-		point, err = confirmed(ctx, conn, name, wait)
-	}
-	if err != nil {
-		return "", setupExit(err)
-	}
-	return point, nil
 }

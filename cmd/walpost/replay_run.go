@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/shell"
@@ -23,7 +24,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if r.before != nil {
 		state = *r.before
 	}
-	if err := r.lockRun(ctx, name); err != nil {
+	if err := ops.LockRun(ctx, r.source.Conn, name); err != nil {
 		return "", err
 	}
 	resumable := true
@@ -104,21 +105,4 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 	}
 	return "", &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
-}
-
-// lockRun locks the run, so that two processes do not go on with it.
-func (r *replaying) lockRun(ctx context.Context, name string) error {
-	var ours bool
-	lock := "walpost replay " + name
-	if err := r.source.Conn.QueryRow(ctx, "select pg_try_advisory_lock(hashtextextended($1, 0))", lock).Scan(&ours); err != nil {
-		return setupExit(pg.Describe(err))
-	}
-	if !ours {
-		e := &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), HintText: "wait for it, or stop it"}
-		if who, hint := pg.Holder(ctx, r.source.Conn, lock); who != "" {
-			e.Err, e.HintText = fmt.Errorf("%w: %s", e.Err, who), hint
-		}
-		return e
-	}
-	return nil
 }

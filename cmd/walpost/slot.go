@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -215,7 +216,7 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 		return setupExit(pg.Describe(err))
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
-	r.from = sentBefore(r.info, left, end)
+	r.from = ops.SentBefore(r.info, left, end)
 	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: "given up: " + r.flags.reason}
 	if err := r.lookBehind(ctx, left); err != nil {
 		return err
@@ -243,41 +244,6 @@ func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 		r.passed = &checkpoint.Gap{From: max(left.LSN, left.Began), To: found.Slot, Detail: "it is not known whether a relay has moved the slot there"}
 	}
 	return nil
-}
-
-// sentBefore is where a relay of the slot would go on. The WAL ends at end.
-func sentBefore(info *slot.Info, left *checkpoint.Checkpoint, end pglogrepl.LSN) (from pglogrepl.LSN) {
-	if info.ConfirmedFlushLSN != nil {
-		from = *info.ConfirmedFlushLSN
-	}
-	if left != nil && left.SystemID == info.SystemID && left.LSN <= end {
-		from = max(from, left.LSN) // a crash of the server takes a slot back
-	}
-	return from
-}
-
-// replacedBy names the slot that took the place of this one, and has published events that a relay of this one would
-// publish again. Empty: there is none.
-func replacedBy(ctx context.Context, conn *pgx.Conn, info *slot.Info) (string, error) {
-	if !info.Exists {
-		return "", nil
-	}
-	left, err := checkpoint.Read(ctx, conn, info.Name)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return "", nil
-	}
-	if err != nil {
-		return "", setupExit(pg.Describe(err))
-	}
-	from := sentBefore(info, left, info.CurrentLSN)
-	next, err := checkpoint.SuccessorOf(ctx, conn, info.Name, from)
-	if err != nil {
-		return "", setupExit(pg.Describe(err))
-	}
-	if next.LSN <= from { // back at the old name
-		return "", nil
-	}
-	return next.Slot, nil
 }
 
 // muchWAL takes the server some time to read.

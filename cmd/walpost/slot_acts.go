@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
@@ -163,7 +164,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 		return err
 	}
 	publish := `mend their reasons, and publish them with "walpost quarantine retry --all --offline"`
-	next, err := replacedBy(ctx, r.checkpointConn, r.info)
+	next, err := ops.ReplacedBy(ctx, r.checkpointConn, r.info)
 	if err != nil {
 		return err
 	}
@@ -187,9 +188,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 
 // warnOfPatroni says that Patroni makes the slots of its configuration again.
 func (r *slotRun) warnOfPatroni(ctx context.Context) {
-	var there bool
-	const sql = `select exists (select from pg_stat_activity where application_name like 'Patroni%')`
-	if err := r.conn.QueryRow(ctx, sql).Scan(&there); err == nil && there {
+	if ops.PatroniRuns(ctx, r.conn) {
 		r.app.warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
 			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
 	}

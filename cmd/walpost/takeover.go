@@ -9,17 +9,17 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
@@ -63,10 +63,6 @@ but not when it is paused.`,
 	return cmd
 }
 
-// takeoverName is the application_name of the sessions before the relay's. It does
-// not begin like a relay's, which would be taken for one.
-const takeoverName = "walpost-takeover"
-
 func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	if s := cmd.Flags().Lookup("snapshot"); s != nil && s.Changed {
 		f.snapshot = s.Value.String()
@@ -102,7 +98,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return a.printPlan(cmd, cfg, conn, f)
 	}
 	release := &takeover.Release{
-		Config: conn, Application: takeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
+		Config: conn, Application: ops.TakeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
 	}
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
@@ -126,7 +122,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		}
 		return setupExit(err)
 	}
-	if err := noteTakeover(cmd.Context(), conn, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
+	if err := ops.NoteTakeover(cmd.Context(), conn, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
 		return setupExit(err)
 	}
 	if f.terminate {
@@ -139,37 +135,6 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		defer func() { stop(); <-ended }()
 	}
 	return a.relay(cmd.Context(), cmd, cfg, nil)
-}
-
-// noteTakeover moves an older checkpoint of ours to where Debezium has come since:
-// otherwise the slot would look like one that was created again. Where nothing tells that Debezium
-// has had the slot since, it may be such a one, and the relay has to see that. stored is Debezium's
-// own position, and held says that it had the slot until now.
-func noteTakeover(ctx context.Context, config *pgx.ConnConfig, name string, stored pglogrepl.LSN, held bool) error {
-	conn, err := pg.Connect(ctx, config, takeoverName)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	info, err := slot.Inspect(ctx, conn, name)
-	if err != nil || info.ConfirmedFlushLSN == nil {
-		return err
-	}
-	left, err := checkpoint.Read(ctx, conn, name)
-	if errors.Is(err, checkpoint.ErrNoStore) || err == nil && left == nil {
-		return nil
-	}
-	if err == nil {
-		at := left.LSN
-		if held || stored > at {
-			at = max(at, *info.ConfirmedFlushLSN)
-		}
-		err = checkpoint.PublishedByOther(ctx, conn, name, at)
-	}
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return pg.Describe(err)
-	}
-	return nil
 }
 
 // await waits for the slot until a signal comes.
@@ -197,7 +162,7 @@ func (a *app) look(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig,
 	if err != nil {
 		return nil, err
 	}
-	c, err := pg.Connect(ctx, conn, takeoverName)
+	c, err := pg.Connect(ctx, conn, ops.TakeoverName)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +175,7 @@ func (a *app) look(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig,
 		if def == nil {
 			continue // dropped this moment
 		}
-		if err := def.Check(wire.FitsDefinition(t.Fits)); err != nil {
+		if err := def.Check(rows.FitsDefinition(t.Fits)); err != nil {
 			return nil, err
 		}
 	}
@@ -219,7 +184,7 @@ func (a *app) look(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig,
 
 func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) takeover.Options {
 	opt := takeover.Options{
-		Config: conn, Application: takeoverName, Spec: a.connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
+		Config: conn, Application: ops.TakeoverName, Spec: a.connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
 		ReadFile: a.readFile, ReadTopic: a.readTopic(cfg), Terminate: f.terminate, Settle: f.settle,
 		Snapshot: f.snapshot,
 	}
@@ -289,7 +254,7 @@ func (a *app) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logge
 
 // unread says which events a slot has that no relay has read; empty: none.
 func (a *app) unread(ctx context.Context, at *pgx.ConnConfig, cfg *config.Config) (string, error) {
-	conn, err := pg.Connect(ctx, at, takeoverName)
+	conn, err := pg.Connect(ctx, at, ops.TakeoverName)
 	if err != nil {
 		return "", err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -298,7 +299,7 @@ func TestNoteTakeover(t *testing.T) {
 		"until now":        {0, true, at},
 	} {
 		r.exec("delete from walpost.checkpoint", "insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, producers) values ('s', '7', 1, '"+before.String()+"', '', '{1/0}')")
-		must.OK(t, noteTakeover(t.Context(), r.cfg, "s", test.stored, test.held))
+		must.OK(t, ops.NoteTakeover(t.Context(), r.cfg, "s", test.stored, test.held))
 		c, err := checkpoint.Read(t.Context(), r.conn, "s")
 		if err != nil || c.LSN != test.want || len(c.Producers) > 0 {
 			t.Errorf("%s: the checkpoint is at %s, want %s; producers %v, %v", name, c.LSN, test.want, c.Producers, err)

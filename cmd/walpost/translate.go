@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -112,7 +113,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 // made in the database, and nothing waited for.
 func (a *app) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
 	if a.connector == nil {
-		return wire.OwnTranslation(cfg)
+		return rows.OwnTranslation(cfg)
 	}
 	opt := a.startOptions(cfg, at, zap.NewNop())
 	opt.Look = true
@@ -140,7 +141,7 @@ func (a *app) startOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 func (a *app) namedTables(cfg *config.Config) []slot.Table {
 	c := a.connector
 	if c == nil || c.Partial && len(c.TableInclude) == 0 && (!c.Selects() || cfg.Origin("postgres.tables") != "default") {
-		return wire.SlotTables(cfg.Postgres.Tables)
+		return rows.SlotTables(cfg.Postgres.Tables)
 	}
 	return nil
 }
@@ -187,7 +188,7 @@ func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 		return err
 	}
 	opt.CheckIDs = nil // the connector maps the columns
-	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), wire.FitsDefinition(t.Fits), true, a.connector.SlotFailover
+	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), rows.FitsDefinition(t.Fits), true, a.connector.SlotFailover
 	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		cfg.Origin("postgres.snapshot") == "default" && a.connector.SnapshotMode != "no_data"
 	return nil

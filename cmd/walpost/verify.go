@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/verify"
@@ -105,9 +106,9 @@ func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
 
 // windowOn is window by the server's clock, which has given the rows their times. This machine's may be hours behind.
 func (f *verifyFlags) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
-	var now time.Time
-	if err := conn.QueryRow(ctx, "select clock_timestamp()").Scan(&now); err != nil {
-		return from, to, setupExit(pg.Describe(err))
+	now, err := verify.ServerTime(ctx, conn)
+	if err != nil {
+		return from, to, setupExit(err)
 	}
 	return f.window(now)
 }
@@ -169,18 +170,18 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if f.daily != "" {
-		if err := dayEnded(ctx, conn, opt.To); err != nil {
+		if err := ops.DayEnded(ctx, conn, opt.To); err != nil {
 			return nil, nil, err
 		}
 	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
 		return nil, nil, err
 	}
-	if opt.PublishedBefore, opt.Behind, err = publishedBefore(ctx, conn, cfg, f.wait); err != nil {
+	if opt.PublishedBefore, opt.Behind, err = ops.PublishedBefore(ctx, conn, cfg, f.wait); err != nil {
 		return nil, nil, err
 	}
 	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
 		opt.Confirmed = func(ctx context.Context) (string, error) {
-			return whileActive(ctx, conn, cfg.Postgres.Slot, f.wait, slot.ConfirmedSeen)
+			return ops.WhileActive(ctx, conn, cfg.Postgres.Slot, f.wait, slot.ConfirmedSeen)
 		}
 	}
 	report, err := a.compared(ctx, cfg, conn, opt)
@@ -189,7 +190,7 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 	}
 	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
 	if err == nil && cfg.Source != config.SourcePoll {
-		gaps, err = withLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
+		gaps, err = ops.WithLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
 	}
 	if err == nil {
 		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
@@ -198,45 +199,6 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		return nil, nil, verifyExit(err, conn)
 	}
 	return report, gaps, nil
-}
-
-// withLostSlot adds the gap of a slot that is lost or gone, where no relay has noted it yet.
-func withLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
-	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
-		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
-	}) {
-		return gaps, nil
-	}
-	info, err := slot.Inspect(ctx, conn, name)
-	if err != nil {
-		return nil, err
-	}
-	left, err := checkpoint.Read(ctx, conn, name)
-	if err != nil {
-		return nil, err
-	}
-	if gap := gapOfSlot(info, left, conn.Config().Database); gap != nil {
-		gaps = append(gaps, *gap)
-	}
-	return gaps, nil
-}
-
-// gapOfSlot is nil where the slot is sound, or nothing tells that it should be there: another tool may have written
-// the topics, a standby has slots of its own, and "walpost slot drop" leaves a checkpoint without a publication.
-func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
-	gap, broken := checkpoint.Gap{NotedAt: time.Now()}, slot.CheckSlot(info, database)
-	switch {
-	case errors.Is(broken, slot.ErrLost):
-		gap.Reason = checkpoint.SlotLost
-	case errors.Is(broken, slot.ErrNotFound) && !info.InRecovery && left.Known() && left.Publication != "":
-		gap.Reason = checkpoint.SlotMissing
-	default:
-		return nil
-	}
-	if gap.Detail = broken.Error(); left != nil {
-		gap.From = max(left.LSN, left.Began)
-	}
-	return &gap
 }
 
 // compared reads the tables and the topics. The connection is for it alone.

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
@@ -149,27 +147,6 @@ func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
 		line.DatabaseID = left.DatabaseID + left.Installation
 	}
 	return line, nil
-}
-
-// olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
-// only when its own have begun.
-const olderSQL = `
-select exists (select from pg_stat_activity where datname = current_database() and backend_type = 'client backend' and backend_xid is not null and xact_start < $1)
-    or exists (select from pg_prepared_xacts where database = current_database() and prepared < $1)`
-
-// dayEnded is an error while the day before end can get more events: a day that is proven is not compared again.
-func dayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
-	var older bool
-	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {
-		return setupExit(pg.Describe(err))
-	}
-	if !older {
-		return nil
-	}
-	return &cli.Exit{
-		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
-		HintText: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
-	}
 }
 
 // knownDays has the last line of each day.

@@ -1,0 +1,63 @@
+package ops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// inspect looks at the slot. Where the relay polls there is none, and the server may refuse the question.
+func Inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Info, error) {
+	if cfg.Source == config.SourcePoll {
+		return &slot.Info{Name: cfg.Postgres.Slot}, nil
+	}
+	return slot.Inspect(ctx, conn, cfg.Postgres.Slot)
+}
+
+// sentBefore is where a relay of the slot would go on. The WAL ends at end.
+func SentBefore(info *slot.Info, left *checkpoint.Checkpoint, end pglogrepl.LSN) (from pglogrepl.LSN) {
+	if info.ConfirmedFlushLSN != nil {
+		from = *info.ConfirmedFlushLSN
+	}
+	if left != nil && left.SystemID == info.SystemID && left.LSN <= end {
+		from = max(from, left.LSN) // a crash of the server takes a slot back
+	}
+	return from
+}
+
+// replacedBy names the slot that took the place of this one, and has published events that a relay of this one would
+// publish again. Empty: there is none.
+func ReplacedBy(ctx context.Context, conn *pgx.Conn, info *slot.Info) (string, error) {
+	if !info.Exists {
+		return "", nil
+	}
+	left, err := checkpoint.Read(ctx, conn, info.Name)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return "", nil
+	}
+	if err != nil {
+		return "", Exit(pg.Describe(err))
+	}
+	from := SentBefore(info, left, info.CurrentLSN)
+	next, err := checkpoint.SuccessorOf(ctx, conn, info.Name, from)
+	if err != nil {
+		return "", Exit(pg.Describe(err))
+	}
+	if next.LSN <= from { // back at the old name
+		return "", nil
+	}
+	return next.Slot, nil
+}
+
+// PatroniRuns reports whether Patroni is connected to the server. It is false if the server does not tell.
+func PatroniRuns(ctx context.Context, conn *pgx.Conn) (there bool) {
+	const sql = `select exists (select from pg_stat_activity where application_name like 'Patroni%')`
+	return conn.QueryRow(ctx, sql).Scan(&there) == nil && there
+}

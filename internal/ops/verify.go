@@ -1,0 +1,76 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// withLostSlot adds the gap of a slot that is lost or gone, where no relay has noted it yet.
+func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
+	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
+		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
+	}) {
+		return gaps, nil
+	}
+	info, err := slot.Inspect(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	left, err := checkpoint.Read(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	if gap := gapOfSlot(info, left, conn.Config().Database); gap != nil {
+		gaps = append(gaps, *gap)
+	}
+	return gaps, nil
+}
+
+// gapOfSlot is nil where the slot is sound, or nothing tells that it should be there: another tool may have written
+// the topics, a standby has slots of its own, and "walpost slot drop" leaves a checkpoint without a publication.
+func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
+	gap, broken := checkpoint.Gap{NotedAt: time.Now()}, slot.CheckSlot(info, database)
+	switch {
+	case errors.Is(broken, slot.ErrLost):
+		gap.Reason = checkpoint.SlotLost
+	case errors.Is(broken, slot.ErrNotFound) && !info.InRecovery && left.Known() && left.Publication != "":
+		gap.Reason = checkpoint.SlotMissing
+	default:
+		return nil
+	}
+	if gap.Detail = broken.Error(); left != nil {
+		gap.From = max(left.LSN, left.Began)
+	}
+	return &gap
+}
+
+// olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
+// only when its own have begun.
+const olderSQL = `
+select exists (select from pg_stat_activity where datname = current_database() and backend_type = 'client backend' and backend_xid is not null and xact_start < $1)
+    or exists (select from pg_prepared_xacts where database = current_database() and prepared < $1)`
+
+// dayEnded is an error while the day before end can get more events: a day that is proven is not compared again.
+func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
+	var older bool
+	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {
+		return Exit(pg.Describe(err))
+	}
+	if !older {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
+		HintText: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
+	}
+}
