@@ -79,7 +79,8 @@ var mayImport = map[string][]string{
 		"internal/pg",
 	},
 	"internal/ops": {
-		"checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/pg", "internal/relay", "internal/retry", "internal/wire", "slot",
+		"checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
+		"internal/wire", "slot",
 	},
 	"internal/wire": {
 		"checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",

@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 func newKafkaOnlyCommand(a *app) *cobra.Command {
@@ -56,14 +55,10 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 		}
 		return a.inShares(shares, func() error { return a.kafkaOnly(cmd, reason, plan) })
 	}
-	at, err := wire.Postgres(cfg)
+	ctx := cmd.Context()
+	conn, err := a.operatorConn(ctx, cfg, "kafka-only")
 	if err != nil {
-		return setupExit(err)
-	}
-	ctx, name := cmd.Context(), "walpost/"+cfg.Postgres.Slot+"/kafka-only"
-	conn, err := pg.Connect(ctx, pg.Writable(ctx, at, cfg.Postgres.Slot, name), name)
-	if err != nil {
-		return setupExit(err)
+		return err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	list, err := a.compareKafkaOnly(ctx, conn, cfg)

@@ -16,9 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -90,12 +90,11 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if err != nil {
 		return err
 	}
-	at, err := wire.Postgres(cfg)
+	ctx := cmd.Context()
+	at, name, err := ops.Server(ctx, cfg, "peek", pg.Newest)
 	if err != nil {
-		return setupExit(err)
+		return err
 	}
-	ctx, name := cmd.Context(), "walpost/"+cfg.Postgres.Slot+"/peek"
-	at = pg.Newest(ctx, at, cfg.Postgres.Slot, name)
 	conn, err := pg.Connect(ctx, at, name)
 	if err != nil {
 		return setupExit(err)

@@ -1,8 +1,8 @@
 package ops
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -39,18 +40,14 @@ func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []check
 // gapOfSlot is nil where the slot is sound, or nothing tells that it should be there: another tool may have written
 // the topics, a standby has slots of its own, and "walpost slot drop" leaves a checkpoint without a publication.
 func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
-	gap, broken := checkpoint.Gap{NotedAt: time.Now()}, slot.CheckSlot(info, database)
-	switch {
-	case errors.Is(broken, slot.ErrLost):
-		gap.Reason = checkpoint.SlotLost
-	case errors.Is(broken, slot.ErrNotFound) && !info.InRecovery && left.Known() && left.Publication != "":
-		gap.Reason = checkpoint.SlotMissing
-	default:
+	broken := slot.CheckSlot(info, database)
+	reason := continuity.SlotGoneReason(broken)
+	expected := !info.InRecovery && left.Known() && left.Publication != ""
+	if reason == "" || reason == checkpoint.SlotMissing && !expected {
 		return nil
 	}
-	if gap.Detail = broken.Error(); left != nil {
-		gap.From = max(left.LSN, left.Began)
-	}
+	gap := continuity.SlotGone(cmp.Or(left, &checkpoint.Checkpoint{}), reason, broken.Error())
+	gap.NotedAt = time.Now()
 	return &gap
 }
 
