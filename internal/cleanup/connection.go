@@ -9,11 +9,11 @@ import (
 	"github.com/walpost/walpost/internal/topology"
 )
 
-// sessionAge is how long one connection serves cleanups. The server keeps the plans of all of them for that time.
+// sessionAge is how long one connection is reused. The server keeps its cached plans for that time.
 const sessionAge = time.Minute
 
-// cleanupSession is the connection of a relay's cleanups. A new connection costs the server more than the
-// deletion of some thousand rows. So cleanups that follow each other closely use the same one.
+// connection is shared by cleanups that follow each other closely, because connecting costs the server more than
+// deleting a few thousand rows.
 type connection struct {
 	connect func(context.Context) (*pgx.Conn, error)
 
@@ -22,7 +22,7 @@ type connection struct {
 	stream *topology.Session
 }
 
-// open gives a connection that works.
+// open returns a working connection.
 func (c *connection) open(ctx context.Context) (_ *pgx.Conn, err error) {
 	if c.conn != nil {
 		call, cancel := context.WithTimeout(ctx, sessionAge)
@@ -36,7 +36,7 @@ func (c *connection) open(ctx context.Context) (_ *pgx.Conn, err error) {
 	return c.conn, err
 }
 
-// follow closes the connection when the relay has another stream than before: that may come from another server.
+// follow closes the connection when the relay has a new session, which may be on another server.
 func (c *connection) follow(ctx context.Context, s *topology.Session) {
 	if s != c.stream {
 		c.close(ctx)

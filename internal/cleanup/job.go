@@ -37,8 +37,9 @@ type Job struct {
 	stays             atomic.Pointer[pg.Error] // see staying
 }
 
-// cleanup makes partitions and deletes published rows again and again, as long as this instance streams. It also makes partitions
-// while it waits to fill a gap: that can take days, and without a partition the application cannot write.
+// Run creates partitions and deletes published rows at every interval while this instance streams. It also creates
+// partitions while a gap waits to be filled: that can take days, and without a partition the application cannot
+// write.
 func (j *Job) Run(ctx context.Context) {
 	tick := time.NewTicker(j.Config.Retention.Interval)
 	defer tick.Stop()
@@ -83,8 +84,8 @@ func (j *Job) Run(ctx context.Context) {
 	}
 }
 
-// ownSession is for what sets and locks things for longer than a transaction. A pooler refuses it: else the
-// application's sessions would have these settings and locks.
+// ownSession opens a connection for session-level settings and locks. It refuses a pooler, which would leak them
+// to the application's sessions.
 func (j *Job) ownSession(ctx context.Context) (*pgx.Conn, error) {
 	cfg := pg.Direct(j.Hosts.Writable()).Copy()
 	if cfg.StatementCacheCapacity > 0 {
@@ -95,7 +96,7 @@ func (j *Job) ownSession(ctx context.Context) (*pgx.Conn, error) {
 	return pg.Connect(ctx, cfg, j.Application)
 }
 
-// makePartitions needs nothing of what a cleanup needs.
+// makePartitions creates future partitions. It works even where a sweep cannot.
 func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 	if j.Config.Retention.PartitionsAhead == 0 {
 		return nil
@@ -121,7 +122,7 @@ func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 	return errors.Join(failed, err)
 }
 
-// sweep deletes published rows. slow says that this took longer than the interval.
+// sweep deletes published rows. slow reports that this took longer than the interval.
 func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool, err error) {
 	translator, err := j.Translation.Again(ctx) // the relay's own belongs to the stream
 	if err != nil {

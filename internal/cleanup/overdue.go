@@ -12,21 +12,21 @@ import (
 	"github.com/walpost/walpost/internal/retention"
 )
 
-// kept is why published rows are not deleted, and since when.
+// kept is a failure of the cleanup, and when it began.
 type kept struct {
 	since time.Time
 	err   error
 	usual bool // the operator need not know yet
 }
 
-// long is how many intervals a cleanup may fail before the status says so.
+// long is how many intervals a cleanup may fail before the status reports it.
 const long = 12
 
-// busy is how long another process may at least delete rows, or read them, as a replay does. That ends, unless a session
-// that does neither has taken the lock.
+// busy is the least time for which another process, such as a replay, may hold the cleanup's lock before the
+// status reports it.
 const busy = 24 * time.Hour
 
-// bearable says that a cleanup has not failed for so long that the status says so.
+// bearable reports whether a failure is still too recent for the status.
 func (j *Job) bearable(since time.Time, err error) bool {
 	most := long * j.Config.Retention.Interval
 	if errors.Is(err, retention.ErrBusy) {
@@ -35,6 +35,7 @@ func (j *Job) bearable(since time.Time, err error) bool {
 	return time.Since(since) < most
 }
 
+// Overdue returns the problem that the status should report about the cleanup, or nil.
 func (j *Job) Overdue() error {
 	for _, of := range []struct {
 		what string
@@ -50,8 +51,8 @@ func (j *Job) Overdue() error {
 	return nil
 }
 
-// staying says which rows the last cleanup has left that no other one will delete, until an operator acts; nil: there are
-// none. Rows in a gap, and those that another slot has not confirmed, are such when they are older than since.
+// staying describes the rows that no sweep will delete until an operator acts, or returns nil. Rows in a gap, and
+// rows that another slot has not confirmed, count once they are older than since.
 func staying(results []*retention.Result, since time.Time) *pg.Error {
 	for _, r := range results {
 		if c := r.Kept[retention.Undated]; c != nil {
@@ -67,7 +68,7 @@ func staying(results []*retention.Result, since time.Time) *pg.Error {
 	return nil
 }
 
-// keeps notes how something has ended, and warns where that is new.
+// keeps records the outcome of a step, and warns if the failure is new.
 func (j *Job) keeps(blocked *atomic.Pointer[kept], warning string, began time.Time, err error) {
 	before := blocked.Load()
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// RetentionTables says of the outbox tables what a cleanup has to know.
+// Tables describes the outbox tables for a sweep.
 func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, timeColumn string) ([]retention.Table, error) {
 	defs, err := rows.OutboxTables(ctx, conn, t)
 	if err != nil {
@@ -51,7 +51,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, timeColumn
 	return tables, nil
 }
 
-// Retaining makes a Sweeper of the configuration.
+// Sweeper builds a retention.Sweeper from the configuration.
 func Sweeper(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
 	return &retention.Sweeper{
 		Conn: conn, Slot: cfg.Postgres.Slot, Initial: cfg.Postgres.Snapshot == config.SnapshotInitial,
@@ -59,7 +59,7 @@ func Sweeper(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
 	}
 }
 
-// LiveOf reads from a relay's status what a cleanup has to know, in the relay and by command. nil: no relay has answered.
+// LiveOf extracts what a sweep needs from a relay's status, which is nil if no relay has answered.
 func LiveOf(s *admin.Status) (live retention.Live) {
 	if s == nil {
 		return live

@@ -11,9 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// heartbeatQuery runs a connector's heartbeat.action.query with every heartbeat, on a
-// connection of its own, until ctx ends. It logs a failure, and tries again with the next
-// heartbeat.
+// RunQuery runs the query at every interval on its own connection, until ctx ends. It logs a failure and tries
+// again at the next interval.
 func RunQuery(ctx context.Context, hosts *pg.Hosts, application, query string, every time.Duration, log *zap.Logger) {
 	var conn *pgx.Conn
 	var at *pgx.ConnConfig // the session's, when it was made

@@ -14,8 +14,9 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// publishedBefore gives that point, as pg.WrittenAfter takes it; empty: it is not known. behind says that the relay has not
-// confirmed in time what is committed now.
+// PublishedBefore returns the point before which all events are published or quarantined, in the form that
+// pg.WrittenAfter takes, or "" if it is unknown. behind reports that the relay did not confirm the latest commits
+// within wait.
 func PublishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wait time.Duration) (point string, behind bool, err error) {
 	name := cfg.Postgres.Slot
 	for deadline := time.Now().Add(wait); ; {
@@ -48,7 +49,7 @@ func PublishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wa
 	return point, true, nil
 }
 
-// whileActive asks what is confirmed, and waits only where a relay can confirm something.
+// WhileActive calls confirmed, and lets it wait only if a relay is reading the slot.
 func WhileActive(ctx context.Context, conn *pgx.Conn, name string, wait time.Duration, confirmed func(context.Context, *pgx.Conn, string, time.Duration) (string, error)) (point string, err error) {
 	info, err := slot.Inspect(ctx, conn, name)
 	if err == nil {

@@ -12,15 +12,16 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 )
 
-// hasSession says that a relay is connected to this database. The relay of another one, or of a copy, can have the same slot name and address.
+// HasSession reports whether the relay with this status is connected to this database. The relay of another
+// database, or of a clone, can have the same slot name and address.
 func HasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
 	// The server cuts a long name off. Without the instance it tells nothing.
 	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
 	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
 }
 
-// refuseInDoubt is an error while no relay starts on this database, because it may be a copy. Else it gives
-// the checkpoint; nil: there is none, or it cannot be read.
+// RefuseInDoubt stops a command that would publish from a database that may be a clone. It returns the checkpoint,
+// or nil if there is none or it cannot be read.
 func RefuseInDoubt(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*checkpoint.Checkpoint, error) {
 	left, _ := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err := relay.InDoubt(left); err != nil {

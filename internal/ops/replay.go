@@ -37,7 +37,7 @@ func AwaitOpenTransactions(ctx context.Context, conn *pgx.Conn) (next uint64, er
 	return next, nil
 }
 
-// lockRun locks the run, so that two processes do not go on with it.
+// LockRun locks a replay run for the life of the connection, so that only one process resumes it.
 func LockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 	var ours bool
 	lock := "walpost replay " + name

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// inspect looks at the slot. Where the relay polls there is none, and the server may refuse the question.
+// Inspect reads the slot's state. A polling relay has no slot, and its server may refuse the query.
 func Inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Info, error) {
 	if cfg.Source == config.SourcePoll {
 		return &slot.Info{Name: cfg.Postgres.Slot}, nil
@@ -21,7 +21,7 @@ func Inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Inf
 	return slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 }
 
-// sentBefore is where a relay of the slot would go on. The WAL ends at end.
+// SentBefore returns the position at which a relay of the slot would resume. end is the end of the WAL.
 func SentBefore(info *slot.Info, left *checkpoint.Checkpoint, end pglogrepl.LSN) (from pglogrepl.LSN) {
 	if info.ConfirmedFlushLSN != nil {
 		from = *info.ConfirmedFlushLSN
@@ -32,8 +32,8 @@ func SentBefore(info *slot.Info, left *checkpoint.Checkpoint, end pglogrepl.LSN)
 	return from
 }
 
-// replacedBy names the slot that took the place of this one, and has published events that a relay of this one would
-// publish again. Empty: there is none.
+// ReplacedBy returns the slot that replaced this one and has published events that a relay of this one would
+// repeat, or "".
 func ReplacedBy(ctx context.Context, conn *pgx.Conn, info *slot.Info) (string, error) {
 	if !info.Exists {
 		return "", nil

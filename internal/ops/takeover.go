@@ -15,7 +15,7 @@ import (
 // TakeoverName is the application name of a takeover's connections.
 const TakeoverName = "walpost-takeover"
 
-// noteTakeover moves an older checkpoint of ours to where Debezium has come since:
+// NoteTakeover moves an older checkpoint of ours to where Debezium has come since:
 // otherwise the slot would look like one that was created again. Where nothing tells that Debezium
 // has had the slot since, it may be such a one, and the relay has to see that. stored is Debezium's
 // own position, and held says that it had the slot until now.

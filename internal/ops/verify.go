@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// withLostSlot adds the gap of a slot that is lost or gone, where no relay has noted it yet.
+// WithLostSlot adds the gap of an invalidated or missing slot, unless a relay has recorded it.
 func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
 		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
@@ -37,8 +37,8 @@ func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []check
 	return gaps, nil
 }
 
-// gapOfSlot is nil where the slot is sound, or nothing tells that it should be there: another tool may have written
-// the topics, a standby has slots of its own, and "walpost slot drop" leaves a checkpoint without a publication.
+// gapOfSlot returns nil if the slot is sound or not expected to exist: another tool may have written the topics, a
+// standby has its own slots, and "walpost slot drop" leaves a checkpoint without a publication.
 func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
 	broken := slot.CheckSlot(info, database)
 	reason := continuity.SlotGoneReason(broken)
@@ -57,7 +57,8 @@ const olderSQL = `
 select exists (select from pg_stat_activity where datname = current_database() and backend_type = 'client backend' and backend_xid is not null and xact_start < $1)
     or exists (select from pg_prepared_xacts where database = current_database() and prepared < $1)`
 
-// dayEnded is an error while the day before end can get more events: a day that is proven is not compared again.
+// DayEnded returns an error while the day before end can still get events, because a proven day is never compared
+// again.
 func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	var older bool
 	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {

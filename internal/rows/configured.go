@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// OwnTranslation is what walpost's own configuration says.
+// OwnTranslation builds the Translation of walpost's own configuration.
 func OwnTranslation(cfg *config.Config) (*Translation, error) {
 	router, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow})
 	if err != nil {
@@ -67,7 +67,8 @@ func EventTables(configured []config.Table) []event.Table {
 	return list
 }
 
-// CheckTable says of a table in the catalog whether it is an outbox. It is nil where there is none.
+// CheckTable returns a check that a table in the catalog fits the configured mapping, or nil if the source has no
+// tables.
 func CheckTable(cfg *config.Config) (func(*slot.Definition) error, error) {
 	if cfg.Messages() {
 		return nil, nil
@@ -79,7 +80,7 @@ func CheckTable(cfg *config.Config) (func(*slot.Definition) error, error) {
 	return func(def *slot.Definition) error { return CheckDefinition(def, t.Fits, cfg.Postgres.Publication) }, nil
 }
 
-// Fits says of a relation what the mapper would say of its first row.
+// Fits returns a check that the mapper and the router can handle a relation.
 func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) error {
 	return func(rel *decoder.Relation) error {
 		index, ok := mapper.Lookup(rel.Namespace, rel.Name)
@@ -94,12 +95,13 @@ func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) er
 	}
 }
 
-// FitsDefinition asks the same of a table in the catalog.
+// FitsDefinition adapts such a check to a table in the catalog.
 func FitsDefinition(fits func(*decoder.Relation) error) func(*slot.Definition) error {
 	return func(def *slot.Definition) error { return CheckDefinition(def, fits, "") }
 }
 
-// checkDefinition asks fits about a table in the catalog. If the table lacks only generated columns, the error says so.
+// CheckDefinition applies fits to a table in the catalog. If the table lacks only generated columns, the error
+// says so.
 func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, publication string) error {
 	with := func(generated []slot.Column) error {
 		table := *def
@@ -118,7 +120,8 @@ func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, p
 	return err
 }
 
-// planOf compiles a configured table, with its generated columns. Nil: other checks say why there is no plan.
+// PlanOf compiles a configured table, including its generated columns. It returns nil on failure, which other
+// checks explain.
 func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
 	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
 	if err != nil {
@@ -137,8 +140,7 @@ func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
 	return plan
 }
 
-// IDColumn finds the column of the event's id in a configured table, or in one that was
-// renamed since.
+// IDColumn returns a lookup of the event id column, for configured tables and for renamed ones.
 func IDColumn(mapper *event.Mapper) func(*decoder.Relation) string {
 	return func(rel *decoder.Relation) string {
 		for i := range mapper.Tables() {

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// inDatabase implements relay.Options.InDatabase.
+// InDatabase reports for each record found in Kafka whether the database has its event. See Known for certain.
 func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translation *Translation, events []sink.Unmatched) (there []bool, certain bool, err error) {
 	ids := make([]string, len(events))
 	for i, e := range events {
@@ -47,8 +47,8 @@ func InDatabase(ctx context.Context, conn *pgx.Conn, slotName string, translatio
 	return there, certain, err
 }
 
-// made says what the rows with these ids say as records. One that is only in quarantine is left
-// out, as is a row that makes none.
+// digests returns the digests of the records that the rows with these ids make. It leaves out events that are only
+// in quarantine, and rows that make no record.
 func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Translation, known map[string]bool) (map[string][][16]byte, error) {
 	translator, err := translation.Again(ctx) // the relay's own belongs to the stream
 	if err != nil {
@@ -73,7 +73,7 @@ func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Transl
 	return digests, nil
 }
 
-// idColumnOf finds a table and its column of the event's id; nil: there is none.
+// idColumnOf finds a table and its event id column. Either is nil if it does not exist.
 func idColumnOf(ctx context.Context, conn *pgx.Conn, t slot.Table, idColumn func(*decoder.Relation) string) (*slot.Definition, *slot.Column, error) {
 	def, err := slot.FindTable(ctx, conn, t)
 	if err != nil || def == nil {
@@ -82,7 +82,7 @@ func idColumnOf(ctx context.Context, conn *pgx.Conn, t slot.Table, idColumn func
 	return def, idColumnIn(def, idColumn), nil
 }
 
-// idColumnIn is that column of a table; nil: there is none.
+// idColumnIn returns a table's event id column, or nil.
 func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
 	name := idColumn(relay.RelationOf(def))
 	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
@@ -94,9 +94,9 @@ func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *
 
 const quarantinedSQL = `select event_id from walpost.quarantine where slot = $1 and event_id = any ($2)`
 
-// Rows says for which event ids the database has a row, in an outbox table or in
-// quarantine. certain is false where a table may not be read, or is empty: then its rows
-// may be deleted as soon as they are written. It is false as well where there is no table.
+// Known returns the event ids that have a row in an outbox table, renamed or not, or in quarantine. certain is
+// false if absence proves nothing: there is no table, or one is missing or unreadable, or one is empty and so may
+// have its rows deleted as soon as they are written.
 func Known(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string, ids []string) (known map[string]bool, certain bool, err error) {
 	outbox, complete, err := resolveLeniently(ctx, conn, slotName, tables)
 	if err != nil {
@@ -145,8 +145,8 @@ func (o Outbox) Known(ctx context.Context, conn *pgx.Conn, slotName string, idCo
 	return known, certain, nil
 }
 
-// byID asks in the column's own type, so that its index is used, for those ids that can be
-// of that type.
+// byID returns a condition on the id column in that column's type, so that its index is used, and the ids that are
+// valid for the type.
 func byID(c slot.Column, ids []string) (where string, usable []string) {
 	column := pg.QuoteIdent(c.Name)
 	fits, cast := func(string) bool { return true }, ""

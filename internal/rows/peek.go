@@ -31,8 +31,8 @@ type Coming struct {
 	Err error
 }
 
-// Peek hands over the events that a relay with this configuration will read, until each
-// wants no more or ctx ends. Nothing moves; see slot.Preview.
+// Peek passes each the events that a relay with this configuration will read next, until each returns false or ctx
+// ends. The slot does not move; see slot.Preview.
 func Peek(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig, application string, t *Translation, each func(*Coming) (more bool, err error)) (slot.Previewed, error) {
 	return peek(ctx, cfg, at, application, t, false, each)
 }
@@ -77,6 +77,7 @@ type compiled struct {
 	err  error      // the outbox table makes no records
 }
 
+// Decode decodes a message of the slot, including one that is too long to hold in memory.
 func Decode(d *decoder.Decoder, m *slot.Message) (*decoder.Change, error) {
 	if m.Rest == nil {
 		return d.Decode(m.WALStart, m.Data)
@@ -96,7 +97,7 @@ func (p *peeking) compile(ctx context.Context, rel *decoder.Relation) compiled {
 	return c
 }
 
-// event gives what a change makes; nil: nothing.
+// event returns the event that a change makes, or nil.
 func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error) {
 	n := &p.next
 	*n = Coming{Ordinal: c.Ordinal, Record: sink.Record{Headers: n.Record.Headers[:0]}}

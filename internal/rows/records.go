@@ -18,6 +18,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// Compile returns the plan for a configured table. For a partition or a renamed table it takes the first mapping
+// that fits.
 func Compile(ctx context.Context, translator route.Translator, rel *decoder.Relation) (route.Plan, error) {
 	if table, ok := translator.Lookup(rel.Namespace, rel.Name); ok {
 		return translator.Compile(ctx, rel, table)
@@ -30,7 +32,8 @@ func Compile(ctx context.Context, translator route.Translator, rel *decoder.Rela
 	return nil, fmt.Errorf("table %s.%s is not configured", rel.Namespace, rel.Name)
 }
 
-// eachRecord gives the records that the rows with these ids make. A row that makes none is left out. A transaction is open.
+// eachRecord calls each with the record of every row that has one of the ids, skipping rows that make none. It
+// needs an open transaction.
 func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, def *slot.Definition, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
 	change := decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
 	plan, err := Compile(ctx, translator, change.Relation)
@@ -63,7 +66,8 @@ func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator
 	return cmp.Or(err, away)
 }
 
-// Values reads in the outbox tables, and in those that were outbox tables before they were renamed. One caller at a time may use it.
+// Values returns a reader of record values from the outbox, for events that the quarantine keeps by reference. It
+// is not safe for concurrent use.
 func Values(slotName string, t *Translation) checkpoint.Values {
 	var translator route.Translator // the relay's own belongs to the stream
 	return func(ctx context.Context, conn *pgx.Conn, ids []string, each func(string, []byte)) (err error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Remaking makes records of rows as the quarantine has them.
+// Remaking makes records from the rows stored in quarantine.
 type Remaking struct {
 	Translator route.Translator
 	// Limit is the size above which a row is too large, and Parts gives a whole row that was kept in pieces, at the
@@ -35,7 +35,7 @@ type Remaking struct {
 	Payload []byte
 }
 
-// Record is false when the event's row makes none.
+// Record makes the record of a quarantined row. It returns false if the row makes none.
 func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
 	c, err := relay.ChangeOf(was.Value)
 	if err != nil {
@@ -77,8 +77,8 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 	return record, needed, err
 }
 
-// complete reads what was left out of a row for its size. The pieces have the position that the event has now: it gets
-// another one when the database is a dump, or the slot took the place of a cursor.
+// complete restores the values that were too large to store with the row. The parts are stored under the event's
+// current position, which changes after a dump or a move from a cursor to a slot.
 func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoint.Position) error {
 	row, err := r.Parts(ctx, at)
 	if err != nil {
@@ -90,9 +90,8 @@ func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoin
 	return decoder.Complete(c, row)
 }
 
-// fromTable reads what was left out of a row that came from the table. What the quarantine says of
-// that counts only where the configuration and the catalogue say the same: under another name there
-// can be a view, which runs functions with our rights.
+// fromTable reads the omitted values of a snapshot row from its table. The stored table name is trusted only if
+// the configuration and the catalog agree: another name could be a view that runs functions with our privileges.
 func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
 	table := slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}
 	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {

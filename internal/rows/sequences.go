@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Counted are the tables whose ids come from a sequence.
+// Counted returns the tables whose event ids come from a sequence.
 func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn func(*decoder.Relation) string) (counted []string, err error) {
 	for _, t := range tables {
 		def, c, err := idColumnOf(ctx, conn, t, idColumn)
@@ -33,8 +33,8 @@ func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn 
 	return counted, nil
 }
 
-// Reused is a slot.Error where a sequence is below the ids of events that only Kafka has, or that are
-// in the table whose place this one took, and so gives them to new events.
+// Reused returns a slot.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
+// renamed outbox table.
 func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table, idColumn func(*decoder.Relation) string) error {
 	lost, err := checkpoint.LastLostID(ctx, conn, slotName)
 	if errors.Is(err, checkpoint.ErrNoStore) {
@@ -84,8 +84,8 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 	return nil
 }
 
-// goOnBehind is a statement after which a sequence gives no value up to last any more. It never sets the sequence back: an
-// operator may run it when the sequence is beyond that. The sequence is quoted.
+// goOnBehind returns a statement that advances a sequence past last. It never moves the sequence back, so it is
+// safe to run late. sequence is already quoted.
 func goOnBehind(sequence string, last int64) string {
 	return fmt.Sprintf("select setval(%s, greatest(%d, (select last_value from %s)))", pg.QuoteLiteral(sequence), last, sequence)
 }

@@ -52,8 +52,8 @@ func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tabl
 	return o, len(o.Current) == len(tables), err
 }
 
-// OutboxTables are the tables to read, where the rows that are there are wanted. A partition
-// is left out where a table above it is read, which gives its rows.
+// OutboxTables returns the current outbox tables, checked against the mapping. A partition is left out if an
+// ancestor is in the list, since reading that one returns its rows.
 func OutboxTables(ctx context.Context, conn *pgx.Conn, translation *Translation) ([]*slot.Definition, error) {
 	var tables []*slot.Definition
 	all := translation.Current()
@@ -93,8 +93,7 @@ select t.oid from unnest($1::bigint[]) as t (oid)
  where exists (select from pg_partition_ancestors(t.oid::oid::regclass) a
                 where a.relid::oid::bigint <> t.oid and a.relid::oid::bigint = any ($1::bigint[]))`
 
-// renamedSQL finds the tables that once had the name of an outbox table, and have
-// another one now.
+// renamedSQL finds the tables that once had the name of an outbox table.
 const renamedSQL = `
 select n.nspname, c.relname, split_part(e, ' ', 2)
   from walpost.checkpoint k, unnest(k.tables) e

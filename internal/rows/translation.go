@@ -10,7 +10,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Translation says what makes records, and how the relay begins.
+// Translation describes the outbox tables, how their rows become records, and how a relay starts. It comes from
+// walpost's own configuration or from a connector's.
 type Translation struct {
 	Translator route.Translator
 	Tables     []slot.Table
@@ -52,7 +53,7 @@ type Translation struct {
 	Again func(context.Context) (route.Translator, error)
 }
 
-// tables are the outbox tables of now.
+// Current returns the names of the outbox tables, including those that the translator has adopted since the start.
 func (t *Translation) Current() []slot.Table {
 	if t.Selected != nil {
 		return t.Selected()

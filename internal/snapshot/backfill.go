@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// backfillSource is nil where nothing is delivered.
+// Backfill returns the source of backfills, or nil if the relay only prints.
 func (r *Reader) Backfill() backfill.Source {
 	if r.Config.Sink == config.SinkStdout {
 		return nil
@@ -65,7 +65,7 @@ func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Defin
 	return append(former, outbox.All()...), err
 }
 
-// former gives the tables that had the name of an outbox table before a dump.
+// former returns the tables that had the name of an outbox table before a dump.
 func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) ([]*slot.Definition, error) {
 	gaps, err := checkpoint.OpenGaps(ctx, conn, r.Config.Postgres.Slot)
 	if err != nil {
@@ -96,7 +96,7 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 	return slot.Growing(ctx, conn, def)
 }
 
-// missing are the rows that may be missing in Kafka.
+// missing implements backfill.Rows.
 type missing struct {
 	*slot.Snapshot
 	tables  []*slot.Definition
@@ -106,7 +106,7 @@ type missing struct {
 
 func (m *missing) Tables() []*slot.Definition { return m.tables }
 
-// Rows leaves out those that have lost their payloads: as tombstones, they would delete their keys from a compacted topic.
+// Rows skips rows whose payloads were emptied: as tombstones, they would delete their keys from a compacted topic.
 func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
 	if plan := rows.PlanOf(m.cfg, def); plan != nil {
 		emptied, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
@@ -144,7 +144,7 @@ func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
 	return m.Snapshot.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
 
-// smallSize is what can be read within seconds.
+// smallSize is the size in bytes that can be read within seconds.
 const smallSize = 1 << 30
 
 const smallSQL = `

@@ -42,8 +42,8 @@ func (r *Reader) mode() string {
 	return modeNone
 }
 
-// decide says what the configuration wants of a slot that is as info says. Where
-// the slot is in use, and it would do anything to it, that comes back as an error.
+// decide returns the plan for the slot's state. If the plan would touch a slot that is in use, it returns an
+// error.
 func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (plan, error) {
 	mode := r.mode()
 	broken := slot.CheckSlot(info, r.Hosts.Config().Database)
@@ -78,8 +78,8 @@ func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (p
 	return what, err
 }
 
-// checkOthers refuses to make a slot for a connector while a slot of the same tables waits for a relay (I6): that one
-// has the events, and keeps its WAL. --snapshot says that a new slot is wanted.
+// checkOthers refuses to create a connector's slot while another slot of the same tables has no reader (I6): that
+// one has the events and retains WAL. --snapshot overrides it.
 func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) error {
 	if mode == modeAsked || mode == modeNone || mode == ModeInitialOnly {
 		return nil
@@ -113,7 +113,7 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 	return nil
 }
 
-// choose is the table of answers. The first line that fits counts.
+// choose is the decision table. The first matching case wins.
 func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left, lost bool) (plan, error) {
 	name, there := r.Config.Postgres.Slot, info.Exists
 	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
@@ -159,8 +159,7 @@ func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *
 	return r.ask(ctx, conn, mode, left)
 }
 
-// ask finds out whether another tool has published the rows from before the slot,
-// which it made itself.
+// ask finds out whether the tool that created the slot has published the rows from before it.
 func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left) (plan, error) {
 	name := r.Config.Postgres.Slot
 	why := "nothing tells whether the rows that were there before it are published"
@@ -200,7 +199,7 @@ func forgetSnapshot(name string) string {
 	return "update walpost.checkpoint set snapshot = 'none' where slot = " + pg.QuoteLiteral(name)
 }
 
-// missed says what a slot that is gone means.
+// missed is the error for a slot that is gone after walpost has published from it.
 func missed(name string, left *checkpoint.Checkpoint) error {
 	return &slot.Error{
 		Kind:     slot.ErrNotFound,
@@ -209,7 +208,7 @@ func missed(name string, left *checkpoint.Checkpoint) error {
 	}
 }
 
-// left is what a predecessor left behind in this database cluster.
+// left is what an earlier relay has stored in this database cluster.
 type left struct {
 	*checkpoint.Checkpoint // nil: nothing
 	snapshot               checkpoint.Snapshot
@@ -229,8 +228,8 @@ func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
 	return left{c, note}, err
 }
 
-// fromDump says that a checkpoint is of another database cluster. pg_upgrade gives a cluster another system identifier, too, and
-// everything that was published before it still is.
+// fromDump reports whether a checkpoint belongs to another database cluster. pg_upgrade also changes the system
+// identifier, but what was published before it stays published.
 func fromDump(c *checkpoint.Checkpoint, systemID string) bool {
 	return !c.Original && systemID != "" && c.SystemID != "" && c.SystemID != systemID
 }

@@ -25,7 +25,8 @@ const (
 	planReplace       // drop the slot, which is lost, and do the same
 )
 
-// initial is what the relay calls before its first session.
+// Initial runs before a relay's first session. It creates the slot if the configuration asks for that, and returns
+// the snapshot to publish first, or nil.
 func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	cfg := r.Config
 	if cfg.Sink == config.SinkStdout {
@@ -137,15 +138,15 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	return &initial{Snapshot: s, r: r, tables: tables, only: only}, nil
 }
 
-// leaveOlder notes that the operator does not want the rows from before the slot. If that fails, status
-// goes on asking.
+// leaveOlder records that the operator does not want the rows from before the slot. If that fails, status keeps
+// asking.
 func (r *Reader) leaveOlder(ctx context.Context) {
 	if note, err := r.Store.Snapshot(ctx); err == nil && note == checkpoint.SnapshotUndecided {
 		_, _ = r.note(ctx, checkpoint.SnapshotNone)
 	}
 }
 
-// warnOfLateSnapshot tells before the first row that a relay has published from the slot already.
+// warnOfLateSnapshot warns if a relay has already published from the slot.
 func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
 	left, err := r.left(ctx, info)
 	if err != nil || left.Checkpoint == nil || left.LSN == 0 || len(left.Offsets) == 0 || left.snapshot == checkpoint.SnapshotBegun {
@@ -159,8 +160,7 @@ func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
 const dropLostSQL = `
 select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and wal_status = 'lost'`
 
-// initial is a snapshot with the tables to read. It notes in the checkpoint that
-// it was begun, and that it is delivered.
+// initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
 type initial struct {
 	*slot.Snapshot
 	r      *Reader
@@ -210,7 +210,7 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 	return nil
 }
 
-// note writes the state of the snapshot, if there are tables for it.
+// note records the state of the snapshot, if the checkpoint tables exist.
 func (r *Reader) note(ctx context.Context, state checkpoint.Snapshot) (noted bool, err error) {
 	err = r.Store.NoteSnapshot(ctx, state)
 	if errors.Is(err, checkpoint.ErrNoStore) {
@@ -219,7 +219,7 @@ func (r *Reader) note(ctx context.Context, state checkpoint.Snapshot) (noted boo
 	return err == nil, err
 }
 
-// giveUp notes that a snapshot that was begun, or not decided on, is not wanted.
+// giveUp records that an unfinished or undecided snapshot is not wanted.
 func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
 	if r.mode() != modeNone || info.Active {
 		return nil
@@ -232,8 +232,8 @@ func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
 	return err
 }
 
-// decideOlderPolled notes what the configuration decides on the rows from before the cursor, or warns that it decides nothing.
-// Only the first session of a cursor can publish them.
+// DecideOlderPolled records the configured decision on the rows from before a cursor, or warns that there is none.
+// Only a cursor's first session can publish them.
 func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
 	cfg := r.Config
 	if note, err := r.Store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotUndecided || r.ReadOnly {

@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// lookBack says where in Kafka to look for rows of a snapshot that are there
-// already: in all that another tool, or we, have written.
+// lookBack decides where in Kafka to look for rows of the snapshot that are already there: in all topics that
+// walpost or another tool has written.
 func (r *Reader) lookBack(mode string, what plan, left left) {
 	r.delivered = nil
 	if what != planSnapshot && what != planReplace || mode == modeAlways {
@@ -33,12 +33,10 @@ func (r *Reader) lookBack(mode string, what plan, left left) {
 	r.delivered = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || other(name) }}
 }
 
-// clockDifference is how far the clocks of PostgreSQL and of what wrote the
-// records' timestamps may be apart.
+// clockDifference is the allowed skew between PostgreSQL's clock and the records' timestamps.
 const clockDifference = 5 * time.Minute
 
-// inherit finds out since when another tool may have delivered events of the
-// slot that it has not confirmed.
+// inherit finds the time from which another tool may have delivered events of the slot without confirming them.
 func (r *Reader) inherit(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
 	if r.Translation.Delivered == nil || !info.Exists {
 		return nil

@@ -51,7 +51,7 @@ func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*s
 	return slot.OpenSnapshot(ctx, opt)
 }
 
-// tellRunning runs slot.LogRunning where a standby decodes, until the function that it returns is called.
+// tellRunning runs slot.LogRunning on the primary while a standby decodes, until stop is called.
 func (r *Reader) tellRunning(ctx context.Context) (stop func()) {
 	if r.Hosts.Writable() == r.Hosts.Config() {
 		return func() {}

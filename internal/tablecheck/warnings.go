@@ -69,8 +69,8 @@ func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definit
 	}
 }
 
-// MappingWarnings tell of a table that the relay can publish, but whose events go into quarantine, or
-// are misread by consumers. What cannot be looked at is not told.
+// MappingWarnings returns the problems of a table that the relay can publish, but whose events would be
+// quarantined or misread by consumers. Checks that fail to run are skipped.
 func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (list []*slot.Error) {
 	plan := rows.PlanOf(cfg, def)
 	if plan == nil {
@@ -112,7 +112,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 	return list
 }
 
-// topicWarnings name what the topic template needs and a table does not give.
+// topicWarnings returns what the topic template needs and a table does not provide.
 func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (list []*slot.Error) {
 	warn := func(what, cure string) {
 		list = append(list, &slot.Error{
@@ -132,7 +132,7 @@ func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (
 	return list
 }
 
-// hasOtherIDs says that ids are no UUIDs. The type of a number tells it; of other types some rows do.
+// hasOtherIDs reports whether the event ids are not UUIDs, judging by the column's type or by a sample of rows.
 func hasOtherIDs(ctx context.Context, conn *pgx.Conn, def *slot.Definition, id string) bool {
 	for _, c := range def.Columns {
 		if c.Name == id && slices.Contains([]string{"uuid", "smallint", "integer", "bigint"}, c.Type) {
@@ -144,7 +144,7 @@ func hasOtherIDs(ctx context.Context, conn *pgx.Conn, def *slot.Definition, id s
 	return conn.QueryRow(ctx, sql).Scan(&ids) == nil && slices.ContainsFunc(ids, func(id string) bool { return uuid.Validate(id) != nil })
 }
 
-// meantHeader is the header of walpost's consumers for which name may be a typing error; empty: none.
+// meantHeader returns the header of walpost's consumers for which name may be a typo, or "".
 func meantHeader(name string) string {
 	for _, read := range []string{"aggregate_type", "aggregate_version", "event_type", "schema_version", "occurred_at", "tenant_id", "traceparent", "tracestate"} {
 		// Package outbox also reads the names that are usual with Debezium, such as eventType.
@@ -156,7 +156,7 @@ func meantHeader(name string) string {
 	return ""
 }
 
-// Notes says what the records of a configured table lack.
+// Notes returns what the records of a configured table lack.
 func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
 	published := *def
 	published.Generated = nil
@@ -168,8 +168,8 @@ func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
 	return mapping.Notes(cfg.Postgres.Tables[at], def, plan, cfg.Postgres.MarkColumn)
 }
 
-// Unpublished are the generated columns from which events would have something, if PostgreSQL published
-// them. It does from 18 on, where the publication says so.
+// Unpublished returns the generated columns that events would use if PostgreSQL published them. It can from
+// version 18 on, if the publication asks for it.
 func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (columns []string, err error) {
 	mapper, err := event.NewMapper(rows.EventTables(cfg.Postgres.Tables))
 	if err != nil {

@@ -26,10 +26,9 @@ func (f *Follower) CopyDetector(kafka func() *sink.Kafka) relay.CopyDetector {
 	return &copyDetector{Follower: f, kafka: kafka}
 }
 
-// copyDetector implements relay.CopyDetector. All relays of a database are members of one consumer
-// group, which reads no topic. The name of a member says when its server was started, and which
-// database of the server it is. That tells a copy from its original. The name also has the address of
-// the server, for people.
+// copyDetector implements relay.CopyDetector. All relays of a database join one consumer group that reads no
+// topic. A member's name holds its server's start time and its database, which tell a clone from the original, and
+// the server's address for messages.
 type copyDetector struct {
 	*Follower
 	kafka func() *sink.Kafka // returns nil for another sink
@@ -42,10 +41,10 @@ type copyDetector struct {
 	inVain bool      // off is a fault that passes, and was waited for in vain
 }
 
-// lookTimeout bounds what this protection may cost a start while Kafka answers.
+// lookTimeout bounds how long this protection may delay a start while Kafka answers.
 const lookTimeout = 5 * time.Second
 
-// coordinatorStart is how long a new cluster may take until it has a coordinator. The log is silent for that time.
+// coordinatorStart is how long a new cluster may take to elect a coordinator. Nothing is logged for that time.
 const coordinatorStart = 30 * time.Second
 
 var unnameable = regexp.MustCompile(`[^A-Za-z0-9.-]`)
@@ -87,8 +86,8 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	return "", false
 }
 
-// askElsewhere gives the server of a member that streams from another one than here, and still lives; empty: there is none.
-// With an error it is not known whether that member lives.
+// askElsewhere returns the server of a live member that streams from another server than here, or "". With an
+// error it is unknown whether that member is alive.
 func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
 	name := firstElsewhere(members, nil, here, slot)
 	if name == "" {
@@ -103,7 +102,7 @@ func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, 
 	return strings.ReplaceAll(address, "_", ":"), serves[name] && !here.InRecovery, err
 }
 
-// firstElsewhere gives a member that streams from another server; if there is one, one whose server answers. Empty: there is none.
+// firstElsewhere returns a member that streams from another server, preferring one whose server answers, or "".
 func firstElsewhere(members []string, serves map[string]bool, here *pg.Server, slot string) (found string) {
 	for _, name := range members {
 		if isElsewhere(name, here, slot) && (found == "" || serves[name] && !serves[found]) {
@@ -113,8 +112,8 @@ func firstElsewhere(members []string, serves map[string]bool, here *pg.Server, s
 	return found
 }
 
-// RefuseCopy is for a command that publishes without a relay. It is an error while a relay of this database streams from another
-// primary. Where Kafka or the server does not tell, the command goes on, as a relay does (I10).
+// RefuseCopy returns an error while a relay of this database streams from another primary. It is for commands that
+// publish without a relay. If Kafka or the server cannot tell, the command goes on, as a relay does (I10).
 func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot string, left *checkpoint.Checkpoint) error {
 	here, _ := pg.Identify(ctx, conn.PgConn())
 	if here == nil || left == nil {
@@ -130,9 +129,9 @@ func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot str
 	return nil
 }
 
-// stay makes the relay a member of the group until ctx ends. While rows of a table are published, no session
-// ends when PostgreSQL restarts or fails over. Then stay gives the new server, under whose name the relay has to
-// join again: other relays would take it for the relay of a copy.
+// stay keeps the relay in the group until ctx ends. If PostgreSQL restarts or fails over during a snapshot, when
+// there is no session to end, stay returns the new server. The relay must rejoin under that name, or others would
+// take it for a clone's relay.
 func (h *copyDetector) stay(ctx context.Context, id string, here *pg.Server) (now *pg.Server) {
 	ctx, leave := context.WithCancel(ctx)
 	moved := make(chan *pg.Server, 1)
@@ -165,10 +164,11 @@ func (h *copyDetector) stay(ctx context.Context, id string, here *pg.Server) (no
 	return <-moved
 }
 
-// beforeDatabase is in no time.
+// beforeDatabase separates the start time from the database. It never occurs in a time.
 const beforeDatabase = "-"
 
-// beforeSlot is in no address. Without the slot, two relays of one server would have one name.
+// beforeSlot separates the address from the slot, which tells two relays of one server apart. It never occurs in
+// an address.
 const beforeSlot = ".."
 
 // onStandby ends the name of a member that decodes on a standby. No slot has a hyphen in its name.
@@ -209,7 +209,7 @@ func isElsewhere(name string, here *pg.Server, slot string) bool {
 	return started != "" && (started != here.Started || database != "" && database != here.Database)
 }
 
-// tell notes whether this protection works.
+// tell records whether this protection works, and warns once if it does not.
 func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 	why := ""
 	if err != nil {

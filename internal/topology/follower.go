@@ -61,8 +61,7 @@ func NewFollower(opt Options) *Follower {
 // Session returns the newest session, which may have ended, or nil before the first.
 func (f *Follower) Session() *Session { return f.stream.Load() }
 
-// locate finds the server for the next session. Everything that belongs to the
-// relay follows it there.
+// Locate chooses the server for the next session, and moves the checkpoint store and the slot monitor to it.
 func (f *Follower) Locate(ctx context.Context) error {
 	before := f.Hosts.Config()
 	err := f.Hosts.Locate(ctx)
@@ -87,11 +86,12 @@ func (f *Follower) Locate(ctx context.Context) error {
 	return nil
 }
 
-// divergedTimeout bounds the look at both servers.
+// divergedTimeout bounds the comparison of a standby with its primary.
 const divergedTimeout = 5 * time.Second
 
-// diverged says that the session's standby has WAL that the primary lacks. Its positions mean nothing there, so the relay neither reads
-// it nor writes the checkpoint. Where a server does not answer, nothing is known.
+// diverged returns an error if the session's standby has WAL that the primary lacks. Its positions mean nothing on
+// the primary, so the relay must neither read it nor write the checkpoint. It returns nil if a server does not
+// answer.
 func (f *Follower) diverged(ctx context.Context) error {
 	standby, primary := f.Hosts.Config(), f.Hosts.Writable()
 	if primary == standby {
@@ -112,8 +112,8 @@ func (f *Follower) diverged(ctx context.Context) error {
 	}
 }
 
-// failed ends a session that did not come to stream. One that waits for a slot that
-// is in use goes on.
+// Failed takes the outcome of an attempt to read from a server, and releases the server after an error. Waiting
+// for a slot that is in use does not count as one.
 func (f *Follower) Failed(at *pgx.ConnConfig, err error) {
 	f.foundStale(err)
 	if err != nil && !errors.Is(err, slot.ErrInUse) {
@@ -121,7 +121,7 @@ func (f *Follower) Failed(at *pgx.ConnConfig, err error) {
 	}
 }
 
-// foundStale takes the outcome of an attempt at a session. After each one that has found only an old primary, watch looks at it.
+// foundStale records whether an attempt at a session found only an old primary, and makes Watch look at it.
 func (f *Follower) foundStale(err error) {
 	stale := errors.Is(err, pg.ErrStalePrimary)
 	if f.onlyStale.Store(stale); stale {
@@ -129,14 +129,14 @@ func (f *Follower) foundStale(err error) {
 	}
 }
 
-// session reads from a server.
+// Session is a relay's connection to its source: a replication stream, or a polling one.
 type Session interface {
 	History() slot.History
 	Done() <-chan struct{}
 	EndFor(error)
 }
 
-// streams notes where a session streams from, until it ends.
+// Streams records the server of a session until the session ends.
 func (f *Follower) Streams(at *pgx.ConnConfig, s Session) {
 	h := s.History()
 	f.Hosts.Streamed(h.SystemID, h.Timeline)
@@ -151,8 +151,8 @@ func (f *Follower) Streams(at *pgx.ConnConfig, s Session) {
 	}()
 }
 
-// watch looks at every interval, and when lookNow is called, whether the DSN still leads to the server of the
-// session, until ctx ends. The next session finds the one it leads to.
+// Watch checks periodically, and on lookNow, that the DSN still leads to the session's server, and ends the
+// session if not. It also compares old primaries. It runs until ctx ends.
 func (f *Follower) Watch(ctx context.Context) {
 	every := f.Config.Postgres.PollInterval
 	if f.Config.Source == config.SourcePoll {
@@ -204,7 +204,7 @@ func (f *Follower) Watch(ctx context.Context) {
 	}
 }
 
-// lookNow makes watch look before its next interval.
+// lookNow wakes Watch before its next interval.
 func (f *Follower) lookNow() {
 	select {
 	case f.look <- struct{}{}:
@@ -212,14 +212,13 @@ func (f *Follower) lookNow() {
 	}
 }
 
-// written is how far a primary was.
+// written is a primary's WAL position and when it was read.
 type written struct {
 	upTo pglogrepl.LSN
 	read time.Time
 }
 
-// lookAtPrimary asks it how far it is, where the session is on a standby: that one cannot tell what
-// it lacks.
+// lookAtPrimary reads the primary's WAL position while the session is on a standby, which cannot tell its own lag.
 func (f *Follower) lookAtPrimary(ctx context.Context) {
 	primary := f.Hosts.Writable()
 	if primary == f.Hosts.Config() {
@@ -232,7 +231,7 @@ func (f *Follower) lookAtPrimary(ctx context.Context) {
 	}
 }
 
-// primaryWas implements slot.MonitorOptions.Primary.
+// PrimaryWas implements slot.MonitorOptions.Primary.
 func (f *Follower) PrimaryWas() (pglogrepl.LSN, time.Time) {
 	if p := f.primary.Load(); p != nil {
 		return p.upTo, p.read
@@ -240,6 +239,7 @@ func (f *Follower) PrimaryWas() (pglogrepl.LSN, time.Time) {
 	return 0, time.Time{}
 }
 
+// Ended reports whether a session is over.
 func Ended(s *Session) bool {
 	select {
 	case <-(*s).Done():
@@ -249,7 +249,7 @@ func Ended(s *Session) bool {
 	}
 }
 
-// timeline is that of the server of the session; zero: it does not tell.
+// Timeline returns the timeline of the session's server, or zero if it is unknown.
 func (f *Follower) Timeline() int32 {
 	if here := f.Hosts.Here(); here != nil {
 		return here.Timeline

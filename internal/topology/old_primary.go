@@ -23,8 +23,8 @@ import (
 // oldPrimaryTimeout bounds one comparison with an old primary.
 const oldPrimaryTimeout = 20 * time.Second
 
-// compareOldPrimaries notes a gap for each old primary that has events which the server of the session lacks (I9). The
-// gap stays when that server stops. A server is compared when it is first seen, and again after each write to it.
+// compareOldPrimaries records a gap for each old primary that has events which the session's server lacks (I9).
+// The gap outlives that server. A server is compared when it is first seen, and again after each write to it.
 func (f *Follower) compareOldPrimaries(ctx context.Context) {
 	if s := f.stream.Load(); s == nil || Ended(s) || f.ReadOnly {
 		return // only the relay that publishes notes gaps
@@ -50,8 +50,8 @@ func (f *Follower) compareOldPrimaries(ctx context.Context) {
 	f.oldHasEvents.Store(written)
 }
 
-// compareRivals is for two primaries of one timeline. The relay streams from neither, and does not know which one will stay. So
-// each gets the gap of the events that wait on the other.
+// compareRivals handles two primaries on one timeline. The relay streams from neither and cannot know which will
+// survive, so each gets a gap for the events that wait on the other.
 func (f *Follower) compareRivals(ctx context.Context) {
 	if !f.undecided.Load() || f.ReadOnly {
 		return
@@ -74,8 +74,8 @@ func (f *Follower) compareRivals(ctx context.Context) {
 	}
 }
 
-// lookAtStale is for a time in which only an old primary answers. Applications may reach it as the relay does. What waits there is
-// kept in memory, because the server for the gap does not answer.
+// lookAtStale counts the events on an old primary while it is the only server that answers, since applications may
+// be writing to it. The gap is kept in memory until the real primary is back.
 func (f *Follower) lookAtStale(ctx context.Context) {
 	if !f.onlyStale.Load() || f.ReadOnly {
 		return
@@ -90,7 +90,8 @@ func (f *Follower) lookAtStale(ctx context.Context) {
 	}
 }
 
-// noteStale notes these gaps when a session runs again. What was committed before the timelines part is here, too.
+// noteStale records those gaps once a session runs again, without what was committed before the timelines
+// diverged.
 func (f *Follower) noteStale(ctx context.Context) {
 	for timeline, gap := range f.staleGaps {
 		if f.Config.Source != config.SourcePoll {
@@ -106,7 +107,8 @@ func (f *Follower) noteStale(ctx context.Context) {
 	clear(f.staleGaps)
 }
 
-// commitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events do no harm on an old primary: autovacuum makes some.
+// CommitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events, such as autovacuum's,
+// do no harm on an old primary.
 func (f *Follower) CommitsElsewhere() error {
 	if len(f.Hosts.OldPrimaries()) > 0 && !f.oldHasEvents.Load() {
 		return nil
@@ -114,7 +116,7 @@ func (f *Follower) CommitsElsewhere() error {
 	return f.Hosts.Elsewhere()
 }
 
-// noteOldPrimary gives the gap to the relay, unless an operator has seen all its events before.
+// noteOldPrimary hands the gap to the relay, unless an earlier gap covers it.
 func (f *Follower) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 	ctx, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
@@ -123,8 +125,9 @@ func (f *Follower) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 	}
 }
 
-// onlyOn gives the gap of the events that old has, and ours lacks. Its To is zero where there are none. An error passes.
-// With allWaiting, nothing tells where they part, so all that waits in its slot counts. Then ours may be nil.
+// onlyOn returns the gap of the events that old has and ours lacks; its To is zero if there are none. Errors are
+// transient. With allWaiting, the point of divergence is unknown, everything pending in old's slot counts, and
+// ours may be nil.
 func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnConfig, allWaiting bool) (gap checkpoint.Gap, err error) {
 	gap.Reason, gap.From = checkpoint.OldPrimary, pglogrepl.LSN(old.Timeline) // without a position, this tells the gaps of two failovers apart
 	limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
@@ -165,8 +168,8 @@ func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.Conn
 	return gap, nil
 }
 
-// countInSlot reads a copy of the old primary's slot. It counts what was committed after the two timelines part, and
-// was not published there. The slot has passed what is in quarantine there.
+// countInSlot reads a copy of the old primary's slot, and counts the unpublished events that were committed after
+// the timelines diverged. Quarantined events count too, though the slot has passed them.
 func (f *Follower) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.Conn, gap *checkpoint.Gap) (events int, err error) {
 	cfg := f.Config
 	aside, end, err := checkpoint.AsideSince(ctx, conn, cfg.Postgres.Slot, gap.From)
@@ -199,7 +202,8 @@ func (f *Follower) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx
 	return max(events, len(aside)), err // the slot may have those in quarantine, too
 }
 
-// countInTable is countInSlot for a relay that polls. There the end of the gap is no position: it only grows with each event.
+// countInTable is countInSlot for a polling relay. There the gap's end is not a WAL position; it only grows with
+// each event.
 func (f *Follower) countInTable(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, gap *checkpoint.Gap) (int, error) {
 	name, t := f.Config.Postgres.Slot, f.Translation
 	var ours *pgx.Conn // nil: all that waits counts

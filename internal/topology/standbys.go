@@ -9,7 +9,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// lookAtStandbys tells how many servers of the DSN have something wrong with the slot, beside the one of the session.
+// WatchStandbys periodically checks the slot on the DSN's other servers. It passes seen the number of those with a
+// problem, or nil if there are no standbys. latest returns the slot's state on the session's server.
 func (f *Follower) WatchStandbys(ctx context.Context, latest func() slot.Observation, seen func(wrong *int)) {
 	tick := time.NewTicker(6 * f.Config.Postgres.PollInterval) // each look makes two connections to each server
 	defer tick.Stop()
