@@ -5,8 +5,12 @@ package test
 import (
 	"encoding/json"
 	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -244,6 +248,43 @@ func TestBinaryHasNoTestModules(t *testing.T) {
 		for _, module := range testOnly {
 			if p.ImportPath == module || strings.HasPrefix(p.ImportPath, strings.TrimSuffix(module, "/")+"/") {
 				t.Errorf("the binary contains %s", p.ImportPath)
+			}
+		}
+	}
+}
+
+// sqlCalls are the functions and methods that send a statement to PostgreSQL.
+var sqlCalls = []string{
+	"Exec", "ExecParams", "ExecPrepared", "ExecBatch", "Query", "QueryRow", "SendBatch", "CopyFrom", "CopyTo", "Prepare", "BeginTx", "BeginFunc",
+	"Inquire", "InquireRow", "InTransaction",
+}
+
+// TestCommandsAndWireRunNoSQL: cmd/walpost is for flags, help and printing, and internal/wire for construction.
+func TestCommandsAndWireRunNoSQL(t *testing.T) {
+	t.Parallel()
+	files := token.NewFileSet()
+	for _, dir := range []string{"cmd/walpost", "internal/wire"} {
+		names, err := filepath.Glob(filepath.Join("..", dir, "*.go"))
+		if err != nil || len(names) == 0 {
+			t.Fatalf("no files in %s: %v", dir, err)
+		}
+		for _, name := range names {
+			base := filepath.Base(name)
+			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "status") || strings.HasPrefix(base, "recover") {
+				continue
+			}
+			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for node := range ast.Preorder(file) {
+				call, ok := node.(*ast.CallExpr)
+				if !ok || len(call.Args) < 2 { // each takes a context and more
+					continue
+				}
+				if f, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(sqlCalls, f.Sel.Name) {
+					t.Errorf("%s: %s runs SQL: move it to internal/ops, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
+				}
 			}
 		}
 	}
