@@ -206,7 +206,8 @@ func (pg *postgres) losePartitions() {
 	defer c.mu.Unlock()
 	pg.events(func(_ *committed, e *row) {
 		last := checkpoint.Partition{Topic: e.Topic, Number: int32(max(len(c.topics[e.Topic])-1, 0))}
-		if _, known := pg.checkpoint.offsets[last]; !known || pg.checkpoint.SystemID != pg.systemID {
+		o, known := pg.checkpoint.offsets[last]
+		if recreated := o.topicID != "" && o.topicID != c.topicID(e.Topic); !known || recreated || pg.checkpoint.SystemID != pg.systemID {
 			pg.fate(e.ID).mayRepeat = true
 		}
 	})
