@@ -78,7 +78,8 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 func (b *Prior) unproven(found slot.Found) (bool, error) {
 	c := b.Stored
 	switch {
-	case b.Alone() && b.LostQuarantine == 0: // it was this process
+	case b.Alone() && b.LostQuarantine == 0 && found.Slot <= max(b.MaxConfirmed, b.BackfilledTo):
+		// It was this process, or it has read all rows since. A backfill's claim alone says nothing of the slot.
 		return false, nil
 	case c.SavedAt.IsZero(): // an older release wrote the checkpoint
 		return false, nil

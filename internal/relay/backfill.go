@@ -43,6 +43,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if t.pending() {
 		return err // the relay stops without waiting for these events
 	}
+	r.backfills.Reconsider() // the slot may have been lost again meanwhile
 	r.nextTerm(func(o *outcome) {
 		if provenTo > 0 {
 			o.backfilledTo = provenTo

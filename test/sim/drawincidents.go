@@ -98,7 +98,7 @@ func (s story) refusal(at time.Duration, n int) {
 		}
 	case 3:
 		s.add("slot-drop", at-time.Second, s.within(time.Second))
-		decided = at                     // during the backfill
+		decided = at // during the backfill
 	case 4:
 		s.incident(decided + s.within(3*time.Second))
 	}

@@ -58,11 +58,9 @@ func (w *world) dropSlot(s step) {
 		how = slot.ErrLost
 	}
 	w.disturbed.Store(true)
-	w.avoidBackfill(droppedDuringBackfill)
 	pg.operate(func() { pg.dropSlot(how) })
 	time.Sleep(s.For)
 	if s.N%4 == 0 {
-		w.avoidBackfill(advancedDuringBackfill)
 	}
 	pg.operate(func() {
 		switch {
@@ -95,9 +93,8 @@ func (w *world) advanceSlot(s step) {
 	}
 	time.Sleep(s.For)
 	w.disturbed.Store(true)
-	w.avoidBackfill(advancedDuringBackfill)
 	w.postgres.operate(func() {
-		if w.postgres.gone == nil && (!w.avoids(advancedDuringBackfill) || len(w.postgres.openGapRows()) == 0) {
+		if w.postgres.gone == nil {
 			w.postgres.advanceSlot()
 		}
 	})

@@ -11,10 +11,6 @@ import (
 type openFault string
 
 const (
-	// A slot that is advanced during a backfill, or before one of some topics, leaves no gap: the relay takes the move for its own.
-	advancedDuringBackfill openFault = "advanced-during-backfill"
-	// When the slot is lost again during an automatic backfill, the relay streams before it fills the second gap.
-	droppedDuringBackfill openFault = "dropped-during-backfill"
 	// A late backfill repeats an event and Kafka refuses it. The next backfill finds the first copy and takes the event for published.
 	repeatRefused openFault = "repeat-refused"
 	// After a restore, the first read of the checkpoint fails on the old connection. The relay goes on without it, and
@@ -31,20 +27,11 @@ const (
 )
 
 var openFaults = []openFault{
-	advancedDuringBackfill, droppedDuringBackfill, repeatRefused, checkpointUnread, killedAfterClaim,
+	repeatRefused, checkpointUnread, killedAfterClaim,
 	releasingKeptTwice, deletedBeforeStreamed, deletedBeforeCounterReset,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
-
-// avoidBackfill comes before the slot is moved or dropped. It kills a relay that may be backfilling.
-func (w *world) avoidBackfill(f openFault) {
-	pg, backfills := w.postgres, false
-	pg.with(func() { backfills = pg.reading != nil || len(pg.gaps) > 0 && pg.active == nil })
-	if backfills && w.avoids(f) {
-		w.pause(true)()
-	}
-}
 
 // avoidReleases comes before a backfill. It forgets a release of which Kafka has nothing. The server's mutex is held.
 func (pg *postgres) avoidReleases() {
