@@ -107,15 +107,28 @@ func (c *checkpointer) load(ctx context.Context) (*checkpoint.Checkpoint, error)
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	stored, err := c.opt.Store.Load(call)
+	if connectionBroke(err) { // it may be that of the server before a restart
+		stored, err = c.opt.Store.Load(call)
+	}
 	c.hasPublished = c.hasPublished || stored != nil && stored.LSN > 0
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, c.beginWithout(call, nil, err)
 	}
-	if err != nil && c.current().started.Load() { // the term knows enough to go on
+	// A started term knows enough to go on, unless the server may be another one: only the checkpoint shows a restore.
+	if err != nil && c.current().started.Load() && !connectionBroke(err) {
 		c.log.Warn("checkpoint not read", zap.Error(err))
 		return nil, nil
 	}
 	return stored, err
+}
+
+// connectionBroke reports whether the server went down or was unreachable, rather than slow or refusing.
+func connectionBroke(err error) bool {
+	switch pg.SQLState(err) {
+	case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
+		return true
+	}
+	return pg.IsUnreachable(err) && !errors.Is(err, context.DeadlineExceeded)
 }
 
 // unchanged reads the checkpoint again before a gap is noted for a slot that is too far ahead of it.

@@ -13,9 +13,6 @@ type openFault string
 const (
 	// A late backfill repeats an event and Kafka refuses it. The next backfill finds the first copy and takes the event for published.
 	repeatRefused openFault = "repeat-refused"
-	// After a restore, the first read of the checkpoint fails on the old connection. The relay goes on without it, and
-	// does not notice that the quarantine has lost events.
-	checkpointUnread openFault = "checkpoint-unread"
 	// A relay stops cleanly, the next one is killed right after its claim, and the server restarts: that makes a false gap.
 	killedAfterClaim openFault = "killed-after-claim"
 	// A backfill quarantines an event a second time if a killed relay was releasing it, and both are published.
@@ -27,7 +24,7 @@ const (
 )
 
 var openFaults = []openFault{
-	repeatRefused, checkpointUnread, killedAfterClaim,
+	repeatRefused, killedAfterClaim,
 	releasingKeptTwice, deletedBeforeStreamed, deletedBeforeCounterReset,
 }
 

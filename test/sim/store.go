@@ -48,9 +48,6 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 		return net.ErrClosed
 	}
 	s.pg.mu.Lock()
-	if s.pg.world.avoids(checkpointUnread) {
-		s.life = s.pg.life
-	}
 	life, instant := s.life, s.instantAt.Equal(time.Now())
 	s.life = s.pg.life
 	s.pg.mu.Unlock()
