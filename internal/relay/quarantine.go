@@ -362,6 +362,11 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 	for _, o := range in.Open {
 		open[o.Digest] = o.ID
 	}
+	for i := range in.Releasing {
+		if was := &in.Releasing[i]; !slices.Contains(there, was.ID) { // it waits again
+			open[was.Digest] = was.ID
+		}
+	}
 	q.mu.Lock()
 	q.thereAtStart = open
 	q.mu.Unlock()

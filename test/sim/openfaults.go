@@ -15,8 +15,6 @@ const (
 	repeatRefused openFault = "repeat-refused"
 	// A relay stops cleanly, the next one is killed right after its claim, and the server restarts: that makes a false gap.
 	killedAfterClaim openFault = "killed-after-claim"
-	// A backfill quarantines an event a second time if a killed relay was releasing it, and both are published.
-	releasingKeptTwice openFault = "releasing-kept-twice"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
 	// A gap for what Kafka has lost closes over rows that were deleted just before the delete counter was reset.
@@ -25,22 +23,10 @@ const (
 
 var openFaults = []openFault{
 	repeatRefused, killedAfterClaim,
-	releasingKeptTwice, deletedBeforeStreamed, deletedBeforeCounterReset,
+	deletedBeforeStreamed, deletedBeforeCounterReset,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
-
-// avoidReleases comes before a backfill. It forgets a release of which Kafka has nothing. The server's mutex is held.
-func (pg *postgres) avoidReleases() {
-	c := pg.world.cluster
-	c.with(func() {
-		if pg.world.avoids(releasingKeptTwice) && !slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.releasing && len(c.copies[k.EventID]) > 0 }) {
-			for _, k := range pg.quarantine {
-				k.releasing = false
-			}
-		}
-	})
-}
 
 // refusable says that Kafka refuses an event while a topic has a low limit. The cluster's mutex is held.
 func (c *cluster) refusable(e *copyOf) bool {

@@ -67,7 +67,6 @@ func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snap
 		if ctx.Err() != nil { // the caller has given up
 			return ctx.Err()
 		}
-		pg.avoidReleases()
 		pg.reading = i
 		pg.end += 56
 		s.table, s.history, s.start, s.taken = database{wal: slices.Clone(pg.wal), deleted: pg.deleted}, pg.history(pg.end), pg.confirmed, time.Now()
