@@ -60,8 +60,6 @@ func (w *world) dropSlot(s step) {
 	w.disturbed.Store(true)
 	pg.operate(func() { pg.dropSlot(how) })
 	time.Sleep(s.For)
-	if s.N%4 == 0 {
-	}
 	pg.operate(func() {
 		switch {
 		case pg.gone == nil:

@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pglogrepl"
 )
 
-// An openFault is a fault of the product that is not fixed yet. The steps steer clear of it, unless -sim.faults
-// names it; the judge knows nothing of it. Whoever fixes one deletes it from openFaults, and the code that avoids it.
+// An openFault is a known limit of the product, listed in docs/guarantees.md. The steps steer clear of it, unless
+// -sim.faults names it; the judge knows nothing of it. Whoever fixes one deletes it, and the code that avoids it.
 type openFault string
 
 const (
@@ -21,10 +21,7 @@ const (
 	deletedBeforeCounterReset openFault = "deleted-before-counter-reset"
 )
 
-var openFaults = []openFault{
-	repeatRefused, killedAfterClaim,
-	deletedBeforeStreamed, deletedBeforeCounterReset,
-}
+var openFaults = []openFault{repeatRefused, killedAfterClaim, deletedBeforeStreamed, deletedBeforeCounterReset}
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
 

@@ -236,7 +236,9 @@ func (pg *postgres) savePosition(c *checkpoint.Checkpoint, fresh bool) {
 	if c.Tables != nil {
 		row.Tables = slices.Clone(c.Tables)
 	}
-	row.recent = slices.Clone(c.Recent) // also when it is nil
+	if c.Recent != nil || fresh { // there is one table
+		row.recent = slices.Clone(c.Recent)
+	}
 	if c.Unpublished != nil {
 		row.updatedAt = time.Now().Add(-*c.Unpublished)
 	}
