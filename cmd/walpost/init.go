@@ -302,7 +302,7 @@ func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.C
 	}
 }
 
-// warnOfMapping names the columns of headers that a table lacks, and what wire.MappingWarnings finds. That is no
+// warnOfMapping names the columns of headers that a table lacks, and what tablecheck.MappingWarnings finds. That is no
 // error: a migration may add a column later, and not every consumer reads ids and headers.
 func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	for _, t := range cfg.Postgres.Tables {

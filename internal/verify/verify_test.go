@@ -15,11 +15,11 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/verify"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -51,11 +51,11 @@ func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	if _, err := setup.Run(t.Context(), server, setup.Options{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
-	translation, err := wire.OwnTranslation(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
+	translation, err := rows.OwnTranslation(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
 	must.OK(t, err)
 	none := func(context.Context, []string) (map[string]bool, error) { return nil, nil }
 	opt = verify.Options{Conn: testkit.Connect(t, dsn), Slot: name, Translator: translation.Translator, Timed: true, Known: none, InTables: none, Kafka: empty(func() {})}
-	if opt.Tables, err = wire.OutboxTables(t.Context(), opt.Conn, translation); err != nil {
+	if opt.Tables, err = rows.OutboxTables(t.Context(), opt.Conn, translation); err != nil {
 		t.Fatal(err)
 	}
 	return opt, testkit.Connect(t, dsn)

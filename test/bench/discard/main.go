@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -117,7 +118,7 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 			s, err := slot.Open(ctx, slot.StreamOptions{
 				Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
-				Begin: begin, Tables: tables, Expected: expected, Fits: wire.FitsDefinition(wire.Fits(mapper, router)), Log: log,
+				Begin: begin, Tables: tables, Expected: expected, Fits: rows.FitsDefinition(rows.Fits(mapper, router)), Log: log,
 			})
 			if err != nil {
 				return nil, err // not a typed nil in the interface
