@@ -33,14 +33,14 @@ var mayImport = map[string][]string{
 	"internal/ctxlock":       {},
 	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/relay":         {"internal/backfill", "internal/continuity", "internal/ctxlock", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/retry", "internal/failpoint", "internal/pg"},
+	"internal/relay":         {"checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/replay":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
 	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell"},
 	"internal/verify":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "internal/socket", "outbox"},
 	"internal/metrics":       {"slot", "sink", "internal/singleflight"},
-	"internal/admin":         {"internal/cli", "internal/relay", "internal/metrics", "internal/singleflight", "slot", "sink", "checkpoint"},
+	"internal/admin":         {"checkpoint", "internal/cli", "internal/health", "internal/metrics", "internal/relay", "internal/singleflight", "sink", "slot"},
 	"outbox":                 {},
 	"outbox/outboxkafka":     {"outbox"},
 	"outbox/outboxotel":      {"outbox"},
@@ -53,7 +53,7 @@ var mayImport = map[string][]string{
 	"internal/responsecheck": {},
 	"internal/drill":         {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/retry", "internal/setup", "internal/judge"},
 	"internal/judge":         {},
-	"internal/health":        {},
+	"internal/health":        {"checkpoint", "internal/guard", "internal/pg", "internal/retention", "internal/shell", "sink", "slot"},
 	"internal/cli":           {},
 	"internal/logging":       {},
 	"internal/retry":         {},
@@ -86,6 +86,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
 		"internal/wire", "slot",
 	},
+	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
 	"internal/wire": {
 		"checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
 		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
@@ -126,10 +127,10 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
+		[]string{"internal/status", "slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",
+			"internal/status", "slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping",
 		}},
@@ -139,7 +140,7 @@ var onlyIn = []struct {
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
+	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
 }
 
 // pure packages do no I/O themselves. internal/route takes only the type of a record from sink.
@@ -270,7 +271,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 		}
 		for _, name := range names {
 			base := filepath.Base(name)
-			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "status") || strings.HasPrefix(base, "recover") {
+			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "recover") {
 				continue
 			}
 			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)

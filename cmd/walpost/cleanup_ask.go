@@ -15,13 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/status"
 )
 
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
 // Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
 func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
 	var ofKafka retention.Live
-	relay, at := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
+	relay, at := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
 	if relay == nil || !ops.HasSession(ctx, conn, relay) { // what another relay says can only keep more rows
 		var err error
 		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
@@ -30,7 +31,7 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 	}
 	return func() retention.Live {
 		if time.Since(at) >= time.Second {
-			relay, at = askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
+			relay, at = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
 		}
 		live := cleanup.LiveOf(relay)
 		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown

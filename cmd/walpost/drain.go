@@ -10,8 +10,10 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -47,7 +49,7 @@ func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
 	if err := r.checkOwner(cmd.Context()); err != nil {
 		return err
 	}
-	op := operation{plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, size(r.info.LagBytes))}}
+	op := operation{plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, health.Size(r.info.LagBytes))}}
 	if !r.info.Active {
 		op.plan = append(op.plan, "take the slot for that, with a relay in this process, unless another one starts first")
 	}
@@ -82,7 +84,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 	if err != nil {
 		return "", setupExit(err)
 	}
-	p := cli.NewProgress(r.app.stderr, func(n int64) string { return size(&n) })
+	p := cli.NewProgress(r.app.stderr, func(n int64) string { return health.Size(&n) })
 	defer p.End()
 	for asked := time.Now(); ; {
 		info, err := slot.Inspect(ctx, r.conn, r.info.Name)
@@ -163,14 +165,14 @@ const notCompared = "no relay has found out yet whether the slot was advanced pa
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) problems {
 	if live := r.app.askRelay(ctx, r.cfg, r.info); live != nil {
-		return live.problems()
+		return problemsOf(live.Findings())
 	}
 	return nil
 }
 
 // published says so, if it is true of all events.
 func (r *slotRun) published(ctx context.Context, end string) (string, error) {
-	gaps, denied, err := openGaps(ctx, r.checkpointConn, r.info.Name)
+	gaps, denied, err := status.OpenGaps(ctx, r.checkpointConn, r.info.Name)
 	if err != nil {
 		return "", setupExit(err)
 	}

@@ -5,18 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -54,7 +52,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	}
 	said := guard.Stage(-1)
 	for {
-		v := guard.Judge(guardInput(ctx, r.checkpointConn, r.cfg, r.info))
+		v := guard.Judge(status.GuardInput(ctx, r.checkpointConn, r.cfg, r.info))
 		if v.Stage != said {
 			if err := a.printVerdict(&v, r.info); err != nil {
 				return err
@@ -67,7 +65,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &slot.Error{Text: walText(r.info, &v), HintText: v.Hint(r.info)}
+				err = &slot.Error{Text: health.WALText(r.info, &v), HintText: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &cli.Exit{Code: cli.Findings, Err: err}
@@ -83,24 +81,6 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 			return setupExit(err)
 		}
 	}
-}
-
-// guardInput is what tells how near the limit is. How fast the WAL grows is told by what the relay has
-// saved last.
-func guardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Input {
-	in := guard.Input{Slot: info, Budget: int64(cfg.Guard.WALBudget)}
-	if left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot); err == nil && left != nil {
-		in.Rate = guard.Since(info, uint64(left.LSN), left.SavedAt)
-	}
-	if !info.Active || info.LagBytes == nil || *info.LagBytes < muchLag {
-		return in
-	}
-	// A relay that holds saves its checkpoint again and again. It knows since when the slot stands.
-	if live := fetchLive(ctx, cfg.Admin.Listen, info); live != nil && live.State == string(relay.Holding) && live.LagSeconds != nil && info.ConfirmedFlushLSN != nil {
-		since := info.ServerTime.Add(-time.Duration(*live.LagSeconds * float64(time.Second)))
-		in.Rate = max(in.Rate, guard.Since(info, uint64(*info.ConfirmedFlushLSN), since))
-	}
-	return in
 }
 
 // reportGuard is the JSON of a verdict.
@@ -123,48 +103,11 @@ func newReportGuard(v *guard.Verdict) reportGuard {
 	return r
 }
 
-// walText is one line that names everything that holds much WAL back.
-func walText(i *slot.Info, v *guard.Verdict) string {
-	others := othersText(i, v)
-	if v.ByOther() {
-		return others + ": " + v.String()
-	}
-	text := fmt.Sprintf("slot %q holds no WAL back", i.Name)
-	if i.RetainedBytes != nil {
-		text = fmt.Sprintf("slot %q holds %s of WAL back", i.Name, size(i.RetainedBytes))
-		if v.Limit != "" {
-			text += ": " + v.String()
-		}
-	}
-	if others != "" {
-		text += "; " + others
-	}
-	if v.Limit == "" && !v.Lost && (i.RetainedBytes != nil || others != "") {
-		text += "; nothing sets a limit: set guard.wal_budget, or max_slot_wal_keep_size"
-	}
-	return text
-}
-
-// othersText names what holds WAL back beside the slot; empty: nothing holds much.
-func othersText(i *slot.Info, v *guard.Verdict) string {
-	var list []string
-	for _, h := range v.Others {
-		text := map[guard.Fault]string{
-			guard.OtherSlot: fmt.Sprintf("another slot, %q, holds", i.OtherSlot), guard.Archiver: "archiving fails, which holds", guard.KeepSize: "wal_keep_size holds",
-		}[h.Who]
-		if h.Bytes > 0 {
-			text += " " + size(&h.Bytes) + " of"
-		}
-		list = append(list, text+" WAL back")
-	}
-	return strings.Join(list, ", ")
-}
-
 func (a *app) printVerdict(v *guard.Verdict, i *slot.Info) error {
 	if a.json() {
 		return cli.WriteJSON(a.stdout, newReportGuard(v))
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s: %s\n", v.Stage, walText(i, v))
+	_, err := fmt.Fprintf(a.stdout, "%s: %s\n", v.Stage, health.WALText(i, v))
 	return err
 }
 
@@ -176,7 +119,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &cli.Exit{Code: cli.Findings, Err: errors.New(walText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
+			return &cli.Exit{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
 		}
 		return setupExit(err)
 	}
@@ -186,7 +129,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	op := operation{reason: "guard.on_critical is release", plan: []string{
 		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", plan.From, plan.To),
-		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + size(r.info.RetainedBytes) + " of WAL go",
+		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + health.Size(r.info.RetainedBytes) + " of WAL go",
 	}}
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		if err := plan.Release(ctx, v); err != nil {
@@ -210,9 +153,9 @@ func (r *slotRun) stillHeld(ctx context.Context) error {
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {
 		return nil
 	}
-	text, hint := "the slot is advanced, but "+walText(now, &v), "run this again in a minute"
+	text, hint := "the slot is advanced, but "+health.WALText(now, &v), "run this again in a minute"
 	if p := now.RestartPinner; p != nil {
-		text, hint = text+"; "+pinner(p), p.End()+"; then "+hint
+		text, hint = text+"; "+health.Pinner(p), p.End()+"; then "+hint
 	}
 	return &cli.Exit{Code: cli.Findings, Err: errors.New(text), HintText: hint}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/tablecheck"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -177,7 +178,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return setupExit(err)
 	}
-	ofSource(cfg, result.Gaps)
+	status.OfSource(cfg, result.Gaps)
 	if f.copy {
 		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
 			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")

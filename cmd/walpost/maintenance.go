@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/internal/status"
 )
 
 // longestMaintenance keeps alarms from being forgotten.
@@ -105,7 +104,7 @@ const (
 // cannot be asked. It knows once it had the time to read it, if PostgreSQL answers still.
 func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	for began := time.Now(); ; {
-		live := askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot)
+		live := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot)
 		waited := time.Since(began)
 		switch {
 		case live != nil && live.Maintenance == nil:
@@ -148,35 +147,4 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 		}
 		return outcome, err
 	})
-}
-
-// explainedReasons are reasons why a relay stands still that planned work explains. They end with it.
-var explainedReasons = []string{
-	"waiting_for_slot", "kafka_connecting", "kafka_unreachable", "kafka_silent", sink.Unavailable, "kafka_throttled", "postgres_unreachable", "postgres_silent", "table_locked",
-	"registry_unreachable", "standby_missing", "standby_behind", "newer_primary", "recovering", "open_transaction",
-}
-
-// explainedByMaintenance says whether planned work explains a problem.
-func explainedByMaintenance(err error) bool {
-	p, ok := errors.AsType[*problem](err)
-	return ok && p.passes
-}
-
-// unexplained are the problems that announced maintenance does not explain; m is nil where none is announced.
-func unexplained(all problems, m *checkpoint.Maintenance) problems {
-	if m == nil {
-		return all
-	}
-	return slices.DeleteFunc(slices.Clone(all), explainedByMaintenance)
-}
-
-// verdict is the exit of status.
-func (a *app) verdict(all problems, m *checkpoint.Maintenance) error {
-	if surprises := unexplained(all, m); len(surprises) > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: surprises}
-	}
-	for _, p := range all {
-		cli.PrintNote(a.stderr, "as announced: "+p.Error())
-	}
-	return nil
 }

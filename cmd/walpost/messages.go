@@ -3,10 +3,8 @@ package main
 import (
 	"errors"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // needsTable refuses what cannot be where events are logical messages. why is one sentence.
@@ -15,12 +13,4 @@ func needsTable(cfg *config.Config, why, hint string) error {
 		return nil
 	}
 	return &cli.Exit{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), HintText: hint}
-}
-
-// ofSource gives gaps with what their hints say of the source.
-func ofSource(cfg *config.Config, gaps []checkpoint.Gap) []checkpoint.Gap {
-	if cfg.Messages() {
-		return checkpoint.OfMessages(gaps)
-	}
-	return checkpoint.OfMarks(gaps, wire.MarksOf(cfg))
 }

@@ -16,9 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -104,7 +106,7 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if p.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return setupExit(err)
 	}
-	if p.live = askInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !relays(p.live, p.info) {
+	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !status.Relays(p.live, p.info) {
 		p.live = nil
 	}
 	if err := p.quarantine(ctx); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -159,7 +161,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 				e.WaitsFor = fmt.Sprintf("event %d of its key in quarantine", first.Number)
 			}
 		} else {
-			e.WaitsFor = mend(checkpoint.QuarantineReason{
+			e.WaitsFor = health.Remedy(checkpoint.QuarantineReason{
 				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
 			})
 		}
@@ -218,7 +220,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 	case !p.info.Active:
 		return `a relay: none streams from the slot; start "walpost run"`, nil
 	case p.live == nil:
-		return "the relay, " + holder(p.info), nil
+		return "the relay, " + health.Holder(p.info), nil
 	}
 	for _, h := range p.live.Holds {
 		if h.Topic != nil && *h.Topic == c.Record.Topic {

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
@@ -192,7 +193,7 @@ func (r *quarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined
 	}
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		e.NextTry = nextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
+		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
 		var tried bool
 		if tried, err = checkpoint.IsBeingTried(ctx, r.conn, r.slot, q); tried {
 			e.NextTry = "being tried"
@@ -412,4 +413,28 @@ func (r *quarantineRun) exportEvent(ctx context.Context, number int64) error {
 		r.app.warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
 	}
 	return json.NewEncoder(r.app.stdout).Encode(e)
+}
+
+// hintFor says what to do about one event, in the words of status; empty: nothing.
+func (r *quarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
+	switch q.State {
+	case checkpoint.StateBehind:
+		first, err := checkpoint.HeldBy(ctx, r.conn, r.slot, q)
+		if err != nil || first == 0 {
+			return "", err
+		}
+		return fmt.Sprintf(`event %d is held behind event %d, and follows it by itself: "walpost quarantine show %[2]d" says what to do`, q.Number, first), nil
+	case checkpoint.StateRefused, checkpoint.StateTopic:
+		all, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
+		if err != nil {
+			return "", err
+		}
+		for _, reason := range all.Reasons {
+			if reason.Reason == q.Reason && reason.Topic == q.Topic {
+				_, hint := health.ExplainReason(reason)
+				return hint, nil
+			}
+		}
+	}
+	return "", nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 )
@@ -36,7 +37,7 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 		op.plan = append(op.plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}
 	if gaps, _ := checkpoint.OpenGaps(ctx, r.conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
-		r.app.warn(gaps[0].String(), gapFirst)
+		r.app.warn(gaps[0].String(), health.GapFirst)
 	}
 	return op, events, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -113,9 +114,9 @@ func TestQuarantinePlanOfNothing(t *testing.T) {
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
-	list := quarantineProblems(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+	list := problemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
-	}}, nil)
+	}}, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(cli.Hint(list[0]), `"walpost quarantine replace"`) {
 		t.Errorf("%v\nhint: %s", list, cli.Hint(list[0]))
 	}
@@ -171,7 +172,7 @@ func TestQuarantineBeingTried(t *testing.T) {
 func TestMendLeavesTheTopic(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"INVALID_RECORD", "no_such_partition"} {
-		got := mend(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
+		got := health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
 		if strings.Contains(got, "cleanup.policy") || strings.Contains(got, "-2147483648") || !strings.Contains(got, `with "walpost quarantine replace ID --key KEY --reason WHY"; or`) {
 			t.Errorf("%s: %s", reason, got)
 		}
@@ -184,7 +185,7 @@ func TestForgedTextIsNoCommand(t *testing.T) {
 	const forged = "a;touch x;#"
 	hints := []string{checkpoint.RelayFlags(forged), checkpoint.RelayFlags(forged + ".poll")}
 	for _, reason := range []string{forged, "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TIMESTAMP", "INVALID_RECORD", "TOPIC_AUTHORIZATION_FAILED", "no_such_partition"} {
-		hints = append(hints, mend(checkpoint.QuarantineReason{Reason: reason, Topic: forged}))
+		hints = append(hints, health.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}))
 	}
 	for _, hint := range hints {
 		if n := strings.Count(hint, forged); n == 0 || n != strings.Count(hint, " '"+forged+"'") {
@@ -209,7 +210,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 		"recent, and no words":  {true, "", "after"},
 		"old, and no words":     {false, "", "before"},
 	} {
-		got := mend(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
+		got := health.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
 		if !strings.HasPrefix(got, "set message.timestamp."+c.want+".max.ms=") {
 			t.Errorf("%s: %s", name, got)
 		}
@@ -219,7 +220,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 // TestTopicThatCannotBeMade: once its events are in quarantine, status still says why Kafka has refused the topic.
 func TestTopicThatCannotBeMade(t *testing.T) {
 	t.Parallel()
-	hint := mend(checkpoint.QuarantineReason{
+	hint := health.Remedy(checkpoint.QuarantineReason{
 		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
 		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
 	})

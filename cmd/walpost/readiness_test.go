@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -35,6 +37,9 @@ func TestReferencePageOfReadiness(t *testing.T) {
 		if inCode[row[1]] == "" {
 			t.Errorf("%s: the reason %s is listed twice, or is not in the code", source, row[1])
 		}
+		if !health.Known(row[1]) {
+			t.Errorf("the reason %s has no entry in internal/health/codes.go", row[1])
+		}
 		delete(inCode, row[1])
 	}
 	for reason, at := range inCode {
@@ -45,8 +50,8 @@ func TestReferencePageOfReadiness(t *testing.T) {
 
 // forwardedReasons are expressions that only pass on a reason that is found elsewhere.
 var forwardedReasons = []string{
-	"reason", "t.reason", "kind.reason", "t.failed.reason", "classify(err).reason", "holdReason(hold)",
-	"why.Reason", "is.Reason", "snapshot.Reason", "snapshot.State",
+	"reason", "t.reason", "kind.reason", "t.failed.reason", "classify(err).reason", "holdReason(hold, waited)",
+	"why.Reason", "r.Reason", "p.FailedReason", "relay.ReasonOf(err)", "w.reason", "is.Reason", "snapshot.Reason", "snapshot.State",
 }
 
 // readinessReasons finds the reasons in the source, each with one of its positions.
@@ -56,7 +61,7 @@ func readinessReasons(t *testing.T) map[string]string {
 	fset := token.NewFileSet()
 	constants := map[string]string{} // by package.name
 	sites := map[ast.Expr]string{}   // with their package
-	for _, dir := range []string{".", "../../internal/admin", "../../internal/relay", "../../internal/wire", "../../sink"} {
+	for _, dir := range []string{".", "../../internal/admin", "../../internal/health", "../../internal/relay", "../../internal/wire", "../../sink"} {
 		names, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, name := range names {
@@ -79,7 +84,7 @@ func readinessReasons(t *testing.T) map[string]string {
 		if reason, err := strconv.Unquote(text); err == nil {
 			reasons[reason] = at
 		} else if reason := constants[pkg+"."+text] + constants[text]; reason != "" {
-			reasons[reason] = at
+			reasons[cmp.Or(constants[reason], reason)] = at // a constant can repeat one of another package
 		} else if !slices.Contains(forwardedReasons, text) {
 			t.Errorf("%s: cannot tell which reason %s is: use a constant, or add it to forwardedReasons", at, text)
 		}
@@ -98,6 +103,8 @@ func addConstants(constants map[string]string, pkg string, decl ast.Decl) {
 		for i, value := range spec.Values {
 			if text, err := strconv.Unquote(types.ExprString(value)); err == nil {
 				constants[pkg+"."+spec.Names[i].Name] = text
+			} else if _, named := value.(*ast.SelectorExpr); named {
+				constants[pkg+"."+spec.Names[i].Name] = types.ExprString(value)
 			}
 		}
 	}
@@ -119,7 +126,7 @@ func reasonSites(pkg string, decl ast.Decl) []ast.Expr {
 	ast.Inspect(decl, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.Ident:
-			hasSnapshot = hasSnapshot || n.Name == "Snapshot" || n.Name == "snapshotOf" || n.Name == "readiness"
+			hasSnapshot = hasSnapshot || n.Name == "Snapshot" || n.Name == "snapshotOf" || n.Name == "readiness" || n.Name == "Process"
 		case *ast.AssignStmt:
 			for i, left := range n.Lhs {
 				if strings.HasSuffix(types.ExprString(left), ".Reason") {
@@ -129,7 +136,7 @@ func reasonSites(pkg string, decl ast.Decl) []ast.Expr {
 		case *ast.CompositeLit:
 			sites = append(sites, reasonsOfLiteral(pkg, n)...)
 		case *ast.CallExpr:
-			if name := types.ExprString(n.Fun); pkg == "relay" && strings.HasSuffix(name, ".tell") {
+			if name := types.ExprString(n.Fun); pkg == "health" && (strings.HasSuffix(name, ".tell") || strings.HasSuffix(name, ".explain")) {
 				sites = append(sites, n.Args[0])
 			} else if pkg == "relay" && strings.HasSuffix(name, ".status.set") {
 				sites = append(sites, n.Args[2])

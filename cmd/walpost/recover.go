@@ -16,10 +16,12 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -212,7 +214,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
 	}
-	ofSource(r.cfg, r.gaps)
+	status.OfSource(r.cfg, r.gaps)
 	if err == nil {
 		r.unread, err = r.findUnreadable(ctx)
 	}
@@ -478,8 +480,8 @@ func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
 		if err != nil {
 			return
 		}
-		live := fetchLive(ctx, r.cfg.Admin.Listen, info)
-		if info.Active && (live == nil || live.streaming && !live.stillLooking()) {
+		live := status.FetchLive(ctx, r.cfg.Admin.Listen, info)
+		if info.Active && (live == nil || live.Streaming && !live.StillLooking()) {
 			return
 		}
 		p.Note("waiting until the relay streams again")
@@ -487,17 +489,6 @@ func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
 			return
 		}
 	}
-}
-
-// olderText says why a refill that was requested has not begun.
-func olderText(p *slot.Pinner) string {
-	return "the relay publishes what is missing when an older transaction has ended: " + pinner(p) + "; new events are published meanwhile, after a minute at most, and so before the missing ones; to end it: " + p.End()
-}
-
-// unagedText takes its place where the role does not see how old the transactions of other roles are.
-func unagedText(p *slot.Pinner) string {
-	return fmt.Sprintf("The relay reads the table only when older transactions have ended. The oldest is that of PID %d; pg_read_all_stats would show its age. "+
-		"If it stays the same one, let it end, or end it: %s", p.PID, p.End())
 }
 
 // split tells the gaps that are to be filled now from those that an operator has not seen in the plan. One that
@@ -569,14 +560,14 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if r.older == nil || r.older.PID != p.PID || r.older.Prepared != p.Prepared {
 			r.older = p // said once, and not again with each second
 		}
-		return olderText(r.older), false, nil
+		return health.OlderText(r.older), false, nil
 	}
 	if p := info.Unaged; p == nil || p.PID != r.unaged {
 		if r.unaged, r.unagedSince = 0, time.Now(); p != nil {
 			r.unaged = p.PID
 		}
 	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
-		return "nothing is published from the table yet. " + unagedText(p), false, nil
+		return "nothing is published from the table yet. " + health.UnagedText(p), false, nil
 	}
 	if r.app.running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil
@@ -592,7 +583,7 @@ const betweenSessions = checkpoint.CountedWithin + 10*time.Second
 
 // relayRuns says whether there is a relay, though none has the slot: it gives the slot back while it reads the table.
 func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
-	return time.Since(r.relayed) < betweenSessions || fetchLive(ctx, r.cfg.Admin.Listen, info) != nil
+	return time.Since(r.relayed) < betweenSessions || status.FetchLive(ctx, r.cfg.Admin.Listen, info) != nil
 }
 
 // quarantined counts the events that wait there; 0 also where that is not known.

@@ -11,8 +11,10 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -32,13 +34,13 @@ func (r *recovering) noGap(ctx context.Context) error {
 	if err != nil { // events may be missing soon
 		return setupExit(err)
 	}
-	live := fetchLive(ctx, r.cfg.Admin.Listen, r.info)
-	if live != nil && live.unwritten && live.Protection.Checkpoint != nil {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(orUnknown(text(live.Detail))), HintText: text(live.Hint)}
+	live := status.FetchLive(ctx, r.cfg.Admin.Listen, r.info)
+	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(health.OrUnknown(text(live.Detail))), HintText: text(live.Hint)}
 	}
-	if live != nil && live.stillLooking() {
+	if live != nil && live.StillLooking() {
 		return &cli.Exit{
-			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + orUnknown(text(live.Detail))),
+			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(text(live.Detail))),
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
@@ -49,11 +51,11 @@ func (r *recovering) noGap(ctx context.Context) error {
 }
 
 // noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
-func noGapText(info *slot.Info, live *liveStatus) string {
+func noGapText(info *slot.Info, live *health.Instance) string {
 	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" says what to do`
 	switch {
 	case live != nil && live.State == string(relay.Holding):
-		return none + "events wait, because the relay holds: " + strings.ReplaceAll(orUnknown(text(live.Detail)), "\n", " ") + ask
+		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(text(live.Detail)), "\n", " ") + ask
 	case !info.Active:
 		return none + "no relay reads the slot, and events may wait in it" + ask
 	}

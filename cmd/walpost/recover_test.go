@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -117,9 +118,9 @@ func TestRecoverBesideWaitingEvents(t *testing.T) {
 	t.Parallel()
 	active := &slot.Info{Active: true}
 	for want, got := range map[string]string{
-		"the relay holds: no column payload": noGapText(active, &liveStatus{State: "holding", Detail: new("no column payload")}),
+		"the relay holds: no column payload": noGapText(active, &health.Instance{State: "holding", Detail: new("no column payload")}),
 		"no relay reads the slot":            noGapText(&slot.Info{}, nil),
-		"nothing is known to be missing":     noGapText(active, &liveStatus{State: "streaming"}),
+		"nothing is known to be missing":     noGapText(active, &health.Instance{State: "streaming"}),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)

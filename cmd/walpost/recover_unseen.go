@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/sink"
 )
@@ -36,7 +37,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 		return nil
 	}
 	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.books, r.cfg.Postgres.Slot); len(deleted) > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: deletedProblems(deleted)}
+		return &cli.Exit{Code: cli.Findings, Err: problemsOf(health.DeletedTopics(deleted))}
 	}
 	if len(r.cfg.Kafka.Brokers) == 0 {
 		cli.PrintNote(r.app.stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
@@ -144,7 +145,7 @@ func (r *recovering) unavailable(ctx context.Context) error {
 	}
 	for _, reason := range q.Reasons {
 		if reason.Reason == sink.Unavailable {
-			return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
+			return &cli.Exit{Code: cli.Findings, Err: errors.New(notKnownYet + health.Meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
 		}
 	}
 	return nil

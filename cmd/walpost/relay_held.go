@@ -27,7 +27,7 @@ func (a *app) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn)
 	if live == nil || !slices.Contains(heldReasons, text(live.Reason)) {
 		return nil
 	}
-	if list := live.problems(); len(list) > 0 {
+	if list := problemsOf(live.Findings()); len(list) > 0 {
 		return list[0]
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/route"
@@ -216,7 +217,7 @@ func (r *replaying) count(ctx context.Context) error {
 			return setupExit(err)
 		}
 		if open := info.RestartPinner; open != nil {
-			p.Newer.open = pinner(open) + "; to end it: " + open.End()
+			p.Newer.open = health.Pinner(open) + "; to end it: " + open.End()
 		}
 	}
 	if err := r.lookAtLedger(ctx); err != nil {
@@ -300,7 +301,7 @@ func (r *replaying) steps() []string {
 	if len(where) > 10 {
 		where = append(where[:10], fmt.Sprintf("%d more topics", len(p.Topics)-10))
 	}
-	first := fmt.Sprintf("publish %d events with %s again", p.Events, size(&p.Bytes))
+	first := fmt.Sprintf("publish %d events with %s again", p.Events, health.Size(&p.Bytes))
 	if len(where) > 0 {
 		first += " to " + strings.Join(where, ", ")
 	}

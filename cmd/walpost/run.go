@@ -6,11 +6,13 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -98,6 +100,15 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 			<-done
 		}()
 		intake = until
+	}
+	if cfg.Postgres.Shares <= 1 { // an instance with shares records its faults in a table
+		until, stop := context.WithCancel(intake)
+		var announcing sync.WaitGroup
+		announcing.Go(func() {
+			a.gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.given.withFlags) })
+		})
+		defer announcing.Wait()
+		defer stop()
 	}
 	err = instance.Run(intake, hard)
 	switch {

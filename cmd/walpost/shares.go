@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 )
 
 // Each share is a cursor of its own. So a command does its work once for each share that it concerns.
@@ -76,23 +78,29 @@ func inShare(name string) string {
 
 // sharesReport is the JSON of status. Each of Shares is a cursorReport.
 type sharesReport struct {
-	Healthy  bool              `json:"healthy"`
-	Problems []reportProblem   `json:"problems"`
-	Shares   []json.RawMessage `json:"shares"`
+	reportHealth
+	Shares []json.RawMessage `json:"shares"`
 }
 
-// sharesStatus shows one share after the other.
+// sharesStatus shows the worst verdict, and then one share after the other.
 func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
-	stdout, all := a.stdout, sharesReport{Healthy: true, Problems: []reportProblem{}}
+	stdout, all := a.stdout, sharesReport{reportHealth: reportHealth{Healthy: true, Findings: []health.Finding{}, Problems: []reportProblem{}}}
 	var out bytes.Buffer
-	if a.json() {
-		a.stdout = &out
-	}
+	a.stdout = &out
+	var worst *health.Verdict
 	err := a.inShares(sharesOf(cfg), func() error {
 		if a.share != sharesOf(cfg)[0] {
 			_, _ = fmt.Fprintln(a.stdout)
 		}
-		err := a.status(cmd)
+		found, err := a.statusOfOne(cmd)
+		if found != nil && (worst == nil || found.Verdict.Severity.Worse(worst.Severity)) {
+			worst = &found.Verdict
+			all.Verdict = *worst
+			all.Verdict.Text += " (" + strings.TrimSuffix(inShare(a.share), ": ") + ")"
+		}
+		if !a.json() {
+			return err
+		}
 		var one sharesReport
 		if json.Unmarshal(out.Bytes(), &one) == nil {
 			all.Shares = append(all.Shares, bytes.Clone(out.Bytes()))
@@ -102,10 +110,18 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 			p.Text = inShare(a.share) + p.Text
 			all.Problems = append(all.Problems, p)
 		}
+		for _, f := range one.Findings {
+			f.Text = inShare(a.share) + f.Text
+			all.Findings = append(all.Findings, f)
+		}
 		out.Reset()
 		return err
 	})
-	if a.stdout = stdout; all.Shares == nil {
+	if a.stdout = stdout; !a.json() && worst != nil {
+		_, printErr := fmt.Fprintf(stdout, "%s\n\n%s", cli.OneLine(all.Verdict.Text), &out)
+		return cmp.Or(printErr, err)
+	}
+	if all.Shares == nil {
 		return err
 	}
 	return cmp.Or(cli.WriteJSON(stdout, all), err)

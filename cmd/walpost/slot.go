@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/wire"
@@ -176,7 +177,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	if len(users) == 0 && !r.info.Active {
 		return nil
 	}
-	who := "PID " + holder(r.info)
+	who := "PID " + health.Holder(r.info)
 	if len(users) > 0 {
 		list := make([]string, len(users))
 		for i, u := range users {
@@ -268,7 +269,7 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		}
 	}
 	if lag := int64(r.to - r.from); r.to > r.from && lag > muchWAL {
-		cli.PrintNote(r.app.stderr, fmt.Sprintf("counting the events in %s of WAL, for %s at most", size(&lag), r.flags.wait))
+		cli.PrintNote(r.app.stderr, fmt.Sprintf("counting the events in %s of WAL, for %s at most", health.Size(&lag), r.flags.wait))
 	}
 	changes, counted, err := r.peek(ctx, r.from)
 	if err != nil {

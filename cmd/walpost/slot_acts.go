@@ -10,9 +10,11 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -195,7 +197,7 @@ func (r *slotRun) warnOfPatroni(ctx context.Context) {
 }
 
 func (r *slotRun) dropping() string {
-	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, size(r.info.RetainedBytes))
+	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
 }
 
 // dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
@@ -346,7 +348,7 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 		} else {
 			op.plan = append(append(op.plan, "give up "+given), deletesGivenUp(r.cfg)...)
 			op.givesUp = !first
-			if gaps, _, _ := openGaps(r.cmd.Context(), r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
+			if gaps, _, _ := status.OpenGaps(r.cmd.Context(), r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
 				op.plan = append(op.plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
 			}
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -23,43 +24,25 @@ const (
 	publishPatience = 10 * time.Second
 )
 
-// otherKafkaProblem tells of a relay that has the slot and publishes to another Kafka cluster than the
-// configuration names, as a relay does that was started with other brokers. It is nil where
-// that is not so, or not known. theirs is the cluster that the relay has noted, and live what
-// answers at admin.listen.
-func (a *app) otherKafkaProblem(ctx context.Context, cfg *config.Config, info *slot.Info, theirs string, live *liveStatus) *problem {
-	if live != nil && live.streaming {
-		theirs = live.cluster
-	}
-	if !info.Active || theirs == "" || len(cfg.Kafka.Brokers) == 0 || cfg.Sink != config.SinkKafka {
-		return nil
-	}
-	ours, err := a.kafkaCluster(ctx, cfg, kafkaPatience)
-	if err != nil && (live == nil || !live.streaming) { // else the relay tells what is wrong with Kafka
-		cli.PrintNote(a.stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
-	}
-	if ours == "" || ours == theirs {
-		return nil
-	}
-	at := info.HolderAddress
-	if at == "" {
-		at = "PostgreSQL's own machine"
-	}
-	return &problem{
-		text: fmt.Sprintf("the relay that has slot %q publishes to another Kafka cluster than this configuration names: to %s, and not to %s. It is %s on %s, PID %d in PostgreSQL",
-			info.Name, theirs, ours, info.HolderApplication, at, *info.ActivePID),
-		hint: `stop that relay, and let one with this configuration run: it notes what its cluster lacks, and "walpost recover" publishes that. If the other cluster is the right one, correct kafka.brokers here`,
-	}
-}
-
 // refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
 func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
-	if p := a.otherKafkaProblem(ctx, cfg, info, theirs, fetchLive(ctx, cfg.Admin.Listen, info)); p != nil {
-		return &cli.Exit{Code: cli.Findings, Err: p, HintText: p.hint}
+	live := status.FetchLive(ctx, cfg.Admin.Listen, info)
+	if live != nil && live.Streaming {
+		theirs = live.Cluster
+	}
+	if !info.Active || theirs == "" || len(cfg.Kafka.Brokers) == 0 || cfg.Sink != config.SinkKafka {
+		return nil
+	}
+	ours, err := a.kafkaCluster(ctx, cfg, kafkaPatience)
+	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
+		cli.PrintNote(a.stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
+	}
+	if f := health.OtherKafka(info, theirs, ours); f != nil {
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
 	}
 	return nil
 }
@@ -95,11 +78,5 @@ func (a *app) kafkaCluster(ctx context.Context, cfg *config.Config, patience tim
 
 // kafkaToAsk is a sink that publishes nothing.
 func (a *app) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
-	opt, err := wire.SinkOptions(cfg, a.readFile)
-	if err != nil {
-		return nil, err
-	}
-	opt.ClientID += "-status"
-	opt.Acked = func([]sink.Ack) {}
-	return sink.New(opt)
+	return status.KafkaToAsk(cfg, a.readFile)
 }

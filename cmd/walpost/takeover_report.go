@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/health"
 )
 
 // planReport is the JSON of takeover --plan. Fields are added and never renamed;
@@ -133,18 +134,18 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 	case !i.Exists:
 		t.Row("slot", i.Name+", does not exist")
 	case i.Active:
-		t.Row("slot", i.Name+", active: "+holder(i))
+		t.Row("slot", i.Name+", active: "+health.Holder(i))
 	default:
 		t.Row("slot", i.Name+", not active")
 	}
 	if i.Exists {
-		t.Row("", "wal_status "+orUnknown(i.WALStatus)+", retained "+size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
+		t.Row("", "wal_status "+health.OrUnknown(i.WALStatus)+", retained "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
 		confirmed := "unknown"
 		if i.ConfirmedFlushLSN != nil {
 			confirmed = i.ConfirmedFlushLSN.String()
 		}
 		t.Row("position", confirmed+", of "+i.CurrentLSN.String())
-		t.Row("backlog", size(i.LagBytes)+" of WAL, of all tables; "+firstUnconfirmed(p))
+		t.Row("backlog", health.Size(i.LagBytes)+" of WAL, of all tables; "+firstUnconfirmed(p))
 	}
 	t.Row("tables", strings.Join(tableNames(p.Tables), ", "))
 	t.Row("publication", publicationText(&p.Publication))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -113,13 +114,7 @@ type Pinner struct {
 
 // Protection against duplicates after this process was killed: null where it
 // is there, else why it is not.
-type Protection struct {
-	Fence      *string `json:"fence_off"`      // an old instance that lives on cannot write
-	Tail       *string `json:"tail_off"`       // what the last one delivered was read
-	Checkpoint *string `json:"checkpoint_off"` // the next one will know what we delivered
-	// Copy is another protection: the relay of a copy of this database does not take over.
-	Copy *string `json:"copy_off"`
-}
+type Protection = health.Protection
 
 // Maintenance is planned work that an operator has announced.
 type Maintenance struct {

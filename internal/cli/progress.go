@@ -89,3 +89,13 @@ func (p *Progress) End() {
 		p.open = false
 	}
 }
+
+// ClearScreen erases the terminal that w writes to. It does nothing if w is not a terminal.
+func ClearScreen(w io.Writer) {
+	if c, ok := w.(*cleaner); ok {
+		w = c.w
+	}
+	if IsTerminal(w) {
+		_, _ = io.WriteString(w, "\x1b[H\x1b[2J")
+	}
+}

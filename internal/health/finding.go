@@ -2,6 +2,8 @@
 // "walpost status", /readyz, the status page and "walpost check" all show these findings, so they agree.
 package health
 
+import "time"
+
 // Severity orders findings.
 type Severity string
 
@@ -11,6 +13,9 @@ const (
 	Warn Severity = "warn" // events flow, but something needs attention
 	Fail Severity = "fail" // events do not flow, or may be missing
 )
+
+// Worse says whether s is more severe than other.
+func (s Severity) Worse(other Severity) bool { return s != other && (s == Fail || other == Pass) }
 
 // Part is where a finding's cause lies.
 type Part string
@@ -35,4 +40,16 @@ type Finding struct {
 	Next string `json:"next,omitempty"`
 	// Role is who can take that step, such as "table owner".
 	Role string `json:"role,omitempty"`
+
+	// The rest is set by Diagnose.
+
+	// Cause is Text in a few words, for the verdict.
+	Cause string `json:"cause,omitempty"`
+	// Hint is Next with its conditions and alternatives.
+	Hint string `json:"hint,omitempty"`
+	// Since is when it began; zero: not known.
+	Since  time.Time `json:"since,omitzero"`
+	Impact Impact    `json:"-"`
+	// Planned says that announced maintenance can explain it.
+	Planned bool `json:"-"`
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -28,13 +29,13 @@ const (
 // With these reasons a new session begins well, and fails again at the same place of the WAL.
 const (
 	unsendableRow   = "unsendable_row"
-	postgresRefuses = "postgres_refuses"
+	postgresRefuses = health.PostgresRefuses
 )
 
 // ErrMisnamed is an error of Options.Open, and Misnamed the reason that the relay gives for it.
 var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them")
 
-const Misnamed = "template_taken_back"
+const Misnamed = health.Misnamed
 
 type kind struct {
 	action action
@@ -77,9 +78,9 @@ func classify(err error) kind {
 	case errors.Is(err, pg.ErrDiverged):
 		return kind{reconnect, Holding, "standby_behind", false}
 	case errors.Is(err, slot.ErrOnlyPrinted):
-		return kind{waitForSlot, WaitingForSlot, onlyPrinted, false}
+		return kind{waitForSlot, WaitingForSlot, health.OnlyPrinted, false}
 	case errors.Is(err, slot.ErrStranger):
-		return kind{waitForSlot, WaitingForSlot, anotherProgram, false}
+		return kind{waitForSlot, WaitingForSlot, health.AnotherProgram, false}
 	case errors.Is(err, slot.ErrInUse):
 		return kind{waitForSlot, WaitingForSlot, "waiting_for_slot", false}
 	case errors.Is(err, slot.ErrNotFound):
@@ -115,7 +116,7 @@ func classify(err error) kind {
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
 		return kind{hold, Holding, "mapping", false}
 	case errors.Is(err, pg.ErrNoStandby):
-		return kind{reconnect, Holding, standbyMissing, false}
+		return kind{reconnect, Holding, health.StandbyMissing, false}
 	case pg.IsLocked(err):
 		return kind{reconnect, Holding, "table_locked", false}
 	case slot.IsPassing(err):
@@ -241,3 +242,6 @@ func (e *kafkaError) Unwrap() error { return e.err }
 // NeedsDecision says that Run ended because of something that only a person can
 // decide: the slot is missing, lost, foreign or unfit.
 func NeedsDecision(err error) bool { return classify(err).action == giveUp }
+
+// ReasonOf is the readiness reason of the error with which Run has ended.
+func ReasonOf(err error) string { return classify(err).reason }

@@ -1,14 +1,13 @@
 package relay
 
 import (
-	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -16,28 +15,11 @@ import (
 )
 
 const (
-	// silence is how long the server, or Kafka with something pending, may say
-	// nothing before the relay is not ready.
-	silence = 30 * time.Second
 	// catchUpAge is the age of the oldest event from which the relay is catching up.
 	catchUpAge = 10 * time.Second
 	// decoding is how long the server usually takes at most until we have received what it
 	// has written, or know that there is no event in it.
 	decoding = time.Second
-	// onlyPrinted is the reason when no relay publishes, though another relay has the slot.
-	onlyPrinted = "only_printed"
-	// anotherProgram is the reason when a program has the slot that is no walpost.
-	anotherProgram = "another_program"
-	// standbyMissing is the reason when the server waits for a standby.
-	standbyMissing = "standby_missing"
-	// CheckpointDenied is the reason when events flow, and the relay cannot see whether there is a gap.
-	CheckpointDenied = "checkpoint_denied"
-	// stuck is how long a passing fault of Kafka may last, with events pending,
-	// before it is shown as the reason for standing still.
-	stuck = 5 * time.Second
-	// standstill is how long a standby may lag its primary without a move. A query there
-	// holds its replay up for 30 s by default (max_standby_streaming_delay).
-	standstill = 45 * time.Second
 )
 
 // Snapshot tells how things are. Safe for concurrent use; it waits for nothing.
@@ -124,18 +106,9 @@ func (r *Relay) Snapshot() Snapshot {
 	return s
 }
 
-// waitsForStandby names a standby that stops delivery. That comes before a gap, which says that events flow. While
-// a commit of the relay waits, it also comes before the reasons that only follow from this wait.
+// waitsForStandby names a standby that stops delivery.
 func (s *Snapshot) waitsForStandby(stream, commit error) {
-	why := stream
-	if commit != nil {
-		why = commit
-	}
-	follows := commit != nil && s.State != WaitingForSlot && slices.Contains([]string{"", "recovering", "postgres_unreachable"}, s.Reason)
-	if why != nil && (s.Ready || s.Reason == "gap" || follows) {
-		s.Ready, s.StandbyReady, s.Reason = false, false, standbyMissing
-		s.explain(why)
-	}
+	s.setReadiness(s.readiness().WithStandby(stream, commit, hint))
 }
 
 // explain takes the two lines for people out of an error.
@@ -240,7 +213,7 @@ func (s *Snapshot) age(now time.Time, t *status, events int, ahead bool) {
 	case events > 0:
 		s.AgeKnown, s.AgeExact, s.AgeAtLeast = true, !s.undated, s.undated
 		s.Age = max(now.Add(s.ClockSkew).Sub(s.OldestPending), 0)
-	case !ahead && s.SlotStreaming && !lastHeard.IsZero() && zeroAt.After(lastHeard.Add(-time.Second)) && now.Sub(lastHeard) < silence:
+	case !ahead && s.SlotStreaming && !lastHeard.IsZero() && zeroAt.After(lastHeard.Add(-time.Second)) && now.Sub(lastHeard) < health.Silence:
 		s.AgeKnown, s.AgeExact = true, true
 	case !bound.IsZero():
 		s.AgeKnown = true
@@ -248,7 +221,7 @@ func (s *Snapshot) age(now time.Time, t *status, events int, ahead bool) {
 	case !t.firstAt.IsZero():
 		s.AgeKnown, s.AgeAtLeast = true, true
 		s.Age = now.Sub(t.firstAt)
-	case s.Reason == onlyPrinted: // no other instance tells
+	case s.Reason == health.OnlyPrinted: // no other instance tells
 		s.AgeKnown = true
 		s.Age = now.Sub(s.Since)
 	}
@@ -286,142 +259,31 @@ func (s *Snapshot) findPoison(r *term, t *status) {
 
 // judge refines the state and decides readiness.
 func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) {
-	connected := s.State == CatchingUp || s.State == Streaming
-	if connected {
-		hold := worst(s.Sink.Holds, now)
-		waited := events > 0 && now.Sub(later(t.lastAck, s.OldestPending.Add(-s.ClockSkew))) > stuck
-		switch {
-		case t.poison != nil:
-			s.State, s.Reason = Holding, "poison"
-			s.Since = t.poison.Since
-		case hold != nil && recovering && doubtsTopic(hold): // that ends by itself
-			s.State = CatchingUp
-		case hold != nil && (waited || s.Sink.LastContact.IsZero() || stands(hold, now, recovering)):
-			s.State, s.Since = Holding, hold.Since
-			s.explain(hold.Err)
-			if s.Reason = holdReason(hold); ofOnePartition(hold, waited) {
-				s.Reason = sink.Unavailable
-			}
-		case s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge:
-			s.State = Streaming
-		case t.failed != nil && s.LowWater <= t.failed.mark: // the server has still to get past that place
-			s.State, s.Reason = Holding, t.failed.reason
-			s.explain(t.failed.err)
-		default:
-			s.State = CatchingUp
-		}
-		connected = s.State != Holding
+	p := health.Process{
+		Now: now, Readiness: s.readiness(), Recovering: recovering, Initial: t.initial, Streaming: s.SlotStreaming, Blocked: s.blocked,
+		Events: events, Moved: later(t.lastAck, s.OldestPending.Add(-s.ClockSkew)), LastServerMessage: s.LastServerMessage,
+		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
+		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
+		Gaps: s.Gaps, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: hint,
 	}
-	switch {
-	case t.openTransaction != nil:
-		s.tell("open_transaction", "events wait: "+t.openTransaction.Error(), hint(t.openTransaction))
-	case !connected:
-	case s.Sink.LastContact.IsZero():
-		s.tell("kafka_connecting", "no broker has answered yet", "check kafka.brokers, and that a broker runs there; it is tried for ever")
-	case recovering && doubtsTopic(worst(s.Sink.Holds, now)):
-		s.tell("recovering", "Kafka does not know a topic or partition that was written before: it was deleted, or a broker has just started",
-			"nothing: after some seconds walpost goes on without it, and the log names it")
-	case recovering && t.locked != nil: // this session is likely to wait for the same lock
-		s.tell("table_locked", t.locked.Error(), hint(t.locked))
-	case recovering && now.Sub(s.Since) > silence:
-		s.tell("recovering", "the start takes long: Kafka answers slowly, or there is much to read of what the last instance delivered",
-			"look at the load of the brokers, and at the network; "+sink.ToSlowBrokers)
-	case recovering:
-		s.tell("recovering", "reading what the last instance delivered", "nothing; the log tells when it is done")
-	case !s.blocked && (!t.initial && s.LastServerMessage.IsZero() && now.Sub(s.Since) > silence ||
-		!s.LastServerMessage.IsZero() && now.Sub(s.LastServerMessage) > silence):
-		s.tell("postgres_silent", fmt.Sprintf("no message from PostgreSQL for %s", silence), "look at that server, and at what is between the two; the connection is made anew by itself")
-		if s.SlotErr == nil && now.Sub(s.SlotAt) < silence && s.Slot != nil && s.Slot.ActivePID != nil {
-			s.Detail, s.Hint = s.Detail+" or more, though it answers queries", slot.SilentSenderHint(*s.Slot.ActivePID)
-		}
-	case events > 0 && now.Sub(later(t.lastAck, s.OldestPending.Add(-s.ClockSkew), s.Since)) > silence:
-		s.tell("kafka_silent", fmt.Sprintf("events are pending and Kafka acknowledged none for %s", silence), "look at the log of the brokers")
-		if s.Sink.Unsent != "" {
-			s.Detail += "; " + s.Sink.Unsent
-		}
-	case s.PublicationOK != nil && !*s.PublicationOK:
-		s.tell("publication", "the publication does not publish the outbox tables", `"walpost status" says what is wrong with it, and what mends it`)
-	case s.Slot != nil && s.Slot.Standstill != nil && now.Sub(s.Slot.Standstill.Since) > standstill:
-		s.tell("standby_behind", s.Slot.Standstill.String(), s.Slot.Standstill.Hint())
-	case s.Sink.Moved != nil: // before a gap: "walpost recover" would publish to the cluster of before
-		s.tell(sink.Moved, s.Sink.Moved.Error(), hint(s.Sink.Moved))
-	case len(s.Gaps) > 0:
-		// Events flow, and some that were committed before may not have: I9.
-		s.tell("gap", s.Gaps[0].String(), s.Gaps[0].Hint())
-		if s.Gaps[0].ID == 0 && s.CheckpointOff != "" {
-			s.Hint = `only this process knows of the gap, and "walpost recover" needs the checkpoint, which is off: ` + s.CheckpointOff + ". " + afterRestart
-		}
-	case s.unread != nil:
-		s.tell(CheckpointDenied, s.unread.Error(), hint(s.unread))
-	case s.Slot != nil && s.Slot.SyncStandby && s.SlotStreaming:
-		s.tell("synchronous_standby", slot.SyncStandbyText, slot.SyncStandbyHint)
-	default:
-		s.Ready = true
+	if s.CheckpointOff != "" {
+		p.CheckpointOff = s.CheckpointOff + ". " + afterRestart
 	}
-	s.StandbyReady = s.Ready || s.State == WaitingForSlot && s.Reason != onlyPrinted && s.Reason != anotherProgram &&
-		s.SlotErr == nil && now.Sub(s.SlotAt) < silence && now.Sub(s.Sink.LastContact) < silence
+	if t.poison != nil {
+		p.Poisoned, p.PoisonSince = true, t.poison.Since
+	}
+	if t.failed != nil && s.LowWater <= t.failed.mark { // the server has still to get past that place
+		p.FailedReason, p.FailedErr = t.failed.reason, t.failed.err
+	}
+	s.setReadiness(p.Judge())
 }
 
-func (s *Snapshot) tell(reason, detail, hint string) {
-	s.Reason, s.Detail, s.Hint = reason, detail, hint
+func (s *Snapshot) readiness() health.Readiness {
+	return health.Readiness{State: s.State, Since: s.Since, Reason: s.Reason, Detail: s.Detail, Hint: s.Hint, Ready: s.Ready, StandbyReady: s.StandbyReady}
 }
 
-// ofOnePartition says whether a hold is that of a partition, while the cluster answers. waited says that Kafka has acknowledged nothing for a while.
-func ofOnePartition(h *sink.Hold, waited bool) bool {
-	if h.Topic == "" {
-		return h.Reason == sink.NoLeader || h.Reason == sink.NoEnd // a start waits for it
-	}
-	return h.Class == sink.Passing && (!waited || sink.Answered(h.Reason))
-}
-
-// doubtsTopic says whether a start waits to see if a topic is really deleted.
-func doubtsTopic(h *sink.Hold) bool {
-	return h != nil && h.Topic == "" && h.Class == sink.Passing && h.Reason == sink.TopicMissing
-}
-
-// stands says whether something does not go on, though other events may flow.
-func stands(h *sink.Hold, now time.Time, recovering bool) bool {
-	held := now.Sub(h.Since)
-	switch {
-	case h.Class != sink.Passing:
-		return !h.InQuarantine
-	case h.Topic != "" || recovering:
-		return held > stuck
-	}
-	return held > silence && h.Reason != sink.Throttled
-}
-
-// worst is the hold that the operator has to mend first. A whole cluster that does not answer comes before
-// what is wrong with one of its topics.
-func worst(holds []sink.Hold, now time.Time) *sink.Hold {
-	if len(holds) == 0 {
-		return nil
-	}
-	for i := range holds {
-		if h := &holds[i]; h.Topic == "" && h.Class == sink.Passing && holds[0].Topic != "" && stands(h, now, false) {
-			return h
-		}
-	}
-	return &holds[0] // the sink sorts them
-}
-
-func holdReason(h *sink.Hold) string {
-	switch {
-	case h.Class == sink.Poison:
-		return "poison"
-	case h.Reason == sink.NotKept:
-		return "quarantine"
-	case h.Reason == sink.NotRegistered:
-		return postgresRefuses
-	case h.IsThrottled():
-		return "kafka_throttled"
-	case h.Class == sink.Passing:
-		return "kafka_unreachable"
-	case h.Reason == sink.TopicMissing:
-		return "topic_missing"
-	default:
-		return "kafka_refuses"
-	}
+func (s *Snapshot) setReadiness(r health.Readiness) {
+	s.State, s.Since, s.Reason, s.Detail, s.Hint, s.Ready, s.StandbyReady = r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Ready, r.StandbyReady
 }
 
 func later(times ...time.Time) time.Time {

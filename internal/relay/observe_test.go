@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -222,9 +223,9 @@ func TestStandbyBeforeGap(t *testing.T) {
 		reason, want   string
 		stream, commit error
 	}{
-		{"gap", standbyMissing, away, nil},
+		{"gap", health.StandbyMissing, away, nil},
 		{"gap", "gap", nil, nil},
-		{"postgres_unreachable", standbyMissing, nil, away},
+		{"postgres_unreachable", health.StandbyMissing, nil, away},
 		{"postgres_unreachable", "postgres_unreachable", away, nil},
 		{"poison", "poison", away, away},
 	} {

@@ -13,12 +13,13 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/sink"
 )
 
 const (
 	// NotMappable is the reason of a row that makes no record.
-	NotMappable = "not_mappable"
+	NotMappable = health.NotMappable
 	// rowTooLarge is that of one that was not read for its size.
 	rowTooLarge = sink.RowTooLarge
 )

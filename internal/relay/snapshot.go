@@ -6,22 +6,23 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
-// State is what the relay does now; exactly one holds at a time.
-type State string
+// State is what the relay is doing.
+type State = health.State
 
 // The states, in the order in which a healthy start passes them.
 const (
-	Starting       State = "starting"
-	WaitingForSlot State = "waiting_for_slot" // another instance streams from it
-	CatchingUp     State = "catching_up"      // the relay streams, and lags
-	Streaming      State = "streaming"
-	Holding        State = "holding" // no progress until an operator acts, or a fault passes
-	Draining       State = "draining"
-	Stopped        State = "stopped"
+	Starting       = health.Starting
+	WaitingForSlot = health.WaitingForSlot
+	CatchingUp     = health.CatchingUp
+	Streaming      = health.Streaming
+	Holding        = health.Holding
+	Draining       = health.Draining
+	Stopped        = health.Stopped
 )
 
 // States lists all of them.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/slot"
@@ -205,7 +206,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		t.yielded = true
 		switch {
 		case waiting:
-		case kind.reason == onlyPrinted, kind.reason == anotherProgram:
+		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:
 			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", hint(cause)))
 		default:
 			r.log.Info("waiting for the slot", zap.Error(cause))

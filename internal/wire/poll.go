@@ -77,11 +77,11 @@ func CheckCursor(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error 
 	if err != nil {
 		return err
 	}
-	return CheckDoubt(ctx, conn, name)
+	return checkDoubt(ctx, conn, name)
 }
 
-// CheckDoubt is an error where the database may be a copy. A relay finds that out when it has taken the lease, and ends with it.
-func CheckDoubt(ctx context.Context, conn *pgx.Conn, name string) error {
+// checkDoubt is an error where the database may be a copy. A relay finds that out when it has taken the lease, and ends with it.
+func checkDoubt(ctx context.Context, conn *pgx.Conn, name string) error {
 	left, err := checkpoint.Read(ctx, conn, name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return pg.Describe(err)

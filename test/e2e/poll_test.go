@@ -281,8 +281,8 @@ func TestPollSwitch(t *testing.T) {
 	r.awaitPublished(100)
 	written := load.stop()
 	polled.awaitPolled()
-	if stdout, _, code := polled.run("status"); code == 0 || !strings.Contains(stdout, "made anew") {
-		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stdout)
+	if _, stderr, code := polled.run("status"); code == 0 || !strings.Contains(stderr, "made anew") {
+		t.Errorf("exit %d, and no word of the new cursor:\n%s", code, stderr)
 	}
 	if out := polled.must("recover", "--give-up", "the relay of the slot has published them"); !strings.Contains(out, "walpost verify") {
 		t.Errorf("nothing says how to find out whether events are missing: %s", out)

@@ -38,7 +38,7 @@ var outputs = map[string]string{
 	"cmd/walpost recovering.print":          "recover --plan",
 	"cmd/walpost replayPlan.print":          "replay --plan",
 	"cmd/walpost app.printStatus":           "status",
-	"cmd/walpost cursorView.show":           "status (poll)",
+	"cmd/walpost app.printCursorStatus":     "status (poll)",
 	"cmd/walpost app.sharesStatus":          "status (shares)",
 	"cmd/walpost app.printVerified":         "verify",
 	"cmd/walpost app.verifyDays":            "verify --daily",

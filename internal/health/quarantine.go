@@ -1,58 +1,60 @@
-package main
+package health
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/sink"
 )
 
+// NotMappable is the quarantine reason of a row that makes no event.
+const NotMappable = "not_mappable"
+
 // mostReasons bounds what status says of a quarantine with very many topics.
 const mostReasons = 50
 
-// gapFirst is for events in quarantine while a gap is open.
-const gapFirst = "first close the gap, unless the quarantine is full: it may have older events of the same aggregates, which would come after these"
+// GapFirst is for events in quarantine while a gap is open.
+const GapFirst = "first close the gap, unless the quarantine is full: it may have older events of the same aggregates, which would come after these"
 
-// quarantineProblems are one for each reason in each topic, with the way out of it.
-func quarantineProblems(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) (list []error) {
+// QuarantineFindings are one for each reason in each topic, with the way out of it.
+func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) (list []Finding) {
 	if q == nil {
 		return nil
 	}
 	more := q.Events - q.Behind
 	for i, r := range q.Reasons {
 		if i == mostReasons {
-			return append(list, &problem{
-				text: fmt.Sprintf("%d more events are in quarantine, for other reasons or topics", more),
-				hint: `"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`,
-			})
+			return append(list, finding(Quarantined, fmt.Sprintf("%d more events are in quarantine, for other reasons or topics", more),
+				`"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`))
 		}
 		more -= r.Events
 		where := ""
 		if r.Topic != "" {
 			where = " for topic " + r.Topic
 		}
-		why, hint := explainReason(r)
+		why, hint := ExplainReason(r)
 		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
-			hint = gapFirst + ". Then: " + hint
+			hint = GapFirst + ". Then: " + hint
 		}
-		list = append(list, &problem{
-			text:   fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
-			hint:   hint + ". Next try: " + nextTry(r.Reason, r.RetryAt, r.WholeTopic),
-			passes: r.Reason == sink.Unavailable,
-		})
+		f := finding(Quarantined, fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
+			hint+". Next try: "+NextTry(r.Reason, r.RetryAt, r.WholeTopic))
+		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
+		f.Cause = Plural(r.Events, "event") + " quarantined: " + cmp.Or(quarantineCause(r.Reason, r.Topic), r.Reason)
+		if len(gaps) == 0 || r.WholeTopic {
+			f.Role = quarantineRole(r.Reason)
+		}
+		list = append(list, f)
 	}
 	return list
 }
 
-// explainReason says why events are in quarantine now, and what to do.
-func explainReason(r checkpoint.QuarantineReason) (why, hint string) {
-	why, hint = meaning(&r), mend(r)
+// ExplainReason says why events are in quarantine now, and what to do.
+func ExplainReason(r checkpoint.QuarantineReason) (why, hint string) {
+	why, hint = Meaning(&r), Remedy(r)
 	if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
 		why, hint, _ = strings.Cut(now, "; ")
 		why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
@@ -60,32 +62,8 @@ func explainReason(r checkpoint.QuarantineReason) (why, hint string) {
 	return why, hint
 }
 
-// hintFor says what to do about one event, in the words of status; empty: nothing.
-func (r *quarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
-	switch q.State {
-	case checkpoint.StateBehind:
-		first, err := checkpoint.HeldBy(ctx, r.conn, r.slot, q)
-		if err != nil || first == 0 {
-			return "", err
-		}
-		return fmt.Sprintf(`event %d is held behind event %d, and follows it by itself: "walpost quarantine show %[2]d" says what to do`, q.Number, first), nil
-	case checkpoint.StateRefused, checkpoint.StateTopic:
-		all, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
-		if err != nil {
-			return "", err
-		}
-		for _, reason := range all.Reasons {
-			if reason.Reason == q.Reason && reason.Topic == q.Topic {
-				_, hint := explainReason(reason)
-				return hint, nil
-			}
-		}
-	}
-	return "", nil
-}
-
-// nextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.
-func nextTry(reason string, at time.Time, wholeTopic bool) string {
+// NextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.
+func NextTry(reason string, at time.Time, wholeTopic bool) string {
 	switch {
 	case at.Year() > 1:
 		return at.UTC().Format(time.RFC3339)
@@ -111,13 +89,14 @@ var meanings = map[string]string{
 	sink.NoSuchPartition:    "their partition does not exist",
 	checkpoint.RowMissing:   "their payloads were left in the outbox table, and walpost does not find them there",
 	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
-	relay.NotMappable:       "their rows make no events",
+	NotMappable:             "their rows make no events",
 }
 
-func meaning(r *checkpoint.QuarantineReason) string {
+// Meaning is a reason in words.
+func Meaning(r *checkpoint.QuarantineReason) string {
 	why, _ := r.Words()
 	if text, ok := meanings[r.Reason]; ok {
-		if r.Reason == relay.NotMappable && why != "" { // the code stands for many causes
+		if r.Reason == NotMappable && why != "" { // the code stands for many causes
 			text += ", for example " + oneLine(why)
 		}
 		return text + " (" + r.Reason + ")"
@@ -131,8 +110,8 @@ func meaning(r *checkpoint.QuarantineReason) string {
 // replaceKey gives one event a key, which also gives its partition.
 const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
 
-// mend says what to do about a reason. docs/quarantine.md has the same.
-func mend(r checkpoint.QuarantineReason) string {
+// Remedy says what to do about a reason. docs/quarantine.md has the same.
+func Remedy(r checkpoint.QuarantineReason) string {
 	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
 	retry := "walpost quarantine retry --code " + code
 	if r.Topic != "" {
@@ -188,7 +167,7 @@ func mend(r checkpoint.QuarantineReason) string {
 		return checkpoint.ErrNewerInKafka.Hint()
 	case sink.RowTooLarge:
 		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
-	case relay.NotMappable:
+	case NotMappable:
 		hint := `if the configuration is at fault, correct it and restart` + then
 		if r.Topic == "" {
 			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"; later events of their aggregates do not wait for them`
@@ -202,4 +181,34 @@ func mend(r checkpoint.QuarantineReason) string {
 func roomFor(bytes int64) int64 {
 	const unit = 100_000
 	return (bytes+bytes/10)/unit*unit + unit
+}
+
+// quarantineCause is a common reason in a few words; empty for the others.
+func quarantineCause(reason, topic string) string {
+	switch reason {
+	case sink.TopicMissing:
+		return "topic " + topic + " is missing"
+	case sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge:
+		return "too large for topic " + topic
+	case sink.RowTooLarge:
+		return "too large for the relay"
+	case sink.TopicDenied:
+		return "no ACL for topic " + topic
+	case sink.Unavailable:
+		return "a partition of topic " + topic + " is unavailable"
+	case NotMappable:
+		return "no valid event in the row"
+	}
+	return ""
+}
+
+// quarantineRole is who takes the first step of Remedy.
+func quarantineRole(reason string) string {
+	switch reason {
+	case sink.TopicMissing, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.Unavailable, sink.InvalidTimestamp:
+		return byKafka
+	case sink.RowTooLarge, NotMappable:
+		return byOperator
+	}
+	return byRelay
 }

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/status"
+	"github.com/walpost/walpost/slot"
+)
+
+// This file has what other commands share with status.
+
+// problem is a finding as an error.
+type problem struct{ text, hint string }
+
+func (p *problem) Error() string { return p.text }
+func (p *problem) Hint() string  { return p.hint }
+
+// problems are printed one after the other.
+type problems []error
+
+func (ps problems) Error() string   { return errors.Join(ps...).Error() }
+func (ps problems) Errors() []error { return ps }
+
+func problemsOf(found []health.Finding) (list problems) {
+	for _, f := range found {
+		list = append(list, &problem{text: f.Text, hint: f.Hint})
+	}
+	return list
+}
+
+func gapProblem(g checkpoint.Gap) *problem { return &problem{text: g.String(), hint: g.Hint()} }
+
+// askRelay is status.FetchLive for a command that may run the relay itself.
+func (a *app) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info) *health.Instance {
+	if a.running != nil {
+		return status.LiveFrom(new(admin.StatusFrom(a.running.Snapshot(), a.given.withFlags)))
+	}
+	return status.FetchLive(ctx, cfg.Admin.Listen, info)
+}
+
+// forgottenSource is status.ForgottenSource. A connector always has a slot.
+func (a *app) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	if a.connector != nil {
+		return nil
+	}
+	return status.ForgottenSource(ctx, conn, cfg)
+}
+
+func known(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func lsn(at *pglogrepl.LSN) *string {
+	if at == nil {
+		return nil
+	}
+	return new(at.String())
+}
+
+func limit(n *int64) string {
+	if n == nil {
+		return "unlimited"
+	}
+	return health.Size(n) + " allowed"
+}
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func moment(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	t = t.UTC()
+	return &t
+}

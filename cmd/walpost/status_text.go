@@ -1,0 +1,189 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// printStatusText prints the four answers of an incident, and then the details.
+func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Report) error {
+	next := "nothing to do"
+	if len(r.Findings) > 0 {
+		first := r.Findings[0]
+		if next = "see the error below"; first.Next != "" {
+			next = a.withFlags(first.Next) + "  (as " + first.Role + ")"
+		}
+	}
+	for _, line := range []string{r.Verdict.Text, "Missing: " + r.Missing, "WAL limit: " + r.WAL, "Next: " + next, ""} {
+		if _, err := fmt.Fprintln(a.stdout, cli.Cut(cli.OneLine(logging.Scrub(line)))); err != nil {
+			return err
+		}
+	}
+	t := cli.NewTable(a.stdout)
+	for _, p := range r.Parts {
+		t.Row(string(p.Part), p.State, logging.Scrub(p.Detail))
+	}
+	if f.Relay != nil {
+		instanceRows(t, f.Relay)
+	}
+	switch {
+	case f.Unreachable != nil && f.Relay == nil:
+	case f.Polls:
+		cursorRows(t, f)
+	default:
+		slotRows(t, f)
+		publicationRow(t, cfg, f)
+	}
+	storeRows(t, f)
+	return t.Flush()
+}
+
+func instanceRows(t *cli.Table, l *health.Instance) {
+	t.Row("in flight", fmt.Sprintf("%d events", l.InFlight), fmt.Sprintf("in %d partitions", l.Partitions))
+	t.Row("published", fmt.Sprintf("%d events", l.Published), fmt.Sprintf("%.0f/s", l.PublishedSec))
+	if why := l.Protection.Fence; why != nil {
+		t.Row("at-least-once", "fence off", *why)
+	}
+	if why := l.Protection.Tail; why != nil {
+		t.Row("at-least-once", "tail off", *why)
+	}
+	if why := l.Protection.Checkpoint; why != nil {
+		t.Row("at-least-once", "checkpoint off", *why+"; a slot that was made anew or moved is not noticed either, and a restart forgets a gap")
+	}
+	if why := l.Protection.Copy; why != nil {
+		t.Row("copies", "not noticed", *why)
+	}
+	if p := l.Poison; p != nil {
+		t.Row("poison", p.EventID, p.Table+" at "+p.CommitLSN)
+	}
+}
+
+func slotRows(t *cli.Table, f *health.Facts) {
+	i := f.Slot
+	switch {
+	case !i.Exists && f.Unreachable != nil:
+		t.Row("slot", i.Name, "not seen yet")
+	case !i.Exists:
+		t.Row("slot", i.Name, "does not exist")
+	case i.Active:
+		t.Row("slot", i.Name, "active, "+health.Holder(i))
+	default:
+		t.Row("slot", i.Name, "not active")
+	}
+	if i.Exists {
+		if f.Unreachable != nil {
+			t.Row("", "", "as it was before "+health.Stamp(f.At))
+		}
+		t.Row("", "", "wal_status "+health.OrUnknown(i.WALStatus)+", retained "+health.Size(i.RetainedBytes)+" of "+limit(i.LimitBytes))
+		if p := i.RestartPinner; p != nil {
+			t.Row("", "", "WAL is held back by "+health.Pinner(p))
+			t.Row("", "", "to end it: "+p.End())
+		}
+		confirmed, age := "unknown", "seconds unknown"
+		if i.ConfirmedFlushLSN != nil {
+			confirmed = i.ConfirmedFlushLSN.String()
+		}
+		if f.Relay != nil && f.Relay.LagSeconds != nil {
+			age = fmt.Sprintf("%.1f s", *f.Relay.LagSeconds)
+		}
+		t.Row("confirmed", confirmed, "lag "+health.Size(i.LagBytes)+", "+age)
+	}
+	if others := health.OthersText(i, &f.WAL); others != "" {
+		t.Row("WAL", "", others)
+	}
+	for i := range f.Standbys {
+		standbyRow(t, &f.Standbys[i])
+	}
+}
+
+func standbyRow(t *cli.Table, s *slot.OnStandby) {
+	r := newReportStandby(s)
+	switch {
+	case r.Problem == nil:
+		t.Row("standby", r.Address, "has the slot, "+health.Size(r.BehindBytes)+" behind")
+	case s.Usable || s.Err != nil:
+		t.Row("standby", r.Address, *r.Problem)
+	default:
+		t.Row("standby", r.Address, *r.Problem+"; a failover to it would lose the slot (docs/high-availability.md)")
+	}
+}
+
+func publicationRow(t *cli.Table, cfg *config.Config, f *health.Facts) {
+	state := "publishes " + strings.Join(tableNames(f.Tables), ", ")
+	switch {
+	case f.Unreachable != nil:
+		state = "not known now"
+	case f.PublicationErr != nil:
+		state = "missing, or not as it must be: see below"
+	case f.Messages:
+		state = "publishes logical messages"
+	}
+	t.Row("publication", cfg.Postgres.Publication, state)
+}
+
+func cursorRows(t *cli.Table, f *health.Facts) {
+	c := f.Cursor
+	if c == nil {
+		state := "does not exist"
+		if f.Unreachable != nil {
+			state = "not seen yet"
+		}
+		t.Row("cursor", f.Name, state)
+		return
+	}
+	lease := "nobody has the lease"
+	if c.Held {
+		lease = "instance " + c.Owner + " has the lease until " + health.Stamp(c.LeaseUntil)
+	}
+	t.Row("cursor", f.Name, "of "+c.Outbox+", "+lease)
+	waiting := fmt.Sprintf("%d events", f.Waiting)
+	if !knowsWaiting(f) {
+		waiting = "unknown"
+	} else if f.Waiting == health.MostWaiting {
+		waiting = "at least " + waiting
+	}
+	since := fmt.Sprintf("in %d windows", c.Windows)
+	if !f.WaitingSince.IsZero() {
+		since += ", the oldest since " + health.Stamp(f.WaitingSince)
+	}
+	t.Row("waiting", waiting, since)
+}
+
+// storeRows show walpost's tables. Their causes are in the findings.
+func storeRows(t *cli.Table, f *health.Facts) {
+	if f.Older {
+		t.Row("older rows", "undecided", "the outbox had rows before the first start")
+	}
+	if len(f.Deleting) > 0 {
+		t.Row("outbox", "not kept", lostSlotText(f.Deleting))
+	}
+	if c := f.TopicChange; c != nil {
+		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, health.Stamp(c.At)))
+		t.Row("", "", wire.TopicHint)
+	}
+	if q := f.Quarantine; q != nil && q.Events > 0 {
+		t.Row("quarantine", fmt.Sprintf("%d events", q.Events), fmt.Sprintf("%d of them are held behind others", q.Behind))
+	}
+	if m := f.Maintenance; m != nil {
+		t.Row("maintenance", "until "+health.Stamp(m.Until), m.Reason+", announced by "+m.By)
+	}
+	for _, g := range f.Gaps {
+		text := g.Reason
+		if g.HasRange() && g.To > 0 {
+			text += ", " + g.From.String() + " to " + g.To.String()
+		} else if g.HasRange() {
+			text += ", " + g.From.String() + " to now"
+		}
+		t.Row("gap", fmt.Sprint(g.ID), text)
+	}
+	if n := f.KafkaOnly.Events; n > 0 {
+		t.Row("kafka only", fmt.Sprintf("%d events", n), "the database has lost them; they are in Kafka")
+	}
+}

@@ -1,0 +1,171 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/sink"
+)
+
+// Instance is what only a running relay knows. Its JSON is the field "relay" of "walpost status".
+type Instance struct {
+	Instance     string       `json:"instance"`
+	State        string       `json:"state"`
+	Since        time.Time    `json:"since"`
+	Reason       *string      `json:"reason"`
+	Detail       *string      `json:"detail"`
+	Hint         *string      `json:"hint"`
+	LagSeconds   *float64     `json:"lag_seconds"`
+	InFlight     int64        `json:"in_flight_events"`
+	Partitions   int          `json:"in_flight_partitions"`
+	Published    uint64       `json:"published_events"`
+	PublishedSec float64      `json:"published_per_second"`
+	Poison       *PoisonEvent `json:"poison"`
+	Protection   Protection   `json:"protection"`
+
+	At           time.Time `json:"-"`
+	Streaming    bool      `json:"-"` // it has the slot
+	UnwrittenGap bool      `json:"-"` // it knows of a gap that is not in the database yet
+	Publication  string    `json:"-"` // the mark of the one that it saw last
+	Cluster      string    `json:"-"` // the id of its Kafka cluster
+	KafkaContact time.Time `json:"-"`
+	Holds        []Hold    `json:"-"` // worst first
+	Troubles     []Trouble `json:"-"`
+}
+
+// Protection against duplicates after a crash: null where it works, else why it does not.
+type Protection struct {
+	Fence      *string `json:"fence_off"`      // an old instance that lives on cannot write
+	Tail       *string `json:"tail_off"`       // what the last one delivered was read
+	Checkpoint *string `json:"checkpoint_off"` // the next one will know what we delivered
+	// Copy is another protection: the relay of a clone does not take over.
+	Copy *string `json:"copy_off"`
+}
+
+// PoisonEvent is the event that stops progress.
+type PoisonEvent struct {
+	EventID   string    `json:"event_id"`
+	Table     string    `json:"table"`
+	CommitLSN string    `json:"commit_lsn"`
+	Topic     string    `json:"topic"`
+	Reason    string    `json:"reason"`
+	Since     time.Time `json:"since"`
+}
+
+// Hold is a partition, topic or, without Topic, cluster that takes no events.
+type Hold struct {
+	Topic, Reason, Detail, Hint string
+	Transient                   bool
+	Since                       time.Time
+}
+
+// Trouble is a fault that does not stop events.
+type Trouble struct{ Code, Detail, Hint string }
+
+// InstanceID is the last part of a relay's application_name.
+func InstanceID(application string) string {
+	return application[strings.LastIndexByte(application, '/')+1:]
+}
+
+// Findings are what the instance reports, beginning with the reason of /readyz. l may be nil.
+func (l *Instance) Findings() (list []Finding) {
+	if l == nil {
+		return nil
+	}
+	if f := l.Unready(); f != nil {
+		list = append(list, *f)
+	}
+	seen := map[string]bool{}
+	for _, h := range l.Holds { // one for each other reason that needs an operator
+		if l.State == string(Holding) && !h.Transient && !seen[h.Reason] && h.Detail != l.firstDetail() {
+			f := finding("blocked", "events wait: "+cmp.Or(h.Detail, h.Reason), h.Hint)
+			f.Since = h.Since
+			list = append(list, f)
+		}
+		seen[h.Reason] = true
+	}
+	for _, t := range l.Troubles {
+		list = append(list, finding(t.Code, t.Detail, t.Hint))
+	}
+	return list
+}
+
+func (l *Instance) firstDetail() string {
+	if l.Poison != nil {
+		return l.Poison.Reason
+	}
+	return deref(l.Detail)
+}
+
+// Unready is the finding for the reason of /readyz. It is nil for a standby, and for a gap that the database shows.
+func (l *Instance) Unready() *Finding {
+	reason, detail := deref(l.Reason), deref(l.Detail)
+	var hold Hold
+	if i := slices.IndexFunc(l.Holds, func(h Hold) bool { return h.Detail == l.firstDetail() }); i >= 0 {
+		hold = l.Holds[i]
+	}
+	var f Finding
+	switch p := l.Poison; {
+	case p != nil:
+		f = finding(Poison, fmt.Sprintf("event %s of table %s at %s cannot be published: %s", p.EventID, p.Table, p.CommitLSN, p.Reason), cmp.Or(hold.Hint, deref(l.Hint)))
+		if cause := quarantineCause(hold.Reason, hold.Topic); cause != "" {
+			f.Cause, f.Role = "an event is refused: "+cause, byKafka
+		}
+	case reason == "", l.State == string(WaitingForSlot), reason == Gap && !l.UnwrittenGap && l.State != string(Stopped):
+		return nil
+	case reason == Gap && l.State != string(Stopped), reason == sink.Moved, reason == CheckpointDenied:
+		f = finding(reason, detail, deref(l.Hint))
+	case reason == TwoPrimaries && l.Streaming:
+		f = finding(reason, detail, deref(l.Hint))
+		f.rate(Loses)
+	case strings.HasPrefix(detail, "topic "):
+		f = finding(reason, "events wait: "+detail, deref(l.Hint))
+	default:
+		f = finding(reason, "the relay does not publish: "+OrUnknown(detail), deref(l.Hint))
+	}
+	switch {
+	case l.State == string(Stopped):
+		f.rate(Stops)
+	case f.Code == TopicMissing && hold.Topic != "":
+		f.Cause = quarantineCause(sink.TopicMissing, hold.Topic)
+	case f.Code == KafkaRefuses, f.Code == KafkaUnreachable:
+		f.Cause = cmp.Or(kafkaCause(hold.Reason), f.Cause)
+		if hold.Topic != "" && hold.Reason == sink.TopicDenied {
+			f.rate(Delays)
+		}
+	}
+	if f.Since = l.Since; l.State == string(Streaming) || l.State == string(CatchingUp) { // the state is older than the reason
+		if f.Since = (time.Time{}); l.LagSeconds != nil && f.Impact >= Delays {
+			f.Since = l.At.Add(-seconds(*l.LagSeconds))
+		}
+	}
+	return &f
+}
+
+// StillLooking says that the instance has yet to find out what Kafka has, or to record what it lacks.
+func (l *Instance) StillLooking() bool {
+	return l.UnwrittenGap || l.State == string(Starting) || slices.Contains([]string{PostgresUnreachable, Recovering, KafkaConnecting, KafkaUnreachable}, deref(l.Reason))
+}
+
+// IsStandby says that the instance waits for another one to release the slot. l may be nil.
+func (l *Instance) IsStandby() bool {
+	return l != nil && l.State == string(WaitingForSlot) && deref(l.Reason) == string(WaitingForSlot)
+}
+
+func (l *Instance) reason() string {
+	if l == nil {
+		return ""
+	}
+	return deref(l.Reason)
+}
+
+// clusterHold is the instance's fault with Kafka as a whole, or nil.
+func (l *Instance) clusterHold() *Hold {
+	if i := slices.IndexFunc(l.Holds, func(h Hold) bool { return h.Topic == "" }); i >= 0 {
+		return &l.Holds[i]
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// State is what a relay is doing; exactly one applies at a time.
+type State string
+
+// The states, in the order in which a healthy start passes them.
+const (
+	Starting       State = "starting"
+	WaitingForSlot State = "waiting_for_slot" // another instance streams from it
+	CatchingUp     State = "catching_up"      // the relay streams, and lags
+	Streaming      State = "streaming"
+	Holding        State = "holding" // no progress until an operator acts, or a fault passes
+	Draining       State = "draining"
+	Stopped        State = "stopped"
+)
+
+const (
+	// Silence is how long PostgreSQL, or Kafka with events pending, may be silent before the relay is not ready.
+	Silence = 30 * time.Second
+	// stuck is how long a transient Kafka fault may last, with events pending, before it is reported.
+	stuck = 5 * time.Second
+	// standstill is how long a standby may lag its primary without progress. A query there
+	// delays replay for 30 s by default (max_standby_streaming_delay).
+	standstill = 45 * time.Second
+)
+
+// Readiness is the answer of /readyz. Reason is the code of the finding that "walpost status" shows for it.
+type Readiness struct {
+	State                State
+	Since                time.Time
+	Reason, Detail, Hint string
+	Ready, StandbyReady  bool
+}
+
+// Process is what a relay knows about itself at one instant.
+type Process struct {
+	Now       time.Time
+	Readiness // as the supervisor has set it
+
+	Recovering bool // the deduplication scan is running
+	Initial    bool // table rows are being published, so there is no stream
+	Streaming  bool // this instance has the slot
+	Blocked    bool // the pump is not reading, so silence proves nothing
+	CaughtUp   bool
+
+	Events            int       // pending
+	Moved             time.Time // of the last acknowledgement or the oldest pending event, whichever is later
+	LastServerMessage time.Time
+
+	Sink              *sink.Status
+	Slot              *slot.Info // nil before the first poll
+	SlotErr           error
+	SlotAt            time.Time
+	PublicationBroken bool
+	Gaps              []checkpoint.Gap
+	CheckpointOff     string // why no checkpoint is written
+
+	Poisoned     bool // an event blocks the pump
+	PoisonSince  time.Time
+	FailedReason string // the last session failed at a position that is still ahead
+	FailedErr    error
+
+	Unread          error // the role cannot read the gaps
+	OpenTransaction error // a snapshot waits for it
+	Locked          error // a lock ended the last session
+
+	HintOf func(error) string
+}
+
+// Judge refines the state and decides readiness.
+func (p Process) Judge() Readiness {
+	if p.connected() {
+		p.refineState()
+	}
+	if p.OpenTransaction != nil {
+		p.tell("open_transaction", "events wait: "+p.OpenTransaction.Error(), p.HintOf(p.OpenTransaction))
+	} else if p.connected() {
+		p.findReason()
+	}
+	p.StandbyReady = p.Ready || p.State == WaitingForSlot && p.Reason != OnlyPrinted && p.Reason != AnotherProgram &&
+		p.SlotErr == nil && p.Now.Sub(p.SlotAt) < Silence && p.Now.Sub(p.Sink.LastContact) < Silence
+	return p.Readiness
+}
+
+func (p *Process) connected() bool { return p.State == CatchingUp || p.State == Streaming }
+
+// refineState tells streaming, catching up and stalled apart.
+func (p *Process) refineState() {
+	hold := worst(p.Sink.Holds, p.Now)
+	waited := p.Events > 0 && p.Now.Sub(p.Moved) > stuck
+	switch {
+	case p.Poisoned:
+		p.State, p.Since, p.Reason = Holding, p.PoisonSince, Poison
+	case p.Recovering && doubtsTopic(hold): // that ends by itself
+		p.State = CatchingUp
+	case hold != nil && (waited || p.Sink.LastContact.IsZero() || stands(hold, p.Now, p.Recovering)):
+		p.State, p.Since = Holding, hold.Since
+		p.explain(holdReason(hold, waited), hold.Err)
+	case p.CaughtUp:
+		p.State = Streaming
+	case p.FailedReason != "":
+		p.State = Holding
+		p.explain(p.FailedReason, p.FailedErr)
+	default:
+		p.State = CatchingUp
+	}
+}
+
+// findReason says why a relay that is not stalled is not ready either, if it is not.
+func (p *Process) findReason() {
+	now, k := p.Now, p.Sink
+	switch {
+	case k.LastContact.IsZero():
+		p.tell(KafkaConnecting, "no broker has answered yet", "check kafka.brokers, and that a broker runs there; it is tried for ever")
+	case p.Recovering && doubtsTopic(worst(k.Holds, now)):
+		p.tell(Recovering, "Kafka does not know a topic or partition that was written before: it was deleted, or a broker has just started",
+			"nothing: after some seconds walpost goes on without it, and the log names it")
+	case p.Recovering && p.Locked != nil: // this session is likely to wait for the same lock
+		p.explain(TableLocked, p.Locked)
+	case p.Recovering && now.Sub(p.Since) > Silence:
+		p.tell(Recovering, "the start takes long: Kafka answers slowly, or there is much to read of what the last instance delivered",
+			"look at the load of the brokers, and at the network; "+sink.ToSlowBrokers)
+	case p.Recovering:
+		p.tell(Recovering, "reading what the last instance delivered", "nothing; the log tells when it is done")
+	case !p.Blocked && (!p.Initial && p.LastServerMessage.IsZero() && now.Sub(p.Since) > Silence ||
+		!p.LastServerMessage.IsZero() && now.Sub(p.LastServerMessage) > Silence):
+		p.tell("postgres_silent", fmt.Sprintf("no message from PostgreSQL for %s", Silence), "look at that server, and at what is between the two; the connection is made anew by itself")
+		if p.SlotErr == nil && now.Sub(p.SlotAt) < Silence && p.Slot != nil && p.Slot.ActivePID != nil {
+			p.Detail, p.Hint = p.Detail+" or more, though it answers queries", slot.SilentSenderHint(*p.Slot.ActivePID)
+		}
+	case p.Events > 0 && now.Sub(p.Moved) > Silence && now.Sub(p.Since) > Silence:
+		p.tell(KafkaSilent, fmt.Sprintf("events are pending and Kafka acknowledged none for %s", Silence), "look at the log of the brokers")
+		if k.Unsent != "" {
+			p.Detail += "; " + k.Unsent
+		}
+	case p.PublicationBroken:
+		p.tell(Publication, "the publication does not publish the outbox tables", `"walpost status" says what is wrong with it, and what mends it`)
+	case p.Slot != nil && p.Slot.Standstill != nil && now.Sub(p.Slot.Standstill.Since) > standstill:
+		p.tell("standby_behind", p.Slot.Standstill.String(), p.Slot.Standstill.Hint())
+	case k.Moved != nil: // before a gap: "walpost recover" would publish to the previous cluster
+		p.explain(sink.Moved, k.Moved)
+	case len(p.Gaps) > 0: // events flow, and earlier ones may be missing (I9)
+		p.tell(Gap, p.Gaps[0].String(), p.Gaps[0].Hint())
+		if p.Gaps[0].ID == 0 && p.CheckpointOff != "" {
+			p.Hint = `only this process knows of the gap, and "walpost recover" needs the checkpoint, which is off: ` + p.CheckpointOff
+		}
+	case p.Unread != nil:
+		p.explain(CheckpointDenied, p.Unread)
+	case p.Slot != nil && p.Slot.SyncStandby && p.Streaming:
+		p.tell(SynchronousStandby, slot.SyncStandbyText, slot.SyncStandbyHint)
+	default:
+		p.Ready = true
+	}
+}
+
+func (r *Readiness) tell(reason, detail, hint string) {
+	r.Reason, r.Detail, r.Hint = reason, detail, hint
+}
+
+func (p *Process) explain(reason string, err error) {
+	if p.Reason = reason; err != nil {
+		p.Detail, p.Hint = err.Error(), p.HintOf(err)
+	}
+}
+
+// WithStandby names a standby that delays the stream or the relay's commits. It outranks a gap, which says
+// that events flow. While a commit waits, it also outranks the reasons that follow from that wait.
+func (r Readiness) WithStandby(stream, commit error, hintOf func(error) string) Readiness {
+	why := stream
+	if commit != nil {
+		why = commit
+	}
+	follows := commit != nil && r.State != WaitingForSlot && slices.Contains([]string{"", Recovering, PostgresUnreachable}, r.Reason)
+	if why != nil && (r.Ready || r.Reason == Gap || follows) {
+		r.Ready, r.StandbyReady = false, false
+		r.tell(StandbyMissing, why.Error(), hintOf(why))
+	}
+	return r
+}
+
+// ofOnePartition says whether a hold concerns one partition while the cluster answers. waited says that
+// Kafka has acknowledged nothing for a while.
+func ofOnePartition(h *sink.Hold, waited bool) bool {
+	if h.Topic == "" {
+		return h.Reason == sink.NoLeader || h.Reason == sink.NoEnd // a start waits for it
+	}
+	return h.Class == sink.Passing && (!waited || sink.Answered(h.Reason))
+}
+
+// doubtsTopic says whether a start waits to see if a topic is really deleted. h may be nil.
+func doubtsTopic(h *sink.Hold) bool {
+	return h != nil && h.Topic == "" && h.Class == sink.Passing && h.Reason == sink.TopicMissing
+}
+
+// stands says whether a hold stalls something, though other events may flow.
+func stands(h *sink.Hold, now time.Time, recovering bool) bool {
+	held := now.Sub(h.Since)
+	switch {
+	case h.Class != sink.Passing:
+		return !h.InQuarantine
+	case h.Topic != "" || recovering:
+		return held > stuck
+	}
+	return held > Silence && h.Reason != sink.Throttled
+}
+
+// worst is the hold to fix first. An unreachable cluster comes before a fault of one of its topics.
+func worst(holds []sink.Hold, now time.Time) *sink.Hold {
+	if len(holds) == 0 {
+		return nil
+	}
+	for i := range holds {
+		if h := &holds[i]; h.Topic == "" && h.Class == sink.Passing && holds[0].Topic != "" && stands(h, now, false) {
+			return h
+		}
+	}
+	return &holds[0] // the sink sorts them
+}
+
+func holdReason(h *sink.Hold, waited bool) string {
+	switch {
+	case ofOnePartition(h, waited):
+		return sink.Unavailable
+	case h.Class == sink.Poison:
+		return Poison
+	case h.Reason == sink.NotKept:
+		return sink.NotKept
+	case h.Reason == sink.NotRegistered:
+		return PostgresRefuses
+	case h.IsThrottled():
+		return "kafka_throttled"
+	case h.Class == sink.Passing:
+		return KafkaUnreachable
+	case h.Reason == sink.TopicMissing:
+		return TopicMissing
+	default:
+		return KafkaRefuses
+	}
+}
