@@ -271,7 +271,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 		}
 		for _, name := range names {
 			base := filepath.Base(name)
-			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "recover") {
+			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "recover") { // recover still has statements of its own
 				continue
 			}
 			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)

@@ -2,14 +2,11 @@ package wire
 
 import (
 	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/topology"
 )
 
-// Names under which the status and recover commands reach other packages.
+// Names under which the recover command reaches other packages.
 var (
 	CheckTable = rows.CheckTable
-	RefuseCopy = topology.RefuseCopy
 	Renamed    = rows.Renamed
-	Reused     = rows.Reused
 	SlotTables = rows.SlotTables
 )
