@@ -90,28 +90,27 @@ func (h *hasher) submitted(r *Record) content {
 	return h.end()
 }
 
-// age is when another tool has written a record, in milliseconds since ages began; or ours.
+// age is when another tool has written a record, in milliseconds since tally.epoch; or ours.
 type age uint32
 
 const ours age = math.MaxUint32
-
-// agesBegin is long before anything that is looked at by its age, and within the range of age.
-var agesBegin = time.Now().Add(-45 * 24 * time.Hour)
-
-func ageOf(t time.Time) age {
-	return age(min(max(t.UnixMilli()-agesBegin.UnixMilli(), 0), int64(ours)-1))
-}
 
 // tally counts records by their content.
 type tally struct {
 	once  map[content]age // of the newest copy
 	again map[content]int // copies beyond the first, which are rare
 	total int
+	epoch int64                // in Unix milliseconds; the range of age reaches from 45 days before the scan to 4 days after it
 	taken map[content]struct{} // one copy of several is
 }
 
 func newTally() tally {
-	return tally{once: make(map[content]age), again: make(map[content]int), taken: make(map[content]struct{})}
+	epoch := time.Now().Add(-45 * 24 * time.Hour).UnixMilli()
+	return tally{once: make(map[content]age), again: make(map[content]int), taken: make(map[content]struct{}), epoch: epoch}
+}
+
+func (t *tally) ageOf(at time.Time) age {
+	return age(min(max(at.UnixMilli()-t.epoch, 0), int64(ours)-1))
 }
 
 func (t *tally) add(c content, written age) {
@@ -128,7 +127,7 @@ func (t *tally) add(c content, written age) {
 // the same in a copy.
 func (t *tally) tooOld(c content, r *Record, committed time.Time) bool {
 	written, there := t.once[c]
-	return there && written != ours && !committed.IsZero() && written < ageOf(committed) && written != ageOf(r.Time)
+	return there && written != ours && !committed.IsZero() && written < t.ageOf(committed) && written != t.ageOf(r.Time)
 }
 
 func (t *tally) has(c content) bool {

@@ -462,7 +462,7 @@ func (t *tail) add(list ...seen) {
 		}
 		written := ours
 		if !t.own[s.ID] {
-			written = ageOf(s.time)
+			written = t.there.ageOf(s.time)
 		}
 		t.there.add(s.content, written)
 	}

@@ -24,7 +24,7 @@ func virtual(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	now := time.Now()
 	synctest.Test(t, func(t *testing.T) {
-		// A bubble starts in the year 2000, but ageOf needs times near the start of the process.
+		// A bubble starts in the year 2000, but tests compare its clock with times taken outside.
 		time.Sleep(time.Until(now))
 		// The clock stops when the test returns. Let abandoned requests time out before that.
 		t.Cleanup(func() { time.Sleep(time.Minute) })
