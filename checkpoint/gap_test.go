@@ -624,3 +624,24 @@ func TestGapWithOffsetsOfBefore(t *testing.T) {
 		}
 	}
 }
+
+// TestI9ReasonIsNoBackfill: no wording of an operator's reason makes a gap count as filled.
+func TestI9ReasonIsNoBackfill(t *testing.T) {
+	t.Parallel()
+	dsn := withTables(t)
+	conn := testkit.Connect(t, dsn)
+	testkit.Exec(t, dsn, `insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables)
+		values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('new', '7000', 1, '0/300', 'k', '{42 public.outbox}')`,
+		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at) values ('new', '0/100', '0/200', 'slot_missing', '', now())`)
+	const summary = "5 events are published from the table, of 9 that it has"
+	for because, want := range map[string]bool{summary: true, "given up: published from the table by hand": false, "given up: " + summary: false, "given up: x\n" + summary: false} {
+		testkit.ExecOn(t, conn, "update walpost.gap set closed_because = $1", because)
+		filled, err := checkpoint.FilledGaps(t.Context(), conn, "new")
+		must.OK(t, err)
+		next, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)
+		must.OK(t, err)
+		if len(filled) > 0 != want || next.Slot != "" != want {
+			t.Errorf("%q: filled %v, successor %q", because, filled, next.Slot)
+		}
+	}
+}

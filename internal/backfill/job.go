@@ -206,7 +206,7 @@ type Result struct {
 
 // Verdict ends a backfill. Either Proof or Doubt is set.
 type Verdict struct {
-	// Summary says what was published. Its words "published from the table" are a stored format.
+	// Summary says what was published. Its beginning, "N events are published from the table", is a stored format.
 	Summary string
 	Proof   string
 	Doubt   *slot.Error
