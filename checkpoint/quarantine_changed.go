@@ -19,7 +19,7 @@ const (
 // Changed gives an event as an operator has published it, or has discarded it in another form than a record of its row, by its ID; nil: that is not kept any more.
 func (s *Store) Changed(ctx context.Context, id int64) (was *Quarantined, err error) {
 	err = s.do(ctx, "read what was published from quarantine", func(conn *pgx.Conn) error {
-		was, err = first(s.quarantined(ctx, conn, `id = $2 and `+otherForm, id))
+		was, err = DecisionReader{conn, s.slot}.Changed(ctx, id)
 		return err
 	})
 	return was, err

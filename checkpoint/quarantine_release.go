@@ -121,15 +121,6 @@ const groupsSQL = `select distinct topic, case when state <> 'topic' then key en
 
 const knownSQL = `select commit_lsn::text, ordinal from walpost.quarantine where slot = $1 and commit_lsn >= $2::pg_lsn and commit_lsn <> '0/0'`
 
-// decidedSQL leaves out what was taken back as a row: the configuration makes its event by now.
-const decidedSQL = `select digest, case when ` + formKept + ` then id else 0 end,
-       source_table, event_id, case when ` + otherForm + ` then id else 0 end, commit_lsn = '0/0' from walpost.quarantine
- where slot = $1 and resolved_by is not null and event_id <> '' and not (` + openStates + `) and not (state = 'published' and is_row) order by id`
-
-// discardedSQL reads no payloads: they stay for ever, and would take longer at each start.
-const discardedSQL = `select source_table, event_id, id from walpost.quarantine
- where slot = $1 and state = 'discarded' and resolved_by is not null and event_id <> '' and not is_row and (value is not null or value_sha256 is not null) order by id`
-
 // openSQL knows a row that makes a record by now, and was refused as that, by its attempts alone.
 const openSQL = `select id, digest, topic, partition, key, is_row or resolved_by is not null or attempts > 1,
        ` + ofNoTable + `, pg_lsn_send(commit_lsn), ordinal from walpost.quarantine
@@ -168,33 +159,7 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		}); err != nil {
 			return err
 		}
-		if rows, err = conn.Query(ctx, decidedSQL, s.slot); err != nil {
-			return err
-		}
-		q.Decided, q.FromTable, q.Named = make(map[[16]byte]int64), make(map[[16]byte]bool), make(map[KeyName]int64)
-		var digest [16]byte
-		var name EventName
-		var id, named int64
-		var fromTable bool
-		if _, err = pgx.ForEachRow(rows, []any{&digest, &id, &name.Table, &name.ID, &named, &fromTable}, func() error {
-			if fromTable {
-				q.FromTable[digest] = true
-			}
-			if q.Decided[digest] = id; named > 0 {
-				q.Named[NameOf(name.Table, []byte(name.ID))] = named
-			}
-			return nil
-		}); err != nil {
-			return err
-		}
-		if rows, err = conn.Query(ctx, discardedSQL, s.slot); err != nil {
-			return err
-		}
-		q.Discarded = make(map[EventName]int64)
-		if _, err = pgx.ForEachRow(rows, []any{&name.Table, &name.ID, &id}, func() error {
-			q.Discarded[name] = id
-			return nil
-		}); err != nil {
+		if err = q.readDecisions(ctx, conn, s.slot); err != nil {
 			return err
 		}
 		if rows, err = conn.Query(ctx, openSQL, s.slot); err != nil {
@@ -240,7 +205,8 @@ func (s *Store) Waiting(ctx context.Context, id int64) (was *Quarantined, err er
 // PayloadSum gives the SHA-256 of an event's payload, by its ID; nil: that is not kept any more.
 func (s *Store) PayloadSum(ctx context.Context, id int64) (sum []byte, err error) {
 	err = s.do(ctx, "read what was discarded in quarantine", func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `select (select `+valueSum+` from walpost.quarantine where slot = $1 and id = $2)`, s.slot, id).Scan(&sum)
+		sum, err = DecisionReader{conn, s.slot}.PayloadSum(ctx, id)
+		return err
 	})
 	return sum, err
 }

@@ -97,7 +97,7 @@ func ReadWithheld(ctx context.Context, db Executor, slot string) (*Withheld, err
 		return nil, noStore(err)
 	}
 	rows, err = db.Query(ctx, `select source_table, event_id, state from walpost.quarantine where slot = $1
-    and (state = 'discarded' or state = 'published' and resolved_by is not null or (is_row or topic = '') and `+openStates+`)`, slot)
+    and (state = 'discarded' or state = 'published' and resolved_by is not null or (is_row or topic = '') and `+openStates+`) order by id`, slot)
 	if err != nil {
 		return nil, noStore(err)
 	}

@@ -33,12 +33,13 @@ var mayImport = map[string][]string{
 	"internal/ctxlock":       {},
 	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/relay":         {"checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
-	"internal/replay":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
+	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
+	"internal/quarantine":    {"checkpoint", "decoder", "internal/event", "sink"},
+	"internal/replay":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
 	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/verify":        {"slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "internal/socket", "outbox"},
+	"internal/verify":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/retention", "internal/route", "internal/pg", "internal/socket", "outbox"},
 	"internal/metrics":       {"slot", "sink", "internal/singleflight"},
 	"internal/admin":         {"checkpoint", "internal/cli", "internal/health", "internal/metrics", "internal/relay", "internal/singleflight", "sink", "slot"},
 	"outbox":                 {},
@@ -64,7 +65,7 @@ var mayImport = map[string][]string{
 	"internal/shell":         {},
 	"internal/socket":        {},
 	"internal/rows": {
-		"checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "sink", "slot",
+		"internal/quarantine", "checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "sink", "slot",
 	},
 	"internal/snapshot": {
 		"checkpoint", "internal/backfill", "internal/config", "internal/pg", "internal/relay", "internal/rows", "internal/shell", "sink", "slot",
@@ -127,7 +128,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/status", "slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
+		[]string{"internal/status", "slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/quarantine", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/status", "slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",

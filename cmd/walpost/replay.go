@@ -16,12 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/sink"
 )
 
 type replayFlags struct {
@@ -277,7 +276,11 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
-	r.source.Changed = r.readReplacement
+	decisions := checkpoint.DecisionReader{Conn: r.conn, Slot: slotName}
+	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions); err != nil {
+		return setupExit(pg.Describe(err))
+	}
+	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow
 	if r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.conn, slotName); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return setupExit(pg.Describe(err))
 	}
@@ -286,18 +289,6 @@ func (r *replaying) prepare(ctx context.Context) error {
 	}
 	r.source.Selection = *r.sel
 	return nil
-}
-
-// readReplacement gives what an operator has published in the place of an event.
-func (r *replaying) readReplacement(ctx context.Context, e checkpoint.EventName) (*sink.Record, error) {
-	was, err := checkpoint.ReadChanged(ctx, r.conn, r.cfg.Postgres.Slot, e)
-	if err != nil || was == nil {
-		return nil, err
-	}
-	if bad := route.Refused(r.cfg.Topics.Allow, was.Topic); bad != nil {
-		return nil, bad
-	}
-	return relay.RecordOf(was), nil
 }
 
 // findPublishedPoint finds the point before which everything is published, or was set aside.

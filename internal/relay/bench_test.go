@@ -18,7 +18,7 @@ func loop(t testing.TB, quarantine bool) (next func()) {
 	r, ctx := b.relay.current(), context.Background()
 	if quarantine {
 		r.quarantine.on.Store(true)
-		r.quarantine.handled, r.quarantine.rows = map[checkpoint.Position]struct{}{}, map[[16]byte]int64{}
+		r.quarantine.handled = map[checkpoint.Position]struct{}{}
 	}
 	acks := make([]sink.Ack, 1)
 	r.pump.plans = map[*decoder.Relation]route.Plan{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -28,8 +29,9 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 		q := setup(t).relay.current().quarantine
 		q.opt.Polls, q.opt.Quarantine.Store = polls, replacedEvent{id: id}
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
-		q.rows = map[[16]byte]int64{{1}: 7}
-		q.named = map[checkpoint.KeyName]int64{checkpoint.NameOf(q.eventName(r, false).Table, []byte(id)): 7}
+		q.decisions = deadletter.NewDecisions(&checkpoint.InQuarantine{
+			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(q.eventName(r, false).Table, []byte(id)): 7},
+		})
 		publish, _, err := q.decided(t.Context(), &decoder.Change{}, r, false)
 		if err != nil || !publish || string(r.Value) != want {
 			t.Errorf("polls=%t: publish=%t, value %q, %v; want %q", polls, publish, r.Value, err, want)

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/failpoint"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -121,7 +122,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 			p.turns.Add(1)
 			change.Ordinal++
 			Fill(&change, row, long)
-			if isLarge(&change) {
+			if deadletter.IsLarge(&change) {
 				defer p.forget(&change, plan)
 			}
 			var publish bool

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -21,7 +22,7 @@ import (
 )
 
 // partSize is how much of such a row is in memory.
-const partSize = 1 << 20
+const partSize = deadletter.PartSize
 
 // decodeLong gives the change of a message that is larger than an event may be, without its
 // long values. If it is an event, all of it is kept first, because the slot may pass it once

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/failpoint"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -404,7 +405,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
-	if p.quarantine.on.Load() && !IsRegistryAway(cause) && isLarge(c) {
+	if p.quarantine.on.Load() && !IsRegistryAway(cause) && deadletter.IsLarge(c) {
 		if err := p.keepLarge(waiting, c); err != nil {
 			return err
 		}
@@ -433,9 +434,9 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	if !p.quarantine.on.Load() || IsRegistryAway(cause) {
 		return nil, cause
 	}
-	describe := rowOf
-	if p.rowKept && isLarge(c) {
-		describe = shortRowOf
+	describe := deadletter.EncodeRow
+	if p.rowKept && deadletter.IsLarge(c) {
+		describe = deadletter.EncodeShortRow
 	}
 	value, ok := describe(c)
 	if !ok || c.Long > 0 && !p.rowKept {

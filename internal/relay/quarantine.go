@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/failpoint"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -114,12 +115,10 @@ type quarantine struct {
 
 	// The pump's:
 	handled      map[checkpoint.Position]struct{} // positions that are dealt with
-	rows         map[[16]byte]int64               // rows that an operator has decided on
-	fromTable    map[[16]byte]bool                // those of rows that have no position
-	discarded    map[checkpoint.EventName]int64   // events that an operator has discarded
-	named        map[checkpoint.KeyName]int64     // see checkpoint.InQuarantine
-	lostReplaces map[string][]sink.Replaced       // by their ids, until the replay is over; see takeReplaced
-	counted      bool                             // prepare has read the summary, and looked for orphans
+	decisions    deadletter.Decisions
+	fromTable    map[[16]byte]bool          // the digests of decided events that have no position
+	lostReplaces map[string][]sink.Replaced // by their ids, until the replay is over; see takeReplaced
+	counted      bool                       // prepare has read the summary, and looked for orphans
 
 	// Guarded by census.mu:
 	leftOut      map[string]checkpoint.Group // groups that are held, and of which messages were left out
@@ -205,7 +204,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	if err != nil {
 		return nil, err
 	}
-	q.handled, q.rows, q.fromTable, q.discarded, q.named = in.Known, in.Decided, in.FromTable, in.Discarded, in.Named
+	q.handled, q.decisions, q.fromTable = in.Known, deadletter.NewDecisions(in), in.FromTable
 	q.mu.Lock()
 	q.passed = checkpoint.Position{Commit: walEnd} // they may come once more
 	q.mu.Unlock()
@@ -411,7 +410,7 @@ func (q *quarantine) freed(ctx context.Context, before *checkpoint.InQuarantine)
 	if err != nil {
 		return err
 	}
-	q.rows, q.fromTable, q.named = now.Decided, now.FromTable, now.Named // a refill must not publish the rows of replaced events that were found
+	q.decisions, q.fromTable = deadletter.NewDecisions(now), now.FromTable // a refill must not publish the rows of replaced events that were found
 	type group struct {
 		key checkpoint.KeyName
 		all bool
@@ -454,22 +453,14 @@ func (q *quarantine) allowed(topic string) error {
 func digest(r *sink.Record, row bool) [16]byte {
 	if row {
 		of := *r
-		of.Value = withoutPosition(r.Value)
+		of.Value = deadletter.WithoutPosition(r.Value)
 		r = &of
 	}
 	return sink.Digest(r)
 }
 
 // RecordOf gives an event as it is sent from quarantine.
-func RecordOf(q *checkpoint.Quarantined) *sink.Record {
-	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
-	r.Dated = !q.Time.Equal(q.Committed)
-	r.Headers = slices.Grow(r.Headers, len(q.Headers))
-	for _, h := range q.Headers {
-		r.Headers = append(r.Headers, sink.Header(h))
-	}
-	return r
-}
+func RecordOf(q *checkpoint.Quarantined) *sink.Record { return deadletter.RecordOf(q) }
 
 // recordOf is RecordOf, but that an event of an older release may look as if the application had chosen its time.
 func (q *quarantine) recordOf(was *checkpoint.Quarantined) *sink.Record {

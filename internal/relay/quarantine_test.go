@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -421,7 +422,7 @@ func TestTimeOfAnOlderRelease(t *testing.T) {
 			t.Errorf("released with dated=%t where undated=%t: %v", made.Dated, undated, err)
 		}
 		row := &sink.Record{Topic: "t", Value: []byte("x"), Time: committed.Add(time.Hour)}
-		q.rows = map[[16]byte]int64{digest(row, false): 1}
+		q.decisions = deadletter.NewDecisions(&checkpoint.InQuarantine{Decided: map[[16]byte]int64{digest(row, false): 1}})
 		if _, replaced, err := q.decided(t.Context(), nil, row, false); err != nil || !replaced || row.Dated == undated {
 			t.Errorf("from the table with dated=%t where undated=%t: %v", row.Dated, undated, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/decoder"
+	deadletter "github.com/walpost/walpost/internal/quarantine"
 )
 
 // TestShortRowIsTheSameEvent: a large row from the stream is recognised when it comes whole from the table.
@@ -20,12 +21,12 @@ func TestShortRowIsTheSameEvent(t *testing.T) {
 		if !ok {
 			t.Fatal("the row is not described")
 		}
-		return string(withoutPosition(text))
+		return string(deadletter.WithoutPosition(text))
 	}
-	if identity(shortRowOf, "x", 7) != identity(rowOf, "x", 0) {
+	if identity(deadletter.EncodeShortRow, "x", 7) != identity(deadletter.EncodeRow, "x", 0) {
 		t.Error("the row from the table is another event")
 	}
-	if identity(shortRowOf, "x", 7) == identity(shortRowOf, "y", 7) {
+	if identity(deadletter.EncodeShortRow, "x", 7) == identity(deadletter.EncodeShortRow, "y", 7) {
 		t.Error("two rows are the same event")
 	}
 }

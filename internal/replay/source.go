@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -25,8 +26,9 @@ type Source struct {
 	Translator route.Translator
 	Selection  Selection
 	Withheld   *checkpoint.Withheld // nil: there is no quarantine
-	// Changed gives what an operator has published in the place of an event; nil: that is not kept.
-	Changed func(context.Context, checkpoint.EventName) (*sink.Record, error)
+	Decisions  quarantine.Decisions
+	Store      quarantine.Store // on another connection than Conn
+	Allow      []string         // topics.allow, which also holds for replacements
 
 	topics route.Allow
 	groups map[string]struct{} // of Withheld
@@ -190,7 +192,7 @@ func (s *Source) row(ctx context.Context, c *decoder.Change, plan route.Plan, r 
 	if !publish {
 		return nil
 	}
-	why, _, err := s.left(ctx, rec, route.EventID(s.Translator, rec.Headers))
+	why, _, err := s.left(ctx, c, rec, route.EventID(s.Translator, rec.Headers))
 	if err != nil || !s.topics.Has(rec.Topic) {
 		return err
 	}
@@ -202,8 +204,8 @@ func (s *Source) row(ctx context.Context, c *decoder.Change, plan route.Plan, r 
 }
 
 // left says why a record is not to be published; empty: it is. Where an operator has changed the event,
-// rec becomes what was published.
-func (s *Source) left(ctx context.Context, rec *sink.Record, id string) (why LeftOut, changed bool, err error) {
+// rec becomes what was published. c is nil for a row that makes no record.
+func (s *Source) left(ctx context.Context, c *decoder.Change, rec *sink.Record, id string) (why LeftOut, changed bool, err error) {
 	if s.Withheld == nil {
 		return "", false, nil
 	}
@@ -211,17 +213,10 @@ func (s *Source) left(ctx context.Context, rec *sink.Record, id string) (why Lef
 	if int(rec.Tag.Source) < len(s.names) {
 		name.Table = s.names[rec.Tag.Source]
 	}
-	switch state, known := s.Withheld.Events[name]; {
-	case known && state == string(checkpoint.StateDiscarded):
-		return LeftDiscarded, false, nil
-	case known && state == string(checkpoint.StatePublished):
-		was, err := s.Changed(ctx, name)
-		if err != nil || was == nil {
-			return LeftReplaced, false, err
+	if state, listed := s.Withheld.Events[name]; listed {
+		if why, changed, err = s.decided(ctx, name, checkpoint.State(state), c, rec); why != "" || err != nil {
+			return why, false, err
 		}
-		*rec, changed = *was, true
-	case known:
-		return LeftQuarantined, false, nil
 	}
 	for _, all := range []bool{false, true} {
 		if _, held := s.groups[group(rec.Topic, rec.Key, all)]; held {
@@ -229,6 +224,36 @@ func (s *Source) left(ctx context.Context, rec *sink.Record, id string) (why Lef
 		}
 	}
 	return "", changed, nil
+}
+
+// decided is left for an event whose id the quarantine lists in that state.
+func (s *Source) decided(ctx context.Context, name checkpoint.EventName, state checkpoint.State, c *decoder.Change, rec *sink.Record) (why LeftOut, changed bool, err error) {
+	switch state {
+	case checkpoint.StateDiscarded:
+		why = LeftDiscarded
+	case checkpoint.StatePublished:
+		why = LeftReplaced
+	default:
+		return LeftQuarantined, false, nil
+	}
+	row := s.Decisions.RejectedRow(name, nil, [16]byte{})
+	if c != nil {
+		row = s.Decisions.Row(name, c, rec)
+	}
+	decision, err := s.Decisions.LookupOrDrop(ctx, s.Store, row)
+	switch {
+	case err != nil:
+		return "", false, err
+	case decision.Replacement != nil:
+		if bad := route.Refused(s.Allow, decision.Replacement.Topic); bad != nil {
+			return "", false, bad
+		}
+		*rec = *quarantine.RecordOf(decision.Replacement)
+		return "", true, nil
+	case decision.Dropped || !s.Decisions.Knows(name):
+		return why, false, nil
+	}
+	return "", false, nil // another event with this id
 }
 
 // rejected is for a row that makes no record: it must be in quarantine, or be resolved.
@@ -244,7 +269,7 @@ func (s *Source) rejected(ctx context.Context, c *decoder.Change, plan route.Pla
 			rec.Topic, rec.Key = topic, key
 		}
 	}
-	why, changed, failed := s.left(ctx, rec, reject.EventID)
+	why, changed, failed := s.left(ctx, nil, rec, reject.EventID)
 	if failed != nil || !s.topics.Has(rec.Topic) {
 		return failed
 	}

@@ -1,10 +1,14 @@
 package replay
 
 import (
+	"context"
+	"crypto/sha256"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -26,5 +30,34 @@ func TestRowWithoutARegistry(t *testing.T) {
 	s := Source{topics: topics}
 	if err := s.row(t.Context(), &decoder.Change{}, away{}, &Reader{}); err == nil {
 		t.Error("the event is left out")
+	}
+}
+
+// payloads is a quarantine that has discarded records with these payloads, by their entries.
+type payloads struct {
+	quarantine.Store
+	of map[int64]string
+}
+
+func (p payloads) PayloadSum(_ context.Context, id int64) ([]byte, error) {
+	sum := sha256.Sum256([]byte(p.of[id]))
+	return sum[:], nil
+}
+
+// TestDiscardedAndWrittenAgain: replay leaves out a discarded event, and publishes a corrected one with its id, as the relay did.
+func TestDiscardedAndWrittenAgain(t *testing.T) {
+	t.Parallel()
+	name := checkpoint.EventName{Table: "public.outbox", ID: "1"}
+	s := Source{
+		names:     []string{name.Table},
+		Withheld:  &checkpoint.Withheld{Events: map[checkpoint.EventName]string{name: string(checkpoint.StateDiscarded)}},
+		Decisions: quarantine.NewDecisions(&checkpoint.InQuarantine{Discarded: map[checkpoint.EventName]int64{name: 7}}),
+		Store:     payloads{of: map[int64]string{7: "too large"}},
+	}
+	for payload, want := range map[string]LeftOut{"too large": LeftDiscarded, "corrected": ""} {
+		why, _, err := s.left(t.Context(), &decoder.Change{}, &sink.Record{Topic: "t", Value: []byte(payload)}, name.ID)
+		if err != nil || why != want {
+			t.Errorf("%s: left out as %q, %v; want %q", payload, why, err, want)
+		}
 	}
 }

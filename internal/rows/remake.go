@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -37,7 +38,7 @@ type Remaking struct {
 
 // Record makes the record of a quarantined row. It returns false if the row makes none.
 func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
-	c, err := relay.ChangeOf(was.Value)
+	c, err := quarantine.ChangeOf(was.Value)
 	if err != nil {
 		return nil, false, err
 	}

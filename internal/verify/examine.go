@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/sink"
 )
@@ -86,6 +87,15 @@ func (r *comparison) examineRows(ctx context.Context) error {
 		topic, key  string // of the row
 		source      uint32
 		last        bool
+		subject     *quarantine.Row // nil: the id alone tells whether a decision applies
+	}
+	store, sources := checkpoint.DecisionReader{Conn: r.Conn, Slot: r.Slot}, r.Translator.Tables()
+	var decisions quarantine.Decisions
+	if len(places) > 0 {
+		var err error
+		if decisions, err = quarantine.ReadDecisions(ctx, store); err != nil {
+			return pg.Describe(err)
+		}
 	}
 	seen := make(map[uint64]bool)
 	var list []again
@@ -102,6 +112,9 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			of := again{source: h.source, last: d.last, Finding: Finding{Kind: d.kind, ID: string(f.id), Partition: -1, Offset: -1, Time: f.written, at: d.rec, row: rowAge{h.table, f.order, f.spot(n)}}, behind: f.behind, odd: f.odd, formed: d.formed}
 			if !f.odd {
 				of.topic, of.key, of.stamp, of.valueless = f.Topic, string(f.Key), f.Record.Time, f.Value == nil
+				if name := (checkpoint.EventName{Table: sources[h.source], ID: of.ID}); decisions.Knows(name) {
+					of.subject = new(decisions.Row(name, &t.change, f.Record).Clone())
+				}
 			}
 			if d.kind == Missing {
 				of.Table, of.Topic = t.def.Table.String(), of.topic
@@ -142,6 +155,15 @@ func (r *comparison) examineRows(ctx context.Context) error {
 	for i := range list {
 		f := &list[i]
 		d, missing := about(known[f.ID], f.source), f.Kind == Missing
+		if f.subject != nil && missing && d.state == string(checkpoint.StateDiscarded) {
+			decided, err := decisions.LookupOrDrop(ctx, store, *f.subject)
+			if err != nil {
+				return pg.Describe(err)
+			}
+			if !decided.Applies() { // the application has written another event with this id
+				d = decision{}
+			}
+		}
 		if f.formed && d.state == string(checkpoint.StatePublished) {
 			f.topic, f.odd, f.behind = d.topic, false, false
 			if missing {
