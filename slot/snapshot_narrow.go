@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -46,6 +47,9 @@ type Narrowing struct {
 	From       time.Time
 	TimeColumn string // column that tells when a row was written; empty: one that the server fills
 	All        bool   // an operator wants all rows
+	// CheckNewer is called if there are rows after the Numbered one, with the time when the oldest was written, or
+	// zero if that is not known. Narrow returns its error. It may be nil.
+	CheckNewer func(oldest time.Time) error
 }
 
 // Narrowed says what is known of a table's rows.
@@ -126,9 +130,33 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 			return Unknown, err
 		}
 		s.only(def, fmt.Sprintf("%s > %d", pg.QuoteIdent(last.Column), last.Number))
-		return ByNumber, nil
+		return ByNumber, s.checkNewer(ctx, def, by)
 	}
 	return Unknown, nil
+}
+
+func (s *Snapshot) checkNewer(ctx context.Context, def *Definition, by Narrowing) error {
+	if by.CheckNewer == nil {
+		return nil
+	}
+	written, err := WrittenIn(ctx, s.conn, def, by.TimeColumn)
+	if errors.Is(err, ErrTable) {
+		written = "null::timestamptz"
+	} else if err != nil {
+		return err
+	}
+	var rows, timed int64
+	var oldest *time.Time
+	sql := fmt.Sprintf("select count(*), count(%[1]s), min(%[1]s)::timestamptz from ", Finite(written)) + def.from() + s.where(def)
+	switch err := s.conn.QueryRow(ctx, sql).Scan(&rows, &timed, &oldest); {
+	case err != nil:
+		return describe("look at the newest rows of "+def.String(), err)
+	case rows == 0:
+		return nil
+	case timed < rows:
+		return by.CheckNewer(time.Time{})
+	}
+	return by.CheckNewer(*oldest)
 }
 
 // copiedSQL looks for a transaction that has written rows with times from more than an hour.

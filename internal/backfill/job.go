@@ -162,6 +162,7 @@ func (j *Job) narrow(ctx context.Context) error {
 			t.Anchored = t.Anchored || t.NeverTruncated
 			continue
 		}
+		by.CheckNewer = func(oldest time.Time) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
 		switch known, err := j.rows.Narrow(ctx, t.def, by); {
 		case err != nil:
 			return err
@@ -189,7 +190,44 @@ func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
 			return &UndecidedError{&slot.Error{
 				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
 					strings.Join(tables, ", "), offset, p.Topic, p.Number),
-				HintText: `"walpost recover --plan" counts what Kafka lacks; "walpost recover --from TIME" publishes what of it was written since, and "--from all" all of it`,
+				HintText: chooseRows,
+			}}
+		}
+	}
+	return nil
+}
+
+const chooseRows = `"walpost recover --plan" counts what Kafka lacks; "walpost recover --from TIME" publishes what of it was written since, and "--from all" all of it`
+
+// refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
+// knowledge lags unless the relay stopped cleanly, so only Kafka shows whether they were published, and only
+// while it keeps records of their age.
+func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, oldest time.Time) error {
+	if j.Scan.Whole == nil {
+		return nil
+	}
+	first, err := j.opt.Kafka.OffsetsSince(ctx, *j.Scan.Whole)
+	if err != nil {
+		return err
+	}
+	var cut []string
+	for p, offset := range first {
+		if offset > 0 {
+			cut = append(cut, p.Topic)
+		}
+	}
+	if cut = unique(cut); len(cut) == 0 {
+		return nil
+	}
+	topics, err := j.opt.Kafka.DescribeTopics(ctx, cut)
+	if err != nil {
+		return err
+	}
+	for _, name := range cut {
+		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
+			return &UndecidedError{&slot.Error{
+				Text:     fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
+				HintText: chooseRows + `; if "walpost drain" succeeded before, and nothing was written since: "walpost recover --give-up REASON"`,
 			}}
 		}
 	}

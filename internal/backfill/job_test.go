@@ -2,6 +2,7 @@ package backfill
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -41,6 +43,8 @@ type tables struct {
 	anchors  map[string]slot.Anchor // by table name
 	narrowed map[string]slot.Narrowed
 
+	newer *time.Time // when the oldest row after the numbered one was written
+
 	anchoredBy, narrowedBy []string
 }
 
@@ -67,6 +71,9 @@ func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string
 
 func (s *tables) Narrow(_ context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
 	s.narrowedBy = by.Rows
+	if s.newer != nil {
+		return slot.ByNumber, by.CheckNewer(*s.newer)
+	}
 	return s.narrowed[def.Name], nil
 }
 
@@ -138,6 +145,46 @@ func TestI9AnchorsOfSeveralTables(t *testing.T) {
 		}
 		if v := conclude(t, &store{}, rows, checkpoint.Gap{Reason: checkpoint.AnotherCluster}); (v.Doubt == nil) != tt.proven {
 			t.Errorf("%s: verdict %+v", name, v)
+		}
+	}
+}
+
+// retained is a Kafka with one partition.
+type retained struct {
+	first int64
+	topic sink.TopicInfo
+}
+
+func (r retained) OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error) {
+	return map[sink.Partition]int64{{Topic: "t"}: r.first}, nil
+}
+
+func (r retained) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+	return map[string]sink.TopicInfo{"t": r.topic}, nil
+}
+
+// TestNewestRowsOfADump: rows after the last known one are compared with Kafka only while it keeps records of their age.
+func TestNewestRowsOfADump(t *testing.T) {
+	t.Parallel()
+	hourAgo := time.Now().Add(-time.Hour)
+	for name, test := range map[string]struct {
+		written time.Time
+		kafka   retained
+		asks    bool
+	}{
+		"within the retention": {hourAgo, retained{5, sink.TopicInfo{Keeps: 24 * time.Hour}}, false},
+		"nothing was deleted":  {hourAgo, retained{0, sink.TopicInfo{Keeps: time.Minute}}, false},
+		"older":                {hourAgo, retained{5, sink.TopicInfo{Keeps: time.Minute}}, true},
+		"of unknown age":       {time.Time{}, retained{5, sink.TopicInfo{Keeps: 24 * time.Hour}}, true},
+		"retention by size":    {hourAgo, retained{5, sink.TopicInfo{Bounded: true}}, true},
+		"unknown retention":    {hourAgo, retained{5, sink.TopicInfo{Unknown: errors.New("denied")}}, true},
+	} {
+		rows := outbox()
+		rows.anchors, rows.newer = nil, &test.written
+		plan := Plan{Gaps: []checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}}
+		_, err := Prepare(t.Context(), plan, rows, Options{Kafka: test.kafka, Log: zap.NewNop(), Now: time.Now})
+		if _, asks := errors.AsType[*UndecidedError](err); asks != test.asks || !asks && err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -66,6 +66,7 @@ type Store interface {
 // Kafka is the part of the sink that a backfill uses.
 type Kafka interface {
 	OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error)
+	DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error)
 }
 
 // storeTimeout bounds a call of the store.

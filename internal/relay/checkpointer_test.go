@@ -133,6 +133,9 @@ func (l *left) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) 
 func (l *left) GonePartitions(context.Context, []uint32) ([]checkpoint.GonePartition, error) {
 	return nil, nil
 }
+func (l *left) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+	return nil, nil
+}
 func (l *left) KeepDeleted(context.Context, checkpoint.Deletions) error      { return nil }
 func (l *left) RefillFailed(context.Context, []checkpoint.Gap, string) error { return nil }
 

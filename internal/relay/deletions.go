@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/retry"
 )
 
 const (
@@ -64,6 +66,59 @@ func (c *chores) numberColumn(ctx context.Context, table string) string {
 	return column
 }
 
+func (c *chores) newestRows(ctx context.Context) []string {
+	return c.recent.rows.numbered(c.opt.Translator.Tables(), func(table string) string { return c.numberColumn(ctx, table) })
+}
+
+// lastCount is the count of a clean stop, with the rows that were published last. The regular counts lag by
+// seconds, and after a dump only these rows show where publishing ended. It is nil if they are stored already, or
+// if an open transaction may have rows with lower numbers.
+func (c *chores) lastCount(ctx context.Context) *checkpoint.Deletions {
+	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer cancel()
+	published := c.publication.current()
+	if c.opt.Polls || published == nil || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
+		return nil
+	}
+	defer c.turnLock.Unlock()
+	newest, d := c.newestRows(ctx), &c.deletions
+	if len(newest) == 0 || d.counted.At == 0 && slices.Equal(newest, d.kept) {
+		return nil
+	}
+	var running []string
+	for attempt := range 5 { // walpost's own queries are transactions too
+		counted, err := c.opt.Store.Deleted(ctx, published.OIDs())
+		if err != nil || counted.Lately {
+			return nil
+		}
+		if attempt == 0 {
+			running = counted.Running
+		}
+		if counted.Ended(running) {
+			counted.Newest = newest
+			return &counted
+		}
+		if retry.Wait(ctx, 20*time.Millisecond) != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// keepLastCount stores it under the conditions of countDeleted, and reports whether it tried.
+func (c *chores) keepLastCount(ctx context.Context, counted *checkpoint.Deletions, mark pglogrepl.LSN) bool {
+	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
+	defer cancel()
+	if counted == nil || mark < counted.At || c.monitor.LookBehind(ctx, counted.At) != nil ||
+		c.monitor.Latest().ChangesKnownTo < counted.At || c.confirmer.publicationError() != nil || c.gaps.Unwritten() {
+		return false
+	}
+	if err := c.opt.Store.KeepDeleted(ctx, *counted); err != nil {
+		c.log.Debug("the rows published last are not stored", zap.Error(err))
+	}
+	return true
+}
+
 // countDeleted takes a count. It stores the count once the mark has passed the WAL's end of that time, and the
 // publication is known to have been complete until then.
 func (c *chores) countDeleted(ctx context.Context) {
@@ -85,7 +140,7 @@ func (c *chores) countDeleted(ctx context.Context) {
 		}
 	case d.counted.At == 0 && (since >= deletedInterval || d.newest != nil && since >= recheckInterval):
 		d.countedAt = c.now()
-		newest := c.recent.rows.numbered(c.opt.Translator.Tables(), func(table string) string { return c.numberColumn(ctx, table) })
+		newest := c.newestRows(ctx)
 		if d.counted, err = c.opt.Store.Deleted(ctx, published.OIDs()); err == nil {
 			d.rows(newest)
 		}

@@ -21,6 +21,7 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	if r.kafka == nil || c.disabled() || t.starting() || !r.confirmer.onProvenStream() {
 		return nil
 	}
+	counted := r.chores.lastCount(ctx) // before the checkpoint, whose commit flushes the WAL up to the count
 	r.lookLast(ctx, t)
 	if r.confirmer.publicationError() != nil {
 		return nil
@@ -44,6 +45,22 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 		stream.Confirm(mark)
 	}
 	r.chores.finish(ctx)
+	if err := r.awaitWritten(ctx, t, stream); err != nil {
+		return err
+	}
+	if r.chores.keepLastCount(ctx, counted, t.tracker.Mark()) {
+		if err := r.awaitWritten(ctx, t, stream); err != nil {
+			return err
+		}
+	}
+	if now := t.tracker.Mark(); now > mark && r.confirmer.passedStandbyRows(stream) {
+		stream.Confirm(continuity.Parked(now))
+	}
+	return nil
+}
+
+// awaitWritten waits a moment for the mark to pass what the relay has written.
+func (r *Relay) awaitWritten(ctx context.Context, t *term, stream Stream) error {
 	end, err := r.opt.Store.WrittenUpTo(ctx)
 	if err != nil {
 		return err
@@ -55,14 +72,11 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	for t.tracker.Mark() < end {
 		select {
 		case <-tick.C:
-			continue
 		case <-ctx.Done(): // an event was committed since, which the next relay publishes
+			return nil
 		case <-stream.Done():
+			return nil
 		}
-		break
-	}
-	if now := t.tracker.Mark(); now > mark && r.confirmer.passedStandbyRows(stream) {
-		stream.Confirm(continuity.Parked(now))
 	}
 	return nil
 }

@@ -176,7 +176,7 @@ func (r *Relay) stream(intake, delivery context.Context, t *term, stream Stream,
 // closeSession writes the last checkpoint and closes the stream, after a complete drain.
 func (r *Relay) closeSession(intake context.Context, t *term, stream Stream, pumpEnded chan error) {
 	failpoint.Hit("relay.drained")
-	closing, cancel := context.WithTimeout(context.WithoutCancel(intake), 2*time.Second)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(intake), 3*time.Second)
 	defer cancel()
 	if err := r.finish(closing, t, stream); err != nil {
 		r.log.Warn("checkpoint not written", zap.Error(err))
