@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/setup"
@@ -118,6 +119,9 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
 		if two := slot.OnOlderPrimary(ctx, given, cfg.Postgres.Slot, name); two != nil {
 			return &cli.Exit{Code: cli.Decision, Err: two}
+		}
+		if err := ops.RefuseClone(ctx, r.books, cfg, a.kafkaToAsk); err != nil {
+			return err
 		}
 		if err := a.forgottenSource(ctx, r.books, cfg); err != nil {
 			return err

@@ -109,6 +109,33 @@ func (c *copyCheck) check(ctx context.Context, h slot.History, stored *checkpoin
 	return err
 }
 
+// explainMissingSlot returns the error of a clone in place of cause, if that is why the slot is missing: a backup
+// contains no slot, and "walpost recover" would be the wrong advice.
+func (r *Relay) explainMissingSlot(ctx context.Context, cause error) error {
+	if r.opt.CopyDetector == nil || r.kafka == nil || r.opt.Store == nil || !errors.Is(cause, slot.ErrNotFound) {
+		return cause
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
+	stored, err := r.opt.Store.Load(ctx)
+	if err != nil || stored == nil {
+		return cause
+	}
+	if err := InDoubt(stored); err != nil {
+		return err
+	}
+	reach, cancel := context.WithTimeout(ctx, 2*time.Second) // Join would wait for a Kafka that is down
+	defer cancel()
+	if _, err := r.kafka.ClusterID(reach); err != nil {
+		return cause
+	}
+	defer r.copies.leave()
+	if server, serving := r.opt.CopyDetector.Join(ctx, stored.SystemID, stored.DatabaseID, stored.Installation, true); serving {
+		return StreamsFrom(server)
+	}
+	return cause
+}
+
 func (c *copyCheck) off() (why string, inVain bool) {
 	if c.opt.CopyDetector == nil {
 		return "", false

@@ -189,6 +189,7 @@ func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.St
 
 // fail shows why there is no stream, and decides between waiting and exiting.
 func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (wait time.Duration, err error) {
+	cause = r.explainMissingSlot(ctx, cause)
 	kind := classify(cause)
 	if r.publication.current() == nil && !r.initialFound && kind.setup && !r.checkpointer.hasPublished {
 		return 0, cause // nothing was ever published: the set-up is at fault
