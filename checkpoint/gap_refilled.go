@@ -10,11 +10,19 @@ import (
 
 // refilled leaves a gap open to which a loss was added since the refill read it. That an operator has
 // requested it again says nothing: the refill has chosen its topics before.
+//
+// A gap that was inherited from a dropped slot is closed there too, or it would keep cleanup from its rows for ever.
 const refilled = `
+with closed as (
 update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = $2, to_lsn = $4::pg_lsn
   from unnest($3::bigint[], $5::integer[]) as read (id, losses)
  where slot = $1 and closed_at is null and requested_at is not null and g.id = read.id
-   and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)`
+   and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)
+returning g.noted_at, g.from_lsn, g.reason)
+update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = 'filled by slot ' || $1
+  from closed, walpost.checkpoint c
+ where g.slot <> $1 and g.closed_at is null and (g.noted_at, g.from_lsn, g.reason) = (closed.noted_at, closed.from_lsn, closed.reason)
+   and c.slot = g.slot and c.publication = ''`
 
 // Refilled closes gaps: what was missing is published. They must have been requested.
 func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {

@@ -89,7 +89,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
 	"internal/wire": {
-		"checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
+		"internal/setup", "checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
 		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
 		"internal/shell", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
 	},

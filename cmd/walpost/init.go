@@ -118,6 +118,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Tables),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
 		CheckIDs:  tablecheck.CheckIDs(cfg),
+		Topic:     cfg.Topic,
 		Messages:  cfg.Messages(),
 		Marks:     cfg.Postgres.MarkColumn,
 		Shares:    cfg.Postgres.Shares,

@@ -19,7 +19,9 @@ import (
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
 )
 
 // quarantineFlags select events, and say what becomes of them.
@@ -229,6 +231,21 @@ func printable(b []byte) string {
 	return strconv.Quote(string(b))
 }
 
+// warnOfStranded names the quarantines of other slots of these tables that no relay empties.
+func (r *quarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error) {
+	tables, err := r.app.tables(ctx, r.conn, r.cfg)
+	if err == nil {
+		list, err = setup.Stranded(ctx, r.conn, r.slot, tables)
+	}
+	if err != nil {
+		r.app.warn("the quarantines of other slots were not checked: "+err.Error(), "")
+	}
+	for _, e := range list {
+		r.app.warn(e.Text, e.HintText)
+	}
+	return list
+}
+
 func (r *quarantineRun) list(ctx context.Context) error {
 	var summary checkpoint.QuarantineSummary
 	events := []quarantinedEvent{}
@@ -250,12 +267,16 @@ func (r *quarantineRun) list(ctx context.Context) error {
 			events = append(events, e)
 		}
 	}
+	elsewhere := r.warnOfStranded(ctx)
 	if r.app.json() {
 		return cli.WriteJSON(r.app.stdout, struct {
 			Events int64              `json:"events"`
 			Behind int64              `json:"held_behind"`
 			List   []quarantinedEvent `json:"list"`
 		}{summary.Events, summary.Behind, events})
+	}
+	if summary.Events == 0 && len(elsewhere) > 0 {
+		return r.app.say(fmt.Sprintf("%q has nothing in quarantine, but %s", r.cfg.Postgres.Slot, elsewhere[0].Text))
 	}
 	if summary.Events == 0 {
 		return r.app.say("the quarantine is empty")

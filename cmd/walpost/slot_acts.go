@@ -132,12 +132,12 @@ func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, 
 	if err != nil {
 		return 0, setupExit(pg.Describe(err))
 	}
-	if events = int(q.Events); events == 0 || r.flags.skip || r.flags.plan {
+	if events = int(q.Events); events == 0 || r.flags.skip || r.flags.gap || r.flags.plan {
 		return events, nil
 	}
 	return events, &cli.Exit{
 		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, plural(events, "event")),
-		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them there with --skip-undelivered --reason WHY`,
+		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them to the next slot of these tables with --leave-gap`,
 	}
 }
 

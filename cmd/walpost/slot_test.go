@@ -23,11 +23,13 @@ func TestSlotDroppedInSQL(t *testing.T) {
 	initOld := []string{"init", "--slot=old", "--publication=old", "--create-table"}
 	initNew := []string{"init", "--slot=new", "--publication=new"}
 	expect(0, "created", initOld...)
-	r.exec("update walpost.checkpoint set tables = array['public.outbox_events'::regclass::oid || ' public.outbox_events']",
+	expect(0, "created", initNew...)
+	r.exec("update walpost.checkpoint set epoch = 1, tables = array['public.outbox_events'::regclass::oid || ' public.outbox_events']",
 		`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
 		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
 	expect(0, "1 event stays in quarantine of slot", initNew...)
-	expect(3, "not active", "status", "--slot=new", "--publication=new")
+	expect(3, `in quarantine of slot "old"`, "status", "--slot=new", "--publication=new")
+	expect(0, `in quarantine of slot "old"`, "quarantine", "list", "--slot=new", "--publication=new")
 
 	r.exec("select pg_drop_replication_slot('old')")
 	for _, command := range [][]string{{"status", "--slot=new", "--publication=new"}, initNew} {
@@ -49,6 +51,40 @@ func TestSlotDroppedInSQL(t *testing.T) {
 	expect(0, "is in that of this slot now: 1", initNew...)
 	expect(3, "1 events for topic order are in quarantine", "status", "--slot=new", "--publication=new")
 	expect(4, "does not exist", "slot", "drop", "--slot=never", "--reason=typo")
+}
+
+// TestI2SlotRenamedWithQuarantine: neither init nor run begins with a new slot while the old one has an event in
+// quarantine. The commands of the hint move it, and what was written meanwhile becomes a gap of the new slot.
+func TestI2SlotRenamedWithQuarantine(t *testing.T) {
+	t.Parallel()
+	r := newPlanRig(t)
+	expect := func(code int, want string, args ...string) {
+		t.Helper()
+		got := execute(t, []string{"WALPOST_DSN=" + r.cfg.ConnString(), "WALPOST_ADMIN_LISTEN=off"}, args...)
+		if got.code != code || !strings.Contains(got.stdout+got.stderr, want) {
+			t.Fatalf("%s: exit %d, want %d with %q:\n%s%s", args, got.code, code, want, got.stdout, got.stderr)
+		}
+	}
+	expect(0, "created", "init", "--slot=old", "--create-table")
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
+	old := "old"
+	for _, name := range []string{"created", "by_hand"} {
+		r.exec("update walpost.checkpoint set epoch = 1, lsn = pg_current_wal_lsn(), tables = array['public.outbox_events'::regclass::oid || ' public.outbox_events'] where slot = '"+old+"'",
+			"insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at) values (gen_random_uuid(), 'order', '"+name+"', 1, 'E', '{}', now())")
+		if name == "by_hand" {
+			r.exec("select pg_create_logical_replication_slot('by_hand', 'pgoutput')")
+		}
+		drop := "walpost slot drop --slot " + old + " --leave-gap"
+		expect(4, drop, "init", "--slot="+name)
+		expect(4, drop, "run", "--slot="+name, "--brokers=127.0.0.1:1", "--snapshot=initial")
+		expect(0, "is dropped", strings.Fields(drop)[1:]...)
+		expect(4, "which was dropped", "run", "--slot="+name, "--brokers=127.0.0.1:1")
+		expect(0, "", "init", "--slot="+name)
+		expect(0, "MESSAGE_TOO_LARGE", "quarantine", "list", "--slot="+name)
+		expect(0, "an operator dropped the slot past", "recover", "--plan", "--slot="+name)
+		old = name
+	}
 }
 
 // TestDroppedSlotOfAnotherKafka: a slot is gone before it has sent all, and another relay publishes the table to another

@@ -187,7 +187,7 @@ func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	if opt.Change, err = publicationChange(ctx, look); err != nil {
 		return err
 	}
-	opt.CheckIDs = nil // the connector maps the columns
+	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
 	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), rows.FitsDefinition(t.Fits), true, a.connector.SlotFailover
 	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		cfg.Origin("postgres.snapshot") == "default" && a.connector.SnapshotMode != "no_data"

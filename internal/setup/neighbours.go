@@ -71,8 +71,8 @@ func adopt(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, ex
 			e := left(opt.Slot, other)
 			notes = append(notes, e.Text+"; "+e.HintText)
 		case there:
-			notes = append(notes, fmt.Sprintf(`%s in quarantine of slot %q, which has published these tables, too: only a relay of that slot publishes them; `+
-				`if this slot takes its place, drop that one ("walpost slot drop --slot %s --reason WHY"), and run this again before the relay starts`, staying(other.Events), other.Slot, shell.Quote(other.Slot)))
+			e := superseded(opt.Slot, true, other)
+			notes = append(notes, e.Text+"; "+e.HintText)
 		default:
 			e := stranded(opt.Slot, other)
 			notes = append(notes, e.Text+"; "+e.HintText)
@@ -179,8 +179,8 @@ func stranded(name string, other checkpoint.Neighbour) *slot.Error {
 	}
 }
 
-// Stranded names events in quarantine that no relay publishes: those of other slots of these tables that do not exist any more, and
-// those of a cursor from which no relay polls.
+// Stranded names events in quarantine that no relay publishes: those of other slots of these tables that do not exist any more or
+// have no relay, and those of a cursor from which no relay polls.
 func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Table) (list []*slot.Error, err error) {
 	others, err := neighbours(ctx, conn, name, tables)
 	if err != nil || len(others) == 0 {
@@ -195,8 +195,8 @@ func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Ta
 		return nil, failed("look for cursors", err)
 	}
 	for _, other := range others {
-		polled := slices.Contains(idle, other.Slot)
-		if other.Events == 0 || slices.Contains(there, other.Slot) && !polled {
+		polled, exists := slices.Contains(idle, other.Slot), slices.Contains(there, other.Slot)
+		if other.Events == 0 || exists && other.Polls() && !polled {
 			continue
 		}
 		users, err := slot.Users(ctx, conn, other.Slot) // a relay that decodes on a standby has its slot there
@@ -207,6 +207,20 @@ func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Ta
 		case len(users) > 0:
 		case polled:
 			list = append(list, left(name, other))
+		case exists:
+			own, err := read(ctx, conn, name)
+			if err != nil {
+				return nil, err
+			}
+			topic, err := lastTopic(ctx, conn, name)
+			if err != nil {
+				return nil, err
+			}
+			if apart, err := otherTopics(ctx, conn, topic, other.Slot); err != nil {
+				return nil, err
+			} else if !apart {
+				list = append(list, superseded(name, own != nil, other))
+			}
 		default:
 			list = append(list, stranded(name, other))
 		}

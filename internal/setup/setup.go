@@ -25,6 +25,8 @@ type Options struct {
 	Slot        string
 	Publication string
 	Tables      []slot.Table
+	// Topic is the relay's topic template; empty: not known, as with a connector.
+	Topic string
 	// Messages says that events are logical messages, and that there are no Tables.
 	Messages bool
 	// CreateTables makes the tables that are missing.
@@ -192,6 +194,9 @@ func Run(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error)
 		if err := slot.CheckOwner(ctx, owner, opt.Slot, left.Publication, opt.Publication, opt.Tables); err != nil {
 			return nil, err
 		}
+	}
+	if err := checkOldSlots(ctx, owner, conn, opt, info, left); err != nil {
+		return nil, err
 	}
 	if left != nil && left.LSN > 0 {
 		opt.used = true
@@ -544,6 +549,9 @@ func ensureSlot(ctx context.Context, conn, server *pgx.Conn, opt Options, info *
 		return nil, err
 	}
 	if info.Exists {
+		if result.Gaps, err = inherit(ctx, conn, opt, info, slots); err != nil {
+			return nil, err
+		}
 		if opt.Failover && info.Failover != nil && !*info.Failover && !info.InRecovery { // a standby's own slot is never synchronized
 			s.Note = "standbys do not synchronize it; to change that, on a replication connection while nothing streams: ALTER_REPLICATION_SLOT " +
 				opt.Slot + " (FAILOVER true)"

@@ -119,7 +119,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	options := relay.Options{
 		SlotName:         cfg.Postgres.Slot,
 		Instance:         instance,
-		Locate:           w.servers.Locate,
+		Locate:           w.locate,
 		CommitsElsewhere: w.servers.CommitsElsewhere,
 		Follows:          w.hosts.Follows,
 		Cleanup:          w.cleanup.Overdue,
@@ -242,11 +242,12 @@ type wiring struct {
 	slotMonitor *slot.Monitor
 	kafka       *sink.Kafka // nil: the sink is another one
 
-	stage      atomic.Int32                   // a guard.Stage
-	guarded    atomic.Pointer[admin.WALGuard] // nil before the first look
-	migration  atomic.Int32                   // see migrate
-	topicNoted bool                           // the topic template
-	noted      sync.Map                       // the tables whose mapping the log has described
+	stage               atomic.Int32                   // a guard.Stage
+	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
+	migration           atomic.Int32                   // see migrate
+	predecessorsChecked bool
+	topicNoted          bool     // the topic template
+	noted               sync.Map // the tables whose mapping the log has described
 }
 
 // buildServices makes the parts that work for the relay. They reach it through closures, because it is made after them.

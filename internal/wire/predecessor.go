@@ -1,0 +1,43 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/setup"
+	"github.com/walpost/walpost/slot"
+)
+
+// locate chooses the server. Before the relay can create a slot or publish anything, it also checks that no other
+// slot has older events in quarantine. A check that fails does not stop delivery (I10).
+func (w *wiring) locate(ctx context.Context) error {
+	if err := w.servers.Locate(ctx); err != nil || w.predecessorsChecked || w.confirmsNothing() {
+		return err
+	}
+	at := w.hosts.Config()
+	conn, err := pg.Connect(ctx, at, w.name)
+	if err != nil {
+		w.servers.Failed(at, err)
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	topic := w.opt.Config.Topic
+	if w.opt.Translation != nil {
+		topic = ""
+	}
+	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
+		return setup.CheckPredecessors(ctx, conn, w.opt.Config.Postgres.Slot, topic, w.translation.Tables)
+	})
+	if errors.Is(err, slot.ErrUnfit) {
+		return err
+	}
+	if err != nil {
+		w.opt.Log.Debug("not known whether another slot has events in quarantine", zap.Error(err))
+	}
+	w.predecessorsChecked = !conn.IsClosed()
+	return nil
+}
