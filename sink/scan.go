@@ -26,6 +26,8 @@ type ScanOptions struct {
 	Topics func(name string) bool
 	// From and To bound it by the records' timestamps; zero: not at all.
 	From, To time.Time
+	// Offsets are where to begin in these partitions, at the earliest; may be nil.
+	Offsets map[Partition]int64
 	// Show tells how many offsets are done with; may be nil.
 	Show func(done, of int64)
 }
@@ -186,6 +188,8 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 			}
 		}
 		for p, b := range found {
+			b.First = max(b.First, min(s.opt.Offsets[p], b.Last))
+			found[p] = b
 			s.spans[p].Cut = all[p].First > 0 && b.First == all[p].First
 			s.spans[p].Whole = b.First == 0
 			s.of += max(b.Last-b.First, 0)

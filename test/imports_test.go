@@ -84,7 +84,7 @@ var mayImport = map[string][]string{
 		"internal/pg",
 	},
 	"internal/ops": {
-		"internal/topology", "sink", "checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
+		"decoder", "internal/backfill", "internal/quarantine", "internal/route", "internal/rows", "internal/snapshot", "internal/topology", "sink", "checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
 		"internal/wire", "slot",
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},

@@ -55,7 +55,7 @@ aggregate in order, run it before you start the relay.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.recover(cmd, f) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.plan, "plan", false, "show the gaps and what would happen, without changing anything")
+	flags.BoolVar(&f.plan, "plan", false, "show the gaps, the steps and how many events would be sent, without changing anything")
 	flags.StringVar(&f.from, "from", "", "publish only rows written since this `time` (2026-12-02T14:00, 90m or all), and give up older ones")
 	flags.StringVar(&f.giveUp, "give-up", "", "close a gap without publishing anything, for this `reason`")
 	flags.Int64SliceVar(&f.gaps, "gap", nil, "select gaps by their `numbers`, such as 3,4")
@@ -190,7 +190,8 @@ type recovering struct {
 	flags   recoverFlags
 	wanted  checkpoint.Wanted
 	info    *slot.Info
-	slotErr error // the slot is missing or lost
+	slotErr error          // the slot is missing or lost
+	tables  []config.Table // the configured ones, or those that a connector selects
 	gaps    []checkpoint.Gap
 	left    []int64       // open gaps that --gap does not name
 	unread  []unreadable  // what the relay needs to read, and may not
@@ -220,6 +221,9 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	}
 	status.OfSource(r.cfg, r.gaps)
 	if err == nil {
+		err = r.findTables(ctx)
+	}
+	if err == nil {
 		r.unread, err = r.findUnreadable(ctx)
 	}
 	for _, g := range r.gaps {
@@ -227,6 +231,14 @@ func (r *recovering) look(ctx context.Context) (err error) {
 			// Only the relay has seen it: to the catalog the slot looks right.
 			r.slotErr = &slot.Error{Kind: slot.ErrLost, Text: g.Detail}
 		}
+	}
+	return err
+}
+
+func (r *recovering) findTables(ctx context.Context) error {
+	tables, err := r.app.tables(ctx, r.books, r.cfg)
+	for _, t := range tables {
+		r.tables = append(r.tables, config.Table{Schema: t.Schema, Name: t.Name})
 	}
 	return err
 }

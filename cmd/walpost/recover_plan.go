@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
@@ -46,7 +48,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		}
 	}
 	var rows []string
-	for _, t := range r.cfg.Postgres.Tables {
+	for _, t := range r.tables {
 		since, some := checkpoint.MissingOf(here, slot.Table{Schema: t.Schema, Name: t.Name}.String())
 		if !some && len(r.gaps) > 0 {
 			continue
@@ -173,15 +175,73 @@ func (r *recovering) print(ctx context.Context) error {
 		steps[i] = r.app.withFlags(steps[i])
 	}
 	lacking := r.lacking(ctx)
+	cost, unknown := r.cost(ctx)
 	if r.app.json() {
 		return cli.WriteJSON(r.app.stdout, struct {
-			Gaps    []admin.Gap `json:"gaps"`
-			Lacking string      `json:"lacking,omitempty"`
-			Steps   []string    `json:"steps"`
-		}{admin.GapsFrom(r.gaps), lacking, steps})
+			Gaps        []admin.Gap `json:"gaps"`
+			Lacking     string      `json:"lacking,omitempty"`
+			Steps       []string    `json:"steps"`
+			Cost        *ops.Cost   `json:"cost"` // null: not known
+			CostUnknown string      `json:"cost_unknown,omitempty"`
+		}{admin.GapsFrom(r.gaps), lacking, steps, cost, unknown})
 	}
 	printRecovery(r.app.stdout, r.gaps, lacking, steps)
-	return nil
+	_, err := fmt.Fprintln(r.app.stdout, cli.OneLine(costText(cost, unknown)))
+	return err
+}
+
+func costText(cost *ops.Cost, unknown string) string {
+	if cost == nil {
+		return "cost: not known: " + unknown
+	}
+	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d behind newer events of their aggregates", plural(int(cost.Events), "event"), cost.Again, cost.BehindNewer)
+}
+
+// cost estimates what recover would send, or says why that is not known.
+func (r *recovering) cost(ctx context.Context) (cost *ops.Cost, unknown string) {
+	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)
+	switch {
+	case r.cfg.Messages() || r.cfg.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
+		return &ops.Cost{}, "" // no backfill
+	case len(r.cfg.Kafka.Brokers) == 0:
+		return nil, "kafka.brokers is not set"
+	}
+	ctx, cancel := context.WithTimeout(ctx, ops.CostTime)
+	defer cancel()
+	estimated, err := r.estimate(ctx, gaps)
+	if err != nil {
+		return nil, ops.WhyNoCost(ctx, err)
+	}
+	return &estimated, ""
+}
+
+func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost ops.Cost, err error) {
+	e := ops.Estimate{Config: r.cfg}
+	if e.Conn, err = connectTo(ctx, r.cfg, "recover", pg.Newest); err != nil {
+		return cost, err
+	}
+	defer func() { _ = e.Conn.Close(context.WithoutCancel(ctx)) }()
+	if r.lacksSlot() && len(r.flags.gaps) == 0 {
+		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.cfg.Postgres.Slot, r.info.SystemID)
+		if err != nil {
+			return cost, pg.Describe(err)
+		}
+		gaps = append(gaps, gap)
+	}
+	for i := range gaps {
+		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
+	}
+	if e.Translation, err = r.app.readOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
+		return cost, err
+	}
+	if e.Translation.NoID {
+		return cost, errors.New("the records have no id header, by which events are found in Kafka")
+	}
+	if e.Kafka, err = wire.KafkaToCompare(ctx, r.cfg, r.app.readFile); err != nil {
+		return cost, err
+	}
+	defer e.Kafka.CloseIdle()
+	return e.Cost(ctx, gaps)
 }
 
 // printRecovery gives each text one line: the relay's role writes the words of a gap.

@@ -85,7 +85,7 @@ select relay.name, n.nspname, c.relname, denied, hidden,
 
 func (r *recovering) findUnreadable(ctx context.Context) ([]unreadable, error) {
 	var schemas, names []string
-	for _, t := range r.cfg.Postgres.Tables {
+	for _, t := range r.tables {
 		schemas, names = append(schemas, t.Schema), append(names, t.Name)
 	}
 	rows, err := r.conn.Query(ctx, unreadableSQL, r.cfg.Postgres.Slot, schemas, names)
