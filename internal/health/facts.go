@@ -45,7 +45,7 @@ type Facts struct {
 	GapsDenied    error                         // the role cannot read the gaps
 	Older         bool                          // rows from before the slot await the operator's decision
 	Quarantine    *checkpoint.QuarantineSummary // nil: there is none
-	Stranded      []*slot.Error                 // quarantined events of slots that are gone
+	Stranded      []*slot.Error                 // quarantined events of other slots that have no relay
 	DeletedTopics []string
 	KafkaOnly     checkpoint.KafkaOnlySummary
 	Reused        error                   // a sequence gives the ids of lost events again
