@@ -68,8 +68,8 @@ drain", or choose --leave-gap or --skip-undelivered.`,
 		Use:   "drop [flags]",
 		Short: "Drop the slot permanently",
 		Long: `Drop the slot of an outbox that walpost no longer publishes. The command refuses while a
-relay uses the slot or events are quarantined. It also refuses to lose unpublished
-events: publish them with "walpost drain", or choose --leave-gap or --skip-undelivered.`,
+relay uses the slot, or while events are unpublished or quarantined: publish them, or
+choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
 	}, (*slotRun).drop)

@@ -177,7 +177,8 @@ func (r *slotRun) drop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
+	// With a gap nothing is given up. A reason would also accept events that are lost for good: see acceptLoss.
+	if err := needReason(r.flags.reason, r.flags.plan || r.flags.gap); err != nil {
 		return err
 	}
 	r.skipped.Dropped = true
