@@ -117,6 +117,11 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
 	r = o.start()
+	// The dump's gap closes. The old server's has no evidence, so it is backfilled and left to the operator.
+	testkit.Await(t, "both backfills", func() bool {
+		return query[bool](o, `select count(*) = 1 and bool_and(from_lsn = 'F00/0' and problem like '% published from the table%') from walpost.gap where closed_at is null`)
+	})
+	o.must("recover", "--give-up", "compared by hand")
 	r.awaitReady()
 	o.must("status")
 	// Until then the checkpoint has the old server's number of deleted rows, and the relay rightly leaves the next gap open.
