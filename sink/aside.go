@@ -53,6 +53,7 @@ func (t *topic) waits() bool {
 // the cluster and the configuration are right, neither topic nor partition is at fault. A topic
 // that was set aside before has had its time. The mutex is held.
 func (k *Kafka) setTopicsAside() {
+	k.setWaitingAside()
 	q := &k.quarantine
 	if q.Keep == nil || q.TopicAfter == 0 {
 		return
@@ -60,7 +61,7 @@ func (k *Kafka) setTopicsAside() {
 	others := k.othersTake()
 	full := others && k.inTheWay()
 	for _, t := range k.topics {
-		if t.hold == nil {
+		if t.hold == nil || t.heldForLoss() && !q.heldTopic(t.name) {
 			continue
 		}
 		waited := t.waits()

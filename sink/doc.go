@@ -32,7 +32,8 @@
 //
 // With a Quarantine, records that Kafka refuses are set aside (quarantine.go), and so
 // are those of a topic or partition that takes nothing for long (aside.go). Then they
-// hold only the later records of their key.
+// hold only the later records of their key. A topic that has lost records can wait in the
+// same way (lost.go, precheck.go, wait.go).
 //
 // Kafka.mu guards queues, lanes and topics. Comments call it "the mutex". Some helpers have their own.
 //

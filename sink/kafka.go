@@ -117,6 +117,8 @@ type Kafka struct {
 	doubts       chan struct{}       // has a token in it while there are new ones
 	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
 	lost         map[Partition]int64 // partitions that lack records which they had, see Lost
+	waiting      waiting             // topics that are held for a loss
+	prechecks    chan struct{}       // has a token in it while records wait for a check of their topic
 	foreignSince time.Time           // since when another cluster answers at the configured addresses; zero: ours does
 
 	// Since Recover:
@@ -239,6 +241,7 @@ func New(opt Options) (*Kafka, error) {
 		loggedAt:        make(map[string]time.Time),
 		registered:      make(map[Partition]int64),
 		doubts:          make(chan struct{}, 1),
+		prechecks:       make(chan struct{}, 1),
 		quarantine:      newQuarantine(),
 	}, nil
 }
@@ -259,6 +262,7 @@ func (k *Kafka) Run(ctx context.Context) error {
 	group.Go(func() error { return k.keepQuarantined(ctx) })
 	group.Go(func() error { return k.watchRights(ctx) })
 	group.Go(func() error { return k.watchEnds(ctx) })
+	group.Go(func() error { return k.runPrechecks(ctx) })
 	group.Go(func() error { return k.watchAddresses(ctx) })
 	err := group.Wait()
 	k.runEnded.Store(true)
@@ -454,7 +458,7 @@ func (k *Kafka) Status() Status {
 	}
 	for i := range s.Holds {
 		h := &s.Holds[i]
-		h.InQuarantine = h.Class == Permanent && h.Topic != "" && k.quarantine.heldTopic(h.Topic)
+		h.InQuarantine = h.Reason == RecordsLost || h.Class == Permanent && h.Topic != "" && k.quarantine.heldTopic(h.Topic)
 	}
 	s.HoldCount = len(s.Holds)
 	if s.HoldCount == 0 && k.records > 0 && time.Since(k.lastAck) > time.Second {

@@ -93,7 +93,14 @@ func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 {
 		return
 	}
+	k.suspectIfIdle(l.topic)
 	b, o := k.laneObstacle(l)
+	switch {
+	case o == endsUnchecked:
+		signal(k.prechecks)
+	case o == topicHeld && l.topic.heldForLoss():
+		k.askMetadata() // its loop moves the record to quarantine
+	}
 	if o == leaderMissing && !k.cannotBegin(l, l.leaderless(), o.String()) {
 		k.delay(l, k.timing.backoff(Passing, l.attempts))
 		k.askMetadata()
@@ -232,6 +239,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	k.acked += uint64(b.n)
 	k.settledBytes += int64(b.body)
 	k.lastAck = time.Now()
+	l.topic.precheck.intactAt = k.lastAck
 	k.quarantine.delivered()
 	l.state = idle
 	k.offer(l)
@@ -246,6 +254,9 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 	k.observer.BatchFailed(v.class, v.reason, b.n)
 	if v.refresh {
 		k.askMetadata()
+	}
+	if v.lost || v.reason == TopicMissing {
+		k.suspectTopic(l.topic)
 	}
 	l.attempts++
 	l.troubled = l.troubled || v.trouble

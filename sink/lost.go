@@ -40,6 +40,8 @@ func (k *Kafka) forgetCluster() {
 			l.written, l.looked, l.shared, l.batchEnds = written{}, written{}, false, nil
 		}
 	}
+	k.waiting.moved = true
+	k.applyWaits()
 }
 
 // gone stands for the offset of a partition that does not exist any more: the topic was created again with
@@ -55,6 +57,10 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 		k.lost = make(map[Partition]int64)
 	}
 	k.lost[p] = offset
+	k.waiting.add(p.Topic)
+	if t := k.topics[p.Topic]; t != nil && len(t.lanes) > 0 {
+		k.applyWait(t)
+	}
 	delete(k.suspects, p)
 	if l := k.laneOf(p); l != nil {
 		l.written, l.looked = written{}, written{}
@@ -67,6 +73,14 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 		if l.partition == p.Number && l.topic.name == p.Topic {
 			l.batchEnds = l.batchEnds[:0]
 		}
+	}
+}
+
+// noteShortened is noteLost for a partition whose present end is known, or that is gone. The mutex is held.
+func (k *Kafka) noteShortened(p Partition, end int64) {
+	k.noteLost(p, end)
+	if k.registered[p] = end; end == gone {
+		delete(k.registered, p)
 	}
 }
 
@@ -177,11 +191,9 @@ func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partit
 		switch {
 		case k.registered[p] != had[p]: // a new record has told
 		case at == gone:
-			k.noteLost(p, gone)
-			delete(k.registered, p)
+			k.noteShortened(p, gone)
 		default:
-			k.noteLost(p, ends[p].Last)
-			k.registered[p] = ends[p].Last
+			k.noteShortened(p, ends[p].Last)
 		}
 	}
 	return ends

@@ -17,7 +17,8 @@ const (
 	countUnsure // its records may belong into other partitions; ended by updateTopic
 	topicHeld   // one unknown topic would fail the whole request; ended by updateTopic
 	leaderMissing
-	unregistered // the successor would not know that we wrote this partition; ended by registerPiece
+	unregistered  // the successor would not know that we wrote this partition; ended by registerPiece
+	endsUnchecked // the topic may have lost records; ended by endPrecheck
 
 	// Of the broker. The lane stays in its list. What ends the obstacle wakes the senders.
 	sessionMissing
@@ -33,6 +34,7 @@ var obstacleTexts = [...]string{
 	topicHeld:        "the topic is held",
 	leaderMissing:    "no broker leads it",
 	unregistered:     "it is not in the checkpoint yet",
+	endsUnchecked:    "it is not known yet whether the topic still has its records",
 	sessionMissing:   "the cluster has given no producer id yet",
 	epochWanted:      "the cluster has given no new producer epoch yet",
 	addressUnsure:    "a connection has ended, and the cluster has not confirmed the broker's address yet",
@@ -66,6 +68,8 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 		return nil, leaderMissing
 	case !k.mayWrite(l):
 		return nil, unregistered
+	case t.precheck.due && k.waiting.on:
+		return nil, endsUnchecked
 	}
 	return leader, noObstacle
 }

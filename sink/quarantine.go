@@ -59,6 +59,8 @@ type Quarantine struct {
 	InARow int
 	// Gather is the time between two calls of Keep while few records come, and nothing waits for them. Zero: none.
 	Gather time.Duration
+	// WaitOnLoss holds a topic that has lost records, and sets its newer records aside. See Kafka.Wait.
+	WaitOnLoss bool
 }
 
 // quarantine is the state that the sink's mutex guards. Records that are to be kept
@@ -187,6 +189,9 @@ func (k *Kafka) keepHeld(r *Record, scope Scope) {
 	set := Quarantined{Record: r, Scope: scope}
 	if scope == Topic {
 		set.Reason, set.Detail = k.quarantine.why[r.Topic], k.whyNotMade(r.Topic)
+		if set.Reason == RecordsLost {
+			set.Detail = RecordsLostDetail
+		}
 	}
 	k.keep(set)
 }

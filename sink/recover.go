@@ -171,6 +171,11 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	}
 	k.replayed, k.ackedLanes = 0, make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
+	k.waiting = waiting{on: quarantine.WaitOnLoss && quarantine.Keep != nil}
+	for p := range k.lost {
+		k.waiting.add(p.Topic)
+	}
+	k.applyWaits()
 	k.releasing = ""
 	k.wakeSenders()
 	for _, t := range k.topics {

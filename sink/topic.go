@@ -43,6 +43,7 @@ type topic struct {
 	partitionsBack    bool               // a partition takes records again, or for the first time
 	overtaken         map[content]uint64 // records that Kafka may have before older ones of their key, see Stored
 	asked             time.Time          // by TopicUsable
+	precheck          precheck
 	tries             int
 	firstTry          time.Time
 	next              time.Time // not before this is creation tried again
@@ -223,6 +224,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 			delete(k.topics, t.name)
 		case code != 0:
 			s.incomplete, t.epochs = true, nil // it may be created again
+			k.suspectTopic(t)
 			t.unknown = code == kafka.UnknownTopicOrPartition || code == kafka.TopicAuthorizationFailed
 			if code == kafka.UnknownTopicOrPartition && k.mayCreate() {
 				if t.needed() && time.Now().After(t.next) {
@@ -345,15 +347,20 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	if time.Since(t.shrunk) > t.shrunkFor {
 		t.maxBatch = 0
 	}
+	if t.changed(partitions) {
+		k.suspectTopic(t)
+	}
 	if k.isOlder(t, partitions) {
 		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
 		return true
 	}
-	if t.hold != nil {
+	if t.hold != nil && !t.heldForLoss() {
 		k.log.Info("topic usable", zap.String("topic", t.name))
 		k.topicHolds--
+		t.hold = nil
 	}
-	t.hold, t.tries, t.next, t.unknown, t.uncreatable = nil, 0, time.Time{}, false, false
+	t.tries, t.next, t.unknown, t.uncreatable = 0, time.Time{}, false, false
+	k.applyWait(t)
 	leaders := make([]int32, len(partitions))
 	for i := range leaders {
 		leaders[i] = -1
