@@ -232,13 +232,13 @@ func (g Gap) hint() string {
 		return g.polledHint()
 	}
 	if g.Problem != "" {
-		return "it was tried: " + g.Problem
+		return "it was tried: " + g.Problem + g.waitHint()
 	}
 	if g.Reason == AnotherKafka {
-		return `if this is not the cluster that you mean, correct kafka.brokers and restart the relay. "walpost recover" publishes from the table what this cluster lacks; --plan shows it first. If it is meant to begin without: "walpost recover --give-up REASON"`
+		return `if this is not the cluster that you mean, correct kafka.brokers and restart the relay. "walpost recover" publishes from the table what this cluster lacks; --plan shows it first. If it is meant to begin without: "walpost recover --give-up REASON"` + g.waitHint()
 	}
 	if g.Reason == KafkaLost {
-		return `"walpost recover" publishes from the table what these topics lack; consumers may have seen those events before. --plan shows it first. If the topics are meant to begin without: "walpost recover --give-up REASON"`
+		return `"walpost recover" publishes from the table what these topics lack; consumers may have seen those events before. --plan shows it first. If the topics are meant to begin without: "walpost recover --give-up REASON"` + g.waitHint()
 	}
 	const fill = `"walpost recover" publishes what is missing from the table; --plan shows it first`
 	if g.Reason == SlotMoved {
@@ -341,6 +341,7 @@ const (
 var noteGap = `
 with known as (
   update walpost.gap set to_lsn = coalesce(nullif($3::pg_lsn, '0/0'), case when reason not in ('slot_missing', 'slot_lost') then to_lsn end), detail = $5,
+         problem = case when reason = 'another_kafka' and detail <> $5 then '' else problem end,
          tables = tables || array(select t from unnest($8::text[]) t where t like '0 %' and t <> all (tables))
    where slot = $1 and closed_at is null and from_lsn = $2::pg_lsn and reason = $4
      and (reason <> 'publication_changed' or (published_before is null) = ($6 = '') and

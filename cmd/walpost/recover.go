@@ -462,6 +462,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		said, done, err := r.progress(ctx, p)
 		if done {
 			r.awaitStream(ctx, p)
+			r.awaitWaiting(ctx, p)
 		}
 		if err != nil || done {
 			return said, err
@@ -602,13 +603,13 @@ func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
 	return time.Since(r.relayed) < betweenSessions || status.FetchLive(ctx, r.cfg.Admin.Listen, info) != nil
 }
 
-// quarantined counts the events that wait there; 0 also where that is not known.
+// quarantined counts the events there that do not wait for the backfill; 0 also where that is not known.
 func (r *recovering) quarantined(ctx context.Context) int64 {
 	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
 	if err != nil {
 		return 0
 	}
-	return q.Events
+	return q.Events - waitedForLoss(q)
 }
 
 const toQuarantine = `"walpost status" names the command that mends each reason`

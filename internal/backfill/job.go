@@ -100,8 +100,8 @@ func (j *Job) addParents(ctx context.Context) error {
 // gaps, any row may have been published, and the topics are read from their beginning.
 func (j *Job) planScan(ctx context.Context, idsTell bool) error {
 	offsets := j.offsets()
-	j.Scan.AnyProducer = j.wasPublished() || j.Tables != nil // a new table's rows may have come through another slot
-	if !j.wasPublished() {                                   // else the offsets count records that are gone
+	j.Scan.AnyProducer = j.WasPublished() || j.Tables != nil // a new table's rows may have come through another slot
+	if !j.WasPublished() {                                   // else the offsets count records that are gone
 		j.Scan.From = offsets
 		if idsTell {
 			return nil
@@ -259,7 +259,7 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 	if v.Doubt, err = j.outOfReach(ctx); err != nil || v.Doubt != nil {
 		return v, err
 	}
-	evidence := Evidence{Tables: j.tables, WasPublished: j.wasPublished()}
+	evidence := Evidence{Tables: j.tables, WasPublished: j.WasPublished()}
 	if !evidence.truncated() { // else the counter is not worth waiting for
 		if evidence.Counter, err = j.readCounter(ctx); err != nil {
 			return v, err

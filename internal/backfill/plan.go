@@ -85,9 +85,11 @@ func (p Plan) any(match func(gapkind.Kind) bool) bool {
 	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return match(gapkind.Of(g.Reason)) })
 }
 
-func (p Plan) wasPublished() bool { return p.any(func(k gapkind.Kind) bool { return k.WasPublished }) }
-func (p Plan) historyLost() bool  { return p.any(func(k gapkind.Kind) bool { return k.HistoryLost }) }
-func (p Plan) fromDump() bool     { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }
+// WasPublished reports whether Kafka has lost events of the plan.
+func (p Plan) WasPublished() bool { return p.any(func(k gapkind.Kind) bool { return k.WasPublished }) }
+
+func (p Plan) historyLost() bool { return p.any(func(k gapkind.Kind) bool { return k.HistoryLost }) }
+func (p Plan) fromDump() bool    { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }
 
 // oldest returns the gap that begins first. Only the rows published before it precede all the gaps.
 func (p Plan) oldest() checkpoint.Gap {

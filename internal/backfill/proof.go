@@ -119,7 +119,7 @@ func (j *Job) readCounter(ctx context.Context) (Counter, error) {
 		if first {
 			busy = now.Busy
 		}
-		c := counterOf(j.Gaps, now, j.wasPublished())
+		c := counterOf(j.Gaps, now, j.WasPublished())
 		c.BusyPID = now.StillBusy(busy)
 		decided := !c.Enabled || c.EverDeleted && !c.Valid || c.Deleted > 0 || now.All
 		if decided && !now.Lately || j.opt.Now().Sub(began) > checkpoint.CountedWithin {

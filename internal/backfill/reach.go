@@ -77,7 +77,7 @@ func (j *Job) droppedTables() *slot.Error {
 	switch names := strings.Join(unique(waited), ", "); {
 	case names != "" && j.fromDump():
 		return ask("a gap was open before %s came from a dump, and nothing tells any more whether rows of that gap were deleted or dropped: they may be missing", names)
-	case names != "" && j.wasPublished():
+	case names != "" && j.WasPublished():
 		return ask("an earlier table %s was dropped, and the events of its rows may be missing", names)
 	case names != "":
 		return ask("what waited in %s when it was dropped is missing", names)
@@ -123,7 +123,7 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*slot.Error, err
 func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
 	call, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	tables, published := j.rows.Tables(), j.wasPublished()
+	tables, published := j.rows.Tables(), j.WasPublished()
 	gone, err := j.opt.Store.GonePartitions(call, oids(tables))
 	if err != nil {
 		return nil, err

@@ -112,9 +112,16 @@ type Kafka struct {
 	MaxBatchBytes   Size
 	MaxRequestBytes Size
 	RequestTimeout  time.Duration
+	OnLostRecords   string // LostWait or LostContinue
 	TLS             TLS
 	SASL            SASL
 }
+
+// What a topic does after Kafka has lost records of it.
+const (
+	LostWait     = "wait"     // its new events are quarantined until the gap is backfilled or given up
+	LostContinue = "continue" // its new events are published, ahead of the lost ones
+)
 
 // TLS of the connections to the brokers. The files are named, not held: they
 // can be replaced while the relay runs.

@@ -131,6 +131,12 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Kafka.RequestTimeout },
 		},
 		{
+			Name: "kafka.on_lost_records", Flag: "kafka-on-lost-records", Group: groupKafka, Default: LostWait,
+			Enum: []string{LostWait, LostContinue},
+			Help: `what a topic does after Kafka has lost its records: wait in quarantine for "walpost recover", which keeps the order, or continue at once`,
+			at:   func(c *Config) any { return &c.Kafka.OnLostRecords },
+		},
+		{
 			Name: "kafka.tls.enabled", Flag: "kafka-tls", Group: groupKafka, Default: "false",
 			Help: "connect to the brokers with TLS",
 			at:   func(c *Config) any { return &c.Kafka.TLS.Enabled },

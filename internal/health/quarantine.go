@@ -69,6 +69,8 @@ func NextTry(reason string, at time.Time, wholeTopic bool) string {
 		return at.UTC().Format(time.RFC3339)
 	case reason == sink.Unavailable:
 		return "within a minute"
+	case reason == sink.RecordsLost:
+		return `after "walpost recover"`
 	case wholeTopic && reason == sink.TopicMissing:
 		return "when the topic is there"
 	case wholeTopic:
@@ -80,6 +82,7 @@ func NextTry(reason string, at time.Time, wholeTopic bool) string {
 // meanings are the reasons in words.
 var meanings = map[string]string{
 	sink.TopicMissing:       "the topic does not exist",
+	sink.RecordsLost:        "Kafka has lost older records of the topic, and the topic waits for them",
 	sink.MessageTooLarge:    "they are larger than the topic allows",
 	sink.RecordListTooLarge: "they are larger than a segment of the topic",
 	sink.RequestTooLarge:    "they are larger than a broker reads, or than kafka.max_request_bytes",
@@ -139,6 +142,8 @@ func Remedy(r checkpoint.QuarantineReason) string {
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
 			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
+	case sink.RecordsLost:
+		return `"walpost recover" publishes the lost events and then these; "walpost recover --give-up REASON" publishes only these. Once no gap is open, a running relay publishes them by itself`
 	case sink.MessageTooLarge:
 		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + other
 	case sink.RecordListTooLarge:

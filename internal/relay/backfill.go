@@ -39,6 +39,9 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
 
 	t := r.nextTerm(nil)
+	if t.kind = fromGap; plan.WasPublished() {
+		t.kind = fromLoss
+	}
 	provenTo, err := t.runBackfill(intake, delivery, plan)
 	if t.pending() {
 		return err // the relay stops without waiting for these events
@@ -61,16 +64,7 @@ var errFull = errors.New("the quarantine is full, and an event waits for room; t
 // readyForBackfill waits until nothing is in flight, Kafka answers, and PostgreSQL can give a snapshot. If it
 // returns false without an error, the stream goes on for the time being.
 func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (bool, error) {
-	settling, cancel := context.WithCancelCause(delivery)
-	go func() {
-		for retry.Wait(settling, 100*time.Millisecond) == nil {
-			if t.quarantine.full.Load() {
-				cancel(errFull)
-			}
-		}
-	}()
-	err := t.settle(intake, settling)
-	cancel(nil)
+	err := t.settleForBackfill(intake, delivery)
 	if errors.Is(err, errFull) {
 		r.log.Warn("the gap is not refilled yet", zap.Error(err), zap.String("hint", `"walpost status" says what makes room`))
 		return false, nil
@@ -89,6 +83,23 @@ func (r *Relay) readyForBackfill(intake, delivery context.Context, t *term) (boo
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// settleForBackfill waits until nothing is in flight, or returns errFull.
+func (t *term) settleForBackfill(intake, delivery context.Context) error {
+	if t.backfillEndsWait() {
+		return t.settleAll(intake, delivery)
+	}
+	settling, cancel := context.WithCancelCause(delivery)
+	defer cancel(nil)
+	go func() {
+		for retry.Wait(settling, 100*time.Millisecond) == nil {
+			if t.quarantine.full.Load() {
+				cancel(errFull)
+			}
+		}
+	}()
+	return t.settle(intake, settling)
 }
 
 // runBackfill publishes the plan's rows, and closes its gaps or records why they stay open. provenTo is the
@@ -264,8 +275,11 @@ func (p *parts) checkGaps(ctx context.Context) error {
 // scheduling implements backfill.Relay.
 type scheduling struct{ *parts }
 
-func (s scheduling) QuarantineFull() bool { return s.current().quarantine.full.Load() }
-func (s scheduling) Starting() bool       { return s.current().starting() }
+func (s scheduling) QuarantineFull() bool {
+	return s.current().quarantine.full.Load() && !s.backfillEndsWait()
+}
+
+func (s scheduling) Starting() bool { return s.current().starting() }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 	t := s.current()

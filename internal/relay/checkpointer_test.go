@@ -224,6 +224,8 @@ func (*left) TopicIDs(context.Context, string) (map[string]string, error) { retu
 // leftKafka is the Kafka of a left.
 type leftKafka struct{ *left }
 
+func (leftKafka) Wait(sink.Waiting) {}
+
 func (leftKafka) TopicIDs(context.Context, []string) (map[string]string, error) { return nil, nil }
 
 func (l *left) Recover(ctx context.Context, plan sink.Recovery) error {

@@ -26,6 +26,8 @@
 //  8. Two comparisons after a start: which events only Kafka has (kafkaonly.go), and whether an operator
 //     has advanced the slot (advancedslot.go).
 //
+// A topic that has lost records waits for their backfill (lostwait.go).
+//
 // Two contexts stop them. Intake ends first: the transaction under way is finished, everything pending is
 // delivered, and the last position is confirmed. Delivery ends after that, after the drain timeout, or at
 // a second signal.

@@ -38,6 +38,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	r.status.connecting(r.now(), rows.History())
 	r.log.Info("snapshot", zap.Stringer("lsn", rows.History().LSN), zap.Int("tables", len(rows.Tables())))
 	t := r.current()
+	t.kind = fromInitial
 	result, err := t.pump.snapshot(intake, delivery, rows, backfill.Selection{}, backfill.Scan{})
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled

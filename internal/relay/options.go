@@ -93,6 +93,7 @@ type Kafka interface {
 	Lost() map[sink.Partition]int64
 	TopicIDs(ctx context.Context, names []string) (map[string]string, error)
 	MadeAnew(topic string)
+	Wait(sink.Waiting)
 }
 
 var _ Kafka = (*sink.Kafka)(nil)
@@ -143,6 +144,8 @@ type Options struct {
 	InitialOnly bool
 	// Backfill reads the tables to fill gaps. Nil: gaps cannot be filled.
 	Backfill backfill.Source
+	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
+	WaitOnLoss bool
 	// Messages says that events are logical messages, so that no table has them.
 	Messages bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the

@@ -37,6 +37,7 @@ type QuarantineStore interface {
 	Unreleased(ctx context.Context, ids []int64, in time.Duration) error
 	NotTried(ctx context.Context, ids []int64, head int64, why string) error
 	TryAgain(ctx context.Context, topic string, most int) error
+	SetTopicReason(ctx context.Context, topic, reason, detail string) error
 	TopicsAfter(ctx context.Context, topic string) ([]string, error)
 	Orphans(context.Context) error
 	Reorder(context.Context) error
@@ -89,6 +90,7 @@ type quarantiningSink interface {
 	Free(g sink.Group, held ...sink.Group) bool
 	KnowsTopic(topic string) bool
 	TopicUsable(topic string) bool
+	TopicWaits(topic string) bool
 	PartitionsBack(topic string) bool
 	TakeReplaced() []sink.Replaced
 	EachInTail(ctx context.Context, wanted func(topic string) bool, each func(sink.Unmatched)) error
@@ -125,6 +127,8 @@ type quarantine struct {
 	thereAtStart map[[16]byte]int64          // the events that were there when the term began
 	newestKept   pglogrepl.LSN               // commit of the newest event of the stream that this term has set aside
 	passed       checkpoint.Position         // older events may come after newer ones of their keys
+	exemptEvents int64                       // these do not count against the limits; see exemptWaiting
+	exemptBytes  int64
 
 	// What is being released, as one transaction of the tracker.
 	ending           atomic.Bool // see endReleases
@@ -212,9 +216,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	if !q.opt.Polls { // polling reads on only when all that it has read is settled
 		forSink.Gather = gatherTime
 	}
-	for _, g := range in.Groups {
-		forSink.Groups = append(forSink.Groups, sink.Group(g))
-	}
+	forSink.Groups, forSink.WaitOnLoss = q.heldGroups(in), q.term.holdsLostTopics()
 	if _, err = q.count(ctx); err == nil && len(in.Releasing) == 0 {
 		err = q.opt.Quarantine.Store.Orphans(ctx)
 	}
@@ -248,6 +250,9 @@ func (e *notEmptyError) Error() string {
 func (e *notEmptyError) Hint() string {
 	return `set quarantine.enabled to true until they are published: "walpost quarantine list" shows what keeps them there; "walpost quarantine discard" gives up those that nobody needs`
 }
+
+// foundAtOnce bounds one statement: after a backfill, Kafka can have all events of a full quarantine.
+const foundAtOnce = 10_000
 
 // begin comes when the sink knows what is in Kafka: a relay that was killed may have
 // published what it was releasing, and a database that was restored does not know what
@@ -332,14 +337,16 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 			return first.Commit > 0 && first.Compare(checkpoint.Position{Commit: pglogrepl.LSN(r.Tag.Commit), Ordinal: r.Tag.Ordinal}) < 0
 		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
-	defer cancel()
 	if len(found) > 0 {
-		q.log.Info("events in quarantine are in Kafka already: an answer of a broker was lost, or the database was restored", zap.Int("events", len(found)))
-		if err = q.opt.Quarantine.Store.Found(ctx, found); err != nil {
+		q.log.Info("events in quarantine are in Kafka already: a backfill has published them, an answer of a broker was lost, or the database was restored", zap.Int("events", len(found)))
+	}
+	for ids := range slices.Chunk(found, foundAtOnce) {
+		if err := callStore(ctx, func(ctx context.Context) error { return q.opt.Quarantine.Store.Found(ctx, ids) }); err != nil {
 			return err
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+	defer cancel()
 	if len(unread) > 0 {
 		if err = q.opt.Quarantine.Store.Keep(ctx, unread); err != nil {
 			return err
@@ -417,9 +424,9 @@ func (q *quarantine) freed(ctx context.Context, before *checkpoint.InQuarantine)
 	}
 	name := func(g checkpoint.Group) group { return group{checkpoint.NameOf(g.Topic, g.Key), g.All} }
 	left := make(map[group]bool, len(now.Groups))
-	for _, g := range now.Groups {
-		left[name(g)] = true
-		q.sink.Hold(sink.Group(g)) // an operator may have made it meanwhile; see heldKeys
+	for _, g := range q.heldGroups(now) {
+		left[name(checkpoint.Group(g))] = true
+		q.sink.Hold(g) // an operator may have made it meanwhile; see heldKeys
 	}
 	for _, g := range before.Groups {
 		if !left[name(g)] {
@@ -504,6 +511,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 	slices.SortStableFunc(list, func(a, b sink.Quarantined) int { return positionOf(&a).Compare(positionOf(&b)) })
 	q.mu.Lock()
 	events, bytes, there, passed := q.summary.Events+q.events, q.summary.Bytes+q.bytes, q.thereAtStart, q.passed
+	atLimit := events-q.exemptEvents >= q.opt.Quarantine.MaxEvents || bytes-q.exemptBytes >= q.opt.Quarantine.MaxBytes
 	q.mu.Unlock()
 	releasing := q.releaseTx.Load()
 	entries := make([]checkpoint.Quarantined, len(list))
@@ -577,7 +585,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		}
 	}
 	if fresh > 0 {
-		full := !q.beyond.Load() && !q.lacksOlder.Load() && (events >= q.opt.Quarantine.MaxEvents || bytes >= q.opt.Quarantine.MaxBytes) // a list is kept as a whole, and may exceed them alone
+		full := !q.beyond.Load() && !q.lacksOlder.Load() && atLimit // a list is kept as a whole, and may exceed them alone
 		if q.full.Store(full); full {
 			return &FullError{events, bytes, q.table.Load() != 0}
 		}

@@ -144,6 +144,7 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 		q.askedAt = now
 	}
 	q.partitionsBack(ctx, partly)
+	q.relabelWaiting(ctx)
 	if err := callStore(ctx, func(ctx context.Context) (err error) {
 		due, err = q.opt.Quarantine.Store.Due(ctx)
 		return err
@@ -325,7 +326,7 @@ func (q *quarantine) release(delivery, intake context.Context, groups []checkpoi
 		most = 1 // the first one shows whether the topic takes it
 	}
 	defer q.sink.Unreserve()
-	for q.sink.Reserve(intake); intake.Err() == nil; q.sink.Reserve(intake) {
+	for q.sink.Reserve(intake); intake.Err() == nil && !q.term.ended(); q.sink.Reserve(intake) {
 		list, all, err := q.opt.Quarantine.Store.Release(delivery, groups, most)
 		if errors.Is(err, checkpoint.ErrHeld) {
 			return false, nil // it stays due

@@ -84,6 +84,10 @@ func (t *term) start(ctx context.Context, from origin) error {
 		t.compareTopicIDs(ctx, stored.TopicIDs)
 	}
 	t.checkpointer.findLost(ctx, h.LSN)
+	if err := t.beginWaiting(ctx, stored); err != nil {
+		return err
+	}
+	t.quarantine.exemptWaiting()
 	t.quarantine.lacksOlder.Store(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
 	return t.quarantine.begin(ctx, aside)
 }

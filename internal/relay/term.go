@@ -19,6 +19,7 @@ import (
 type term struct {
 	*parts
 	inherited outcome
+	kind      termKind // set before the term starts
 
 	tracker    *checkpoint.Tracker
 	pump       *pump

@@ -128,6 +128,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		NewMonitor:       w.monitor,
 		Initial:          w.snapshots.Initial,
 		Backfill:         w.snapshots.Backfill(),
+		WaitOnLoss:       cfg.Kafka.OnLostRecords == config.LostWait,
 		Messages:         w.opt.Config.Messages(),
 		CountMissing:     w.lackingFunc(),
 		KeepRows:         w.keepRows,

@@ -29,6 +29,8 @@ type cluster struct {
 	denied    struct{ transactionalID, fetch bool }
 	create    int // partitions of a topic that is made on demand
 	copies    map[string][]*copyOf
+	deletedAt map[string]time.Time
+	overtaken map[string]bool // topics that got a record just after they were deleted
 	untold    map[string]bool // events that are there, and were refused afterwards
 }
 
@@ -40,6 +42,7 @@ type broker struct {
 
 func newCluster(w *world, brokers int) *cluster {
 	c := &cluster{world: w, id: "sim", topicIDs: map[string][16]byte{}, topics: map[string][]*partition{}, copies: map[string][]*copyOf{}, untold: map[string]bool{}}
+	c.deletedAt, c.overtaken = map[string]time.Time{}, map[string]bool{}
 	c.producers = producers{next: 1000, ids: map[string]*owner{}}
 	for id := range brokers {
 		c.brokers = append(c.brokers, &broker{id: int32(id), open: map[*conn]*instance{}})
@@ -201,6 +204,7 @@ func (c *cluster) stored(p *partition, b *batch, by string) {
 		e.order, e.by = c.order, by
 		c.order++
 		c.copies[e.id] = append(c.copies[e.id], e)
+		c.overtaken[e.topic] = c.overtaken[e.topic] || time.Since(c.deletedAt[e.topic]) < uncheckedFor
 		c.log("cluster", "append %s %s/%d offset=%d by=%s pid=%d epoch=%d seq=%d", e.id, p.topic, p.number, e.offset, by, b.pid, b.epoch, b.seq)
 	}
 }

@@ -36,8 +36,12 @@ type fate struct {
 
 // mayComeLate is the judge's only allowance for disorder. It says that an event may follow newer events of its
 // key, which are then published again: "Late backfill" and "Upgrades, restores and clones" in docs/guarantees.md.
-func (f *fate) mayComeLate() bool {
-	const late = slotTooLarge | slotAdvanced | slotAhead | topicLost | clusterLost
+// waited says that the event's topic has to wait for what Kafka has lost.
+func (f *fate) mayComeLate(waited bool) bool {
+	late := slotTooLarge | slotAdvanced | slotAhead
+	if !waited {
+		late |= topicLost | clusterLost
+	}
 	return f.missed&late != 0 || f.givenUp || f.undone
 }
 

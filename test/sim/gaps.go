@@ -55,6 +55,9 @@ func (pg *postgres) noteGap(g checkpoint.Gap, by *instance) {
 	known := false
 	for _, row := range pg.openGapRows() {
 		if row.From == g.From && row.Reason == g.Reason {
+			if g.Reason == checkpoint.AnotherKafka && row.Detail != g.Detail {
+				row.Problem = ""
+			}
 			known, row.Detail = true, g.Detail
 			if g.To > 0 || g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost {
 				row.To = g.To

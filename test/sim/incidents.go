@@ -216,7 +216,7 @@ func (w *world) recreateTopic(s step) {
 	deleted := w.when(known, func() {
 		w.disturbed.Store(true)
 		var lost []string
-		c.with(func() { lost = c.deleteTopic(topic) })
+		c.with(func() { lost, c.deletedAt[topic] = c.deleteTopic(topic), time.Now() })
 		pg.wiped(lost, topicLost)
 	})
 	if !deleted {

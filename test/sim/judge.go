@@ -60,7 +60,7 @@ func (w *world) judgeOrder(events []*row) {
 	once := w.plan.protected()
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
-		if f.mayComeLate() {
+		if f.mayComeLate(w.mustWait(e.Topic)) {
 			return
 		}
 		if once = once && !f.mayRepeat; len(list) == 0 {

@@ -42,6 +42,7 @@ func (i *instance) options() relay.Options {
 	}
 	s := instantStore{w.postgres.connect(i)}
 	opt.Store, opt.Backfill, opt.KeepRows, opt.InDatabase = s, source{i}, i.keepRows, i.inDatabase
+	opt.WaitOnLoss = !w.plan.Continue
 	if !w.plan.NoTail {
 		opt.CountMissing = i.countMissing
 	}

@@ -484,6 +484,22 @@ func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 	})
 }
 
+// SetTopicReason implements relay.QuarantineStore.
+func (s *store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
+	return s.do(ctx, "set reason", func() error {
+		if err := s.mine(); err != nil {
+			return err
+		}
+		for _, k := range s.pg.quarantine {
+			if k.Topic == topic && k.State == checkpoint.StateTopic {
+				k.Reason, k.Detail = reason, detail
+			}
+		}
+		s.changed("%s waits for %s", topic, reason)
+		return nil
+	})
+}
+
 // Reorder implements relay.QuarantineStore. Only a relay that polls calls it, and the simulation has none.
 func (s *store) Reorder(context.Context) error { panic("the simulation does not poll") }
 

@@ -24,6 +24,7 @@ type plan struct {
 	Quarantine                         bool          // events that are refused are set aside
 	Incidents                          bool          // init has created the slot, and there may be gaps
 	LargeTable                         bool          // too large for an automatic backfill
+	Continue                           bool          // a topic that has lost records does not wait for them
 	Snapshot                           time.Duration // when the first relay starts, with a snapshot and no slot; 0: at once, with a slot
 	Log                                bool          // the history has the relays' logs
 	Avoid                              []openFault   // that the steps steer clear of

@@ -312,7 +312,7 @@ func (w *world) emptyQuarantine() (left int) {
 	pg := w.postgres
 	pg.operate(func() {
 		for _, k := range pg.quarantine {
-			if k.open() {
+			if k.open() && !pg.waits(k.Topic) {
 				left++
 			}
 			if k.overtaken() && k.changeable() {

@@ -32,6 +32,7 @@ kafka:
   max_batch_bytes: 524288
   max_request_bytes: 1MiB
   request_timeout: 1m30s
+  on_lost_records: continue
   tls:
     enabled: true
     server_name: kafka.internal

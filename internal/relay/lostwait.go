@@ -1,0 +1,133 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/sink"
+)
+
+// A topic that has lost records waits until a backfill has published them, or an operator has given them
+// up. The gap book says which topics wait, so the wait survives a restart.
+//
+//  1. The sink holds such a topic, and its newer events go to quarantine. Other topics flow.
+//  2. The backfill's term sends the table's rows straight to Kafka, those in quarantine among them.
+//  3. The next term finds the quarantined events in Kafka, and releases only those that the table lacked.
+
+// termKind is what a term publishes.
+type termKind uint8
+
+const (
+	fromStream  termKind = iota
+	fromInitial          // the initial snapshot
+	fromGap              // rows that Kafka never had
+	fromLoss             // rows that Kafka has lost
+)
+
+// waitsOnLoss reports whether topics wait at all. That takes a quarantine for their events, and a backfill
+// to wait for.
+func (p *parts) waitsOnLoss() bool {
+	o := &p.opt
+	return o.WaitOnLoss && p.kafka != nil && o.Backfill != nil && o.Quarantine.Store != nil && !o.Quarantine.Off && !p.checkpointer.disabled()
+}
+
+// waitingTopics returns the topics that wait according to the gap book.
+func (p *parts) waitingTopics() sink.Waiting {
+	if !p.waitsOnLoss() {
+		return sink.Waiting{}
+	}
+	gaps := slices.DeleteFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return !g.HoldsTopics() })
+	all := slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.AnotherKafka })
+	return sink.Waiting{All: all, Topics: continuity.LostTopics(gaps)}
+}
+
+// syncWaiting passes the waiting topics to the sink. Under writeLock no loss is between the sink and the book.
+func (c *checkpointer) syncWaiting(ctx context.Context) error {
+	if c.kafka == nil || !c.opt.WaitOnLoss {
+		return nil
+	}
+	if err := c.writeLock.LockContext(ctx); err != nil {
+		return err
+	}
+	defer c.writeLock.Unlock()
+	c.kafka.Wait(c.waitingTopics())
+	return nil
+}
+
+// beginWaiting holds the topics before a term's first event. Another relay may have written their gaps.
+func (t *term) beginWaiting(ctx context.Context, stored *checkpoint.Checkpoint) error {
+	if t.waitsOnLoss() && stored != nil && slices.ContainsFunc(stored.Gaps, checkpoint.Gap.HoldsTopics) {
+		if err := t.gaps.Reload(ctx); err != nil {
+			return err
+		}
+	}
+	return t.checkpointer.syncWaiting(ctx)
+}
+
+// holdsLostTopics reports whether the sink holds topics in this term. An initial snapshot has all rows, and
+// no backfill could run before its end.
+func (t *term) holdsLostTopics() bool {
+	return t.waitsOnLoss() && (t.kind == fromStream || t.kind == fromGap)
+}
+
+// backfillEndsWait reports whether topics wait for a requested backfill. A full quarantine must not postpone
+// it, because only the backfill makes room.
+func (p *parts) backfillEndsWait() bool {
+	return p.waitsOnLoss() && p.gaps.Any(func(g checkpoint.Gap) bool { return g.Requested && g.HoldsTopics() })
+}
+
+// heldGroups returns the groups that the sink blocks. A backfill of lost records passes the events that wait
+// for their topic, because its rows are older or the same. Keys with refused events stay blocked.
+func (q *quarantine) heldGroups(in *checkpoint.InQuarantine) (groups []sink.Group) {
+	passes := q.term.kind == fromLoss && q.term.waitsOnLoss()
+	for _, g := range in.Groups {
+		if !g.All || !passes {
+			groups = append(groups, sink.Group(g))
+		}
+	}
+	return groups
+}
+
+// exemptWaiting lets a backfill add as much to the quarantine as if that were empty. Waiting topics may have
+// filled it, and nothing leaves it during a backfill.
+func (q *quarantine) exemptWaiting() {
+	if q.term.kind != fromGap && q.term.kind != fromLoss {
+		return
+	}
+	if w := q.term.waitingTopics(); w.All || len(w.Topics) > 0 {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.exemptEvents, q.exemptBytes = q.summary.Events, q.summary.Bytes
+	}
+}
+
+// relabelWaiting gives the present reason to events that were quarantined while their topic was missing.
+func (q *quarantine) relabelWaiting(ctx context.Context) {
+	for topic := range q.otherReasons() {
+		if !q.sink.TopicWaits(topic) {
+			continue
+		}
+		if err := callStore(ctx, func(ctx context.Context) error {
+			return q.opt.Quarantine.Store.SetTopicReason(ctx, topic, sink.RecordsLost, sink.RecordsLostDetail)
+		}); err != nil {
+			q.log.Debug("reason in quarantine not updated", zap.String("topic", topic), zap.Error(err))
+		}
+	}
+}
+
+// otherReasons returns the topics whose events are quarantined for another reason than sink.RecordsLost.
+func (q *quarantine) otherReasons() map[string]bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	topics := make(map[string]bool)
+	for _, r := range q.summary.Reasons {
+		if r.WholeTopic && r.Reason != sink.RecordsLost {
+			topics[r.Topic] = true
+		}
+	}
+	return topics
+}
