@@ -165,18 +165,10 @@ func TestI9CleanupOfADeletedTopic(t *testing.T) {
 	refuses("the events wait in quarantine")
 
 	o.createTopic("order")
-	o.awaitQuarantined("topic", 1)
 	refuses("the topic is there again")
 	o.wantGap(r, "kafka_lost")
 	o.must("recover", "--wait", "1m")
-	// The two new events come again behind the older ones of their keys.
-	records, events := o.read("order"), make(map[string]bool)
-	for _, rec := range records {
-		events[string(rec.Value)] = true
-	}
-	if len(events) != 12 || len(records) != 14 {
-		t.Errorf("%d events in %d records, want 12 in 14", len(events), len(records))
-	}
+	o.inOrder("order", 12)
 	r.stop()
 }
 

@@ -157,7 +157,7 @@ func TestI9TableBetweenTwoSwaps(t *testing.T) {
 }
 
 // TestI9BrokerSetBack: the disk of the only broker is set back. Its coordinator then refuses the relay's epoch, as
-// if another relay had taken over. The relay goes on, and notes what Kafka has lost.
+// if another relay had taken over. The relay notes what Kafka has lost, and new events wait for that.
 func TestI9BrokerSetBack(t *testing.T) {
 	tier.Long(t, tier.Brokers)
 	t.Parallel()
@@ -173,9 +173,10 @@ func TestI9BrokerSetBack(t *testing.T) {
 	must.OK(t, setBack(t.Context()))
 	o.insertMany("order", 21, 10, 3)
 	must.OK(t, cluster.StartAgain(t.Context()))
-	r.awaitPublished(20)
+	o.awaitQuarantined("topic", 10)
 	o.wantGap(r, "kafka_lost")
 	o.recovers(r, 30)
+	o.inOrder("order", 30)
 	if !strings.Contains(r.logText(), "the transaction coordinator has lost its newest state") {
 		t.Error("the coordinator has not refused the relay")
 	}

@@ -198,7 +198,7 @@ func TestTopicMadeAnewIsDoubtedOnce(t *testing.T) {
 	o := newOutbox(t, 0)
 	o.createTopic("order")
 	o.createTopic("tick")
-	r := o.start("--quarantine-topic-missing-after", "1s")
+	r := o.start("--quarantine-topic-missing-after", "1s", goOnAfterLoss)
 	o.insertMany("order", 1, 200, 200)
 	o.awaitCount("order", 200)
 	o.deleteTopic("order")

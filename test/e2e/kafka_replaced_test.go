@@ -20,7 +20,7 @@ func beforeAnotherKafka(t *testing.T) (*outbox, *relay, *kafkaserver.Cluster) {
 }
 
 // TestI9KafkaReplaced: an empty cluster takes the place of the one that has the events, at the
-// same address and under a running relay. Events flow on, nothing is published again by
+// same address and under a running relay. New events wait, nothing is published again by
 // itself, and everything tells of the gap until an operator has decided.
 func TestI9KafkaReplaced(t *testing.T) {
 	tier.Long(t, tier.Brokers)
@@ -30,16 +30,17 @@ func TestI9KafkaReplaced(t *testing.T) {
 	o.createTopic("order")
 	o.wantGap(r, "another_kafka")
 	o.insertMany("order", 11, 10, 3)
-	o.awaitCount("order", 10)
+	o.awaitQuarantined("topic", 10)
 	o.awaitConfirmed()
-	if n := len(o.missing("order")); n != 10 {
-		t.Errorf("%d events are missing, want the 10 of before", n)
+	if n := len(o.read("order")); n > 0 {
+		t.Errorf("%d records before an operator has decided", n)
 	}
 	r.kill() // the gap outlives the process
 	r = o.start()
 	o.wantGap(r, "another_kafka")
 	o.recovers(r, 20)
 	r.stop()
+	o.inOrder("order", 20)
 	r = o.start()
 	r.awaitReady()
 	o.must("status")
@@ -95,7 +96,7 @@ func TestI9RelayWithOtherBrokers(t *testing.T) {
 	other := *o
 	other.brokers = testkit.Kafka(t).Addr()
 	testkit.CreateTopic(t, other.brokers, o.topic("order"), 20) // has more partitions than our topic
-	theirs := other.start()
+	theirs := other.start(goOnAfterLoss)
 	theirs.awaitReason("waiting_for_slot")
 	r.stop()
 	other.wantGap(theirs, "another_kafka")

@@ -98,7 +98,7 @@ func TestTopicMadeAnew(t *testing.T) {
 	o := newOutbox(t, kafkaMajor)
 	name := o.topic("order")
 	testkit.CreateTopic(t, o.brokers, name, 4)
-	r := o.start()
+	r := o.start(goOnAfterLoss)
 	o.insertMany("order", 1, 100, 13)
 	r.awaitPublished(100)
 	next, old := 101, 4
@@ -298,7 +298,7 @@ func TestThousandTopics(t *testing.T) {
 }
 
 // TestI9TopicMadeAnew: a topic is deleted and made again, and has only some of its events. The relay
-// under which it happens tells of it, or the next one that starts, and events flow on. One command
+// under which it happens tells of it, or the next one that starts. One command
 // publishes what the topic lacks, and nothing to other topics.
 func TestI9TopicMadeAnew(t *testing.T) {
 	tier.Long(t, tier.Kafka)
@@ -485,7 +485,7 @@ func TestI9LostJustBeforeTheStop(t *testing.T) {
 	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
 	spec := topic.Spec{Name: o.topic("order"), Partitions: 2, Replication: 1, Config: map[string]string{"min.insync.replicas": "1"}}
 	testkit.CreateTopicSpec(t, o.brokers, spec)
-	r := o.start()
+	r := o.start(goOnAfterLoss)
 	o.insertMany("order", 1, 20, 1)
 	r.awaitPublished(20)
 	o.awaitConfirmed()
