@@ -84,7 +84,7 @@ var mayImport = map[string][]string{
 		"internal/pg",
 	},
 	"internal/ops": {
-		"decoder", "internal/backfill", "internal/quarantine", "internal/route", "internal/rows", "internal/snapshot", "internal/topology", "sink", "checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
+		"internal/health", "internal/setup", "internal/shell", "internal/status", "internal/verify", "decoder", "internal/backfill", "internal/quarantine", "internal/route", "internal/rows", "internal/snapshot", "internal/topology", "sink", "checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
 		"internal/wire", "slot",
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
@@ -272,7 +272,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 		}
 		for _, name := range names {
 			base := filepath.Base(name)
-			if strings.HasSuffix(base, "_test.go") || strings.HasPrefix(base, "recover") { // recover still has statements of its own
+			if strings.HasSuffix(base, "_test.go") {
 				continue
 			}
 			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)

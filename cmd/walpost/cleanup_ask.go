@@ -48,7 +48,7 @@ func (a *app) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	if left == nil {
 		return found, err
 	}
-	had := hadRecords(left)
+	had := ops.HadRecords(left)
 	if len(had) == 0 || slices.ContainsFunc(left.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost }) {
 		return found, nil // such a gap keeps all rows
 	}
@@ -61,17 +61,17 @@ func (a *app) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 		return found, err
 	}
 	defer kafka.CloseIdle()
-	switch cluster, err := kafka.Reach(ctx, publishPatience); {
+	switch cluster, err := kafka.Reach(ctx, ops.PublishPatience); {
 	case err != nil:
 		return found, err
 	case left.KafkaCluster != "" && cluster != left.KafkaCluster:
 		return found, fmt.Errorf("the last relay published to the Kafka cluster %s, and kafka.brokers leads to %s", left.KafkaCluster, cluster)
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	ctx, cancel := context.WithTimeout(ctx, ops.PublishPatience)
 	defer cancel()
-	if found.Missing, err = kafka.UnknownTopics(ctx, topicsOf(had)); err != nil {
+	if found.Missing, err = kafka.UnknownTopics(ctx, ops.TopicsOf(had)); err != nil {
 		return found, err
 	}
-	found.Lost, err = lostTopic(ctx, kafka, had, left.TopicIDs)
+	found.Lost, err = ops.LostTopic(ctx, kafka, had, left.TopicIDs)
 	return found, err
 }

@@ -33,12 +33,6 @@ func lostSlotText(tables []string) string {
 	return deletesRows(tables) + ", so a lost slot loses events: recover cannot publish deleted rows"
 }
 
-func (r *recovering) warnOfDeleting(ctx context.Context) {
-	if tables := r.app.deletingTables(ctx, r.books, r.cfg); len(tables) > 0 {
-		r.app.warn(lostSlotText(tables), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
-	}
-}
-
 // isUncomparable says that verify has found nothing wrong, and has proven nothing either.
 func isUncomparable(r *verify.Report, gaps []checkpoint.Gap) bool {
 	return len(r.Deleting) > 0 && len(gaps) == 0 && !r.Wrong()
@@ -51,4 +45,10 @@ func uncomparableText(r *verify.Report) string {
 		text += fmt.Sprintf(" (records without a row: %s)", thousands(r.Rowless))
 	}
 	return text
+}
+
+func (a *app) warnOfDeleting(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+	if tables := a.deletingTables(ctx, conn, cfg); len(tables) > 0 {
+		a.warn(lostSlotText(tables), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
+	}
 }

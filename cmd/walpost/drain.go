@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/status"
@@ -147,7 +148,7 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 		}
 		if time.Since(began) > wait {
 			return &cli.Exit{
-				Code: cli.Findings, Err: errors.New("the slot is drained, but " + notKnownYet + notCompared),
+				Code: cli.Findings, Err: errors.New("the slot is drained, but " + ops.NotKnownYet + notCompared),
 				HintText: `let "walpost run" run until its log says what it has found, which takes ten minutes if it may not read the tables or topics; then run this again`,
 			}
 		}
@@ -163,7 +164,7 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 const notCompared = "no relay has found out yet whether the slot was advanced past events"
 
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
-func (r *slotRun) holding(ctx context.Context) problems {
+func (r *slotRun) holding(ctx context.Context) ops.Problems {
 	if live := r.app.askRelay(ctx, r.cfg, r.info); live != nil {
 		return problemsOf(live.Findings())
 	}

@@ -8,6 +8,8 @@ import (
 var (
 	inspect       = ops.Inspect
 	refuseInDoubt = ops.RefuseInDoubt
+	problemsOf    = ops.ProblemsOf
+	gapProblem    = ops.GapProblem
 	connectTo     = ops.Connect
 	setupExit     = ops.Exit
 	verifyExit    = ops.StoreExit

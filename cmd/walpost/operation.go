@@ -176,3 +176,14 @@ func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 func (a *app) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
 	return connectTo(ctx, cfg, purpose, pg.Writable)
 }
+
+// say prints a sentence, or the same as JSON.
+func (a *app) say(text string) error {
+	if a.json() {
+		return cli.WriteJSON(a.stdout, struct {
+			Result string `json:"result"`
+		}{text})
+	}
+	_, err := fmt.Fprintln(a.stdout, text)
+	return err
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 )
@@ -340,7 +341,7 @@ func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 			least, moved = left, time.Now()
 		}
 		if time.Since(moved) > r.flags.wait {
-			return notDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
+			return ops.NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err

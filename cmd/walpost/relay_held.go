@@ -2,13 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -31,12 +28,4 @@ func (a *app) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn)
 		return list[0]
 	}
 	return nil
-}
-
-// notDone ends a command whose request no relay has carried out in time. held is the answer of relayHeld, and more is a hint for where there is none.
-func notDone(what string, held error, more string) error {
-	if held != nil {
-		return &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), HintText: cli.Hint(held) + "; the request stays"}
-	}
-	return &cli.Exit{Code: cli.Failure, Err: errors.New(what), HintText: "the request stays: a relay that runs or starts does it; " + more + `"walpost status" tells`}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/retention"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/sink"
 )
 
 type replayFlags struct {
@@ -307,4 +309,31 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 		r.sel.AskedBefore = strconv.FormatUint(next, 10)
 	}
 	return err
+}
+
+// unnoted refuses a replay into a partition that has lost records while no relay runs. Only its end tells the next relay of
+// the loss, and the replay would move that.
+func (r *replaying) unnoted(ctx context.Context) error {
+	if r.left == nil || r.before != nil || len(r.plan.gaps) > 0 {
+		return nil
+	}
+	had := ops.HadRecords(r.left)
+	maps.DeleteFunc(had, func(p sink.Partition, _ int64) bool { return r.plan.Topics[p.Topic] == 0 })
+	if len(had) == 0 {
+		return nil
+	}
+	if runs, err := r.relayRuns(ctx); err != nil || runs {
+		return err
+	}
+	kafka, err := r.app.kafkaToAsk(r.cfg)
+	if err != nil {
+		return err
+	}
+	if lost, _ := ops.LostTopic(ctx, kafka, had, r.left.TopicIDs); lost != "" { // the replay itself says what does not answer
+		return &cli.Exit{
+			Code: cli.Decision, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", lost),
+			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,
+		}
+	}
+	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 )
 
 // Each share is a cursor of its own. So a command does its work once for each share that it concerns.
@@ -47,7 +48,7 @@ func (a *app) concerned(ctx context.Context, cfg *config.Config, has func(conn *
 // inShares calls do for each share, also after an error. Meanwhile load gives the configuration of that share.
 func (a *app) inShares(shares []string, do func() error) error {
 	defer func() { a.share = "" }()
-	var all problems
+	var all ops.Problems
 	code := cli.OK
 	for _, a.share = range shares {
 		err := do()
@@ -57,12 +58,12 @@ func (a *app) inShares(shares []string, do func() error) error {
 		if code = cmp.Or(code, cli.ExitCode(err)); code == cli.Findings { // a failure is worse
 			code = cli.ExitCode(err)
 		}
-		list, several := errors.AsType[problems](err)
+		list, several := errors.AsType[ops.Problems](err)
 		if !several {
-			list = problems{err}
+			list = ops.Problems{err}
 		}
 		for _, p := range list {
-			all = append(all, &problem{text: inShare(a.share) + p.Error(), hint: cli.Hint(p)})
+			all = append(all, &ops.Problem{Text: inShare(a.share) + p.Error(), HintText: cli.Hint(p)})
 		}
 	}
 	if all == nil {
@@ -167,21 +168,21 @@ func (a *app) recoverShares(cmd *cobra.Command, cfg *config.Config, f recoverFla
 	shares, err := a.concerned(cmd.Context(), cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
 		gaps, err := checkpoint.OpenGaps(cmd.Context(), conn, share)
 		for _, g := range gaps {
-			owners[g.ID], named = share, named || len(f.gaps) == 0 || slices.Contains(f.gaps, g.ID)
+			owners[g.ID], named = share, named || len(f.Gaps) == 0 || slices.Contains(f.Gaps, g.ID)
 		}
 		return named, err
 	})
 	if err != nil {
 		return err
 	}
-	for _, id := range f.gaps {
+	for _, id := range f.Gaps {
 		if owners[id] == "" {
 			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
 		}
 	}
 	return a.inShares(shares, func() error {
 		own := f
-		own.gaps = slices.DeleteFunc(slices.Clone(f.gaps), func(id int64) bool { return owners[id] != a.share })
+		own.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != a.share })
 		return a.recover(cmd, own)
 	})
 }

@@ -67,7 +67,7 @@ func (r *slotRun) waiting(ctx context.Context) string {
 		since = left.PublishedBefore
 	}
 	for i, t := range r.cfg.Postgres.Tables {
-		_, rows := writtenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
+		_, rows := ops.WrittenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
 	why := "the server could not count them within " + r.flags.wait.String() + ", or cannot read a part of them"
@@ -271,14 +271,6 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 	})
 }
 
-// deletesGivenUp is what becomes of rows whose events are given up.
-func deletesGivenUp(cfg *config.Config) (steps []string) {
-	if cfg.Messages() || cfg.Postgres.MarkColumn != "" {
-		return nil // there are no rows, or no cleanup
-	}
-	return []string{"let the cleanup delete their rows, as it does with those of published events of the same age (retention.published)"}
-}
-
 // lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
 // is known of.
 func (r *slotRun) lost(ctx context.Context) (string, error) {
@@ -298,7 +290,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 		if lacking <= 0 {
 			break
 		}
-		rows, _, counted := countWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
+		rows, _, counted := ops.CountWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
 		if lacking -= rows; !counted {
 			lacking = 0
 		}
@@ -347,7 +339,7 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 				return err
 			}
 		} else {
-			op.plan = append(append(op.plan, "give up "+given), deletesGivenUp(r.cfg)...)
+			op.plan = append(append(op.plan, "give up "+given), ops.DeletesGivenUp(r.cfg)...)
 			op.givesUp = !first
 			if gaps, _, _ := status.OpenGaps(r.cmd.Context(), r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
 				op.plan = append(op.plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))

@@ -12,17 +12,15 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
-// How long Kafka may take to say which cluster it is: a command that publishes waits for it longer.
-const (
-	kafkaPatience   = 2 * time.Second
-	publishPatience = 10 * time.Second
-)
+// kafkaPatience is how long Kafka may take to say which cluster it is.
+const kafkaPatience = 2 * time.Second
 
 // refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
 func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
@@ -57,7 +55,7 @@ func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 	if left == nil || left.KafkaCluster == "" {
 		return nil
 	}
-	ours, _ := a.kafkaCluster(ctx, cfg, publishPatience)
+	ours, _ := a.kafkaCluster(ctx, cfg, ops.PublishPatience)
 	if ours == "" || ours == left.KafkaCluster {
 		return nil
 	}

@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
@@ -17,27 +15,6 @@ import (
 )
 
 // This file has what other commands share with status.
-
-// problem is a finding as an error.
-type problem struct{ text, hint string }
-
-func (p *problem) Error() string { return p.text }
-func (p *problem) Hint() string  { return p.hint }
-
-// problems are printed one after the other.
-type problems []error
-
-func (ps problems) Error() string   { return errors.Join(ps...).Error() }
-func (ps problems) Errors() []error { return ps }
-
-func problemsOf(found []health.Finding) (list problems) {
-	for _, f := range found {
-		list = append(list, &problem{text: f.Text, hint: f.Hint})
-	}
-	return list
-}
-
-func gapProblem(g checkpoint.Gap) *problem { return &problem{text: g.String(), hint: g.Hint()} }
 
 // askRelay is status.FetchLive for a command that may run the relay itself.
 func (a *app) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info) *health.Instance {

@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -25,29 +25,29 @@ func (r *recovering) noGap(ctx context.Context) error {
 		if err := wire.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
 			return &cli.Exit{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: cli.Hint(err)}
 		}
-		return r.app.say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
+		return r.app.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
 	}
-	tables, err := r.app.tables(ctx, r.conn, r.cfg)
+	tables, err := r.app.Tables(ctx, r.conn, r.cfg)
 	if err == nil {
 		_, err = slot.CheckPublication(ctx, r.conn, r.cfg.Postgres.Publication, tables)
 	}
 	if err != nil { // events may be missing soon
-		return setupExit(err)
+		return Exit(err)
 	}
 	live := status.FetchLive(ctx, r.cfg.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(health.OrUnknown(text(live.Detail))), HintText: text(live.Hint)}
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(health.OrUnknown(orEmpty(live.Detail))), HintText: orEmpty(live.Hint)}
 	}
 	if live != nil && live.StillLooking() {
 		return &cli.Exit{
-			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(text(live.Detail))),
+			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(orEmpty(live.Detail))),
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
 	if err := r.unseen(ctx); err != nil {
 		return err
 	}
-	return r.app.say(noGapText(r.info, live))
+	return r.app.Say(noGapText(r.info, live))
 }
 
 // noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
@@ -55,7 +55,7 @@ func noGapText(info *slot.Info, live *health.Instance) string {
 	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" says what to do`
 	switch {
 	case live != nil && live.State == string(relay.Holding):
-		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(text(live.Detail)), "\n", " ") + ask
+		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(orEmpty(live.Detail)), "\n", " ") + ask
 	case !info.Active:
 		return none + "no relay reads the slot, and events may wait in it" + ask
 	}

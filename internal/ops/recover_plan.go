@@ -1,11 +1,10 @@
-package main
+package ops
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,10 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
@@ -53,11 +50,11 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
-		n, written := writtenSince(ctx, r.conn, t, r.cfg.Retention.TimeColumn, since)
+		n, written := WrittenSince(ctx, r.conn, t, r.cfg.Retention.TimeColumn, since)
 		r.rows += n
 		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
 		for _, was := range r.renamed(ctx, t) {
-			n, written := writtenSince(ctx, r.conn, config.Table{Schema: was.Schema, Name: was.Name}, r.cfg.Retention.TimeColumn, since)
+			n, written := WrittenSince(ctx, r.conn, config.Table{Schema: was.Schema, Name: was.Name}, r.cfg.Retention.TimeColumn, since)
 			r.rows += n
 			rows[len(rows)-1] += fmt.Sprintf(", and of %s in %s, which had its name", written, was)
 		}
@@ -89,7 +86,7 @@ func (r *recovering) refuseFrom() error {
 
 // renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
 func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
-	idColumn, err := r.app.idColumn(r.cfg)
+	idColumn, err := r.app.IDColumn(r.cfg)
 	if err != nil {
 		return nil
 	}
@@ -124,13 +121,13 @@ func (r *recovering) lacking(ctx context.Context) string {
 	}) {
 		return ""
 	}
-	cfg, err := r.app.load(r.cmd, config.NeedPostgres|config.NeedSink)
+	cfg, err := r.app.LoadWithSink()
 	if err != nil || len(cfg.Kafka.Brokers) == 0 {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, compareTime)
 	defer cancel()
-	conn, err := connectTo(ctx, cfg, "recover", pg.Newest)
+	conn, err := Connect(ctx, cfg, "recover", pg.Newest)
 	if err != nil {
 		return ""
 	}
@@ -139,9 +136,9 @@ func (r *recovering) lacking(ctx context.Context) string {
 	if err := conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
 		return ""
 	}
-	report, err := r.app.compared(ctx, cfg, conn, opt)
+	report, err := r.app.Compared(ctx, cfg, conn, opt)
 	if sink.IsDenied(err) {
-		return "how much Kafka lacks is not known: " + oneLine(err.Error()) + "; " + pg.Hint(err, `"walpost verify" names the right`)
+		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + pg.Hint(err, `"walpost verify" names the right`)
 	}
 	if err != nil {
 		return ""
@@ -172,56 +169,38 @@ const compareTime = time.Minute
 func (r *recovering) print(ctx context.Context) error {
 	steps := r.steps(ctx)
 	for i := range steps {
-		steps[i] = r.app.withFlags(steps[i])
+		steps[i] = r.app.WithFlags(steps[i])
 	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
-	if r.app.json() {
-		return cli.WriteJSON(r.app.stdout, struct {
-			Gaps        []admin.Gap `json:"gaps"`
-			Lacking     string      `json:"lacking,omitempty"`
-			Steps       []string    `json:"steps"`
-			Cost        *ops.Cost   `json:"cost"` // null: not known
-			CostUnknown string      `json:"cost_unknown,omitempty"`
-		}{admin.GapsFrom(r.gaps), lacking, steps, cost, unknown})
-	}
-	printRecovery(r.app.stdout, r.gaps, lacking, steps)
-	_, err := fmt.Fprintln(r.app.stdout, cli.OneLine(costText(cost, unknown)))
-	return err
-}
-
-func costText(cost *ops.Cost, unknown string) string {
-	if cost == nil {
-		return "cost: not known: " + unknown
-	}
-	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d behind newer events of their aggregates", plural(int(cost.Events), "event"), cost.Again, cost.BehindNewer)
+	return r.app.PrintPlan(RecoveryPlan{r.gaps, lacking, steps, cost, unknown})
 }
 
 // cost estimates what recover would send, or says why that is not known.
-func (r *recovering) cost(ctx context.Context) (cost *ops.Cost, unknown string) {
+func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)
 	switch {
 	case r.cfg.Messages() || r.cfg.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
-		return &ops.Cost{}, "" // no backfill
+		return &Cost{}, "" // no backfill
 	case len(r.cfg.Kafka.Brokers) == 0:
 		return nil, "kafka.brokers is not set"
 	}
-	ctx, cancel := context.WithTimeout(ctx, ops.CostTime)
+	ctx, cancel := context.WithTimeout(ctx, CostTime)
 	defer cancel()
 	estimated, err := r.estimate(ctx, gaps)
 	if err != nil {
-		return nil, ops.WhyNoCost(ctx, err)
+		return nil, WhyNoCost(ctx, err)
 	}
 	return &estimated, ""
 }
 
-func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost ops.Cost, err error) {
-	e := ops.Estimate{Config: r.cfg}
-	if e.Conn, err = connectTo(ctx, r.cfg, "recover", pg.Newest); err != nil {
+func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost Cost, err error) {
+	e := Estimate{Config: r.cfg}
+	if e.Conn, err = Connect(ctx, r.cfg, "recover", pg.Newest); err != nil {
 		return cost, err
 	}
 	defer func() { _ = e.Conn.Close(context.WithoutCancel(ctx)) }()
-	if r.lacksSlot() && len(r.flags.gaps) == 0 {
+	if r.lacksSlot() && len(r.flags.Gaps) == 0 {
 		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.cfg.Postgres.Slot, r.info.SystemID)
 		if err != nil {
 			return cost, pg.Describe(err)
@@ -231,33 +210,17 @@ func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost 
 	for i := range gaps {
 		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
 	}
-	if e.Translation, err = r.app.readOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
+	if e.Translation, err = r.app.ReadOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
 		return cost, err
 	}
 	if e.Translation.NoID {
 		return cost, errors.New("the records have no id header, by which events are found in Kafka")
 	}
-	if e.Kafka, err = wire.KafkaToCompare(ctx, r.cfg, r.app.readFile); err != nil {
+	if e.Kafka, err = wire.KafkaToCompare(ctx, r.cfg, r.app.ReadFile); err != nil {
 		return cost, err
 	}
 	defer e.Kafka.CloseIdle()
 	return e.Cost(ctx, gaps)
-}
-
-// printRecovery gives each text one line: the relay's role writes the words of a gap.
-func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []string) {
-	for _, g := range gaps {
-		fmt.Fprintf(w, "gap %d, noted %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
-		if g.Problem != "" {
-			fmt.Fprintf(w, "  it could not be refilled: %s\n", cli.OneLine(g.Problem))
-		}
-	}
-	if lacking != "" {
-		fmt.Fprintln(w, cli.OneLine(lacking))
-	}
-	for i, step := range steps {
-		fmt.Fprintf(w, "%d. %s\n", i+1, cli.OneLine(step))
-	}
 }
 
 // warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.
@@ -270,21 +233,21 @@ func (r *recovering) warnOfCapacity(ctx context.Context) {
 		needed++
 	}
 	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.conn, needed)); ok {
-		r.app.warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
+		r.app.Warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
 	}
 }
 
 // countTime bounds how long a plan may read a large table.
 const countTime = 10 * time.Second
 
-// writtenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
-func writtenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
-	n, text, _ = countWritten(ctx, conn, t, timeColumn, xid)
+// WrittenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
+func WrittenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+	n, text, _ = CountWritten(ctx, conn, t, timeColumn, xid)
 	return n, text
 }
 
-// countWritten is writtenSince, and says whether the rows could be counted.
-func countWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string, counted bool) {
+// CountWritten is WrittenSince, and says whether the rows could be counted.
+func CountWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string, counted bool) {
 	at := "null::timestamptz"
 	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
 		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
