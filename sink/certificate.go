@@ -169,9 +169,9 @@ func (k *Kafka) followCertificate(ctx context.Context, before *x509.Certificate)
 
 // tryCertificate makes one new connection. Its error says that the broker refuses the client certificate.
 func (k *Kafka) tryCertificate(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
-	_, err := k.askAnew(ctx, k.transport.now.Load().addr)
+	_, err := k.askAnew(ctx, k.transport.now.Load().Addr)
 	if refused, ok := errors.AsType[*certificateError](err); ok {
 		return refused
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/retry"
 )
 
@@ -22,7 +23,7 @@ import (
 // its place when no broker answers at those addresses, or none in that time.
 type connections struct {
 	make func(answer time.Duration) *kafka.Transport
-	now  atomic.Pointer[transport]
+	now  atomic.Pointer[kafkawire.Transport]
 	ours atomic.Pointer[string] // the id of our cluster; nil: not known
 
 	oauth *OAuth // nil: the login uses no token
@@ -34,7 +35,7 @@ type connections struct {
 
 func newConnections(addrs []string, answer time.Duration, make func(time.Duration) *kafka.Transport) *connections {
 	c := &connections{make: make, configured: addrs, answer: answer}
-	c.now.Store(newTransport(make(answer), addrs))
+	c.now.Store(kafkawire.NewTransport(make(answer), addrs))
 	return c
 }
 
@@ -44,8 +45,8 @@ func (c *connections) RoundTrip(ctx context.Context, _ net.Addr, request kafka.R
 	if ours := c.ours.Load(); ours != nil {
 		request = guard(request, *ours)
 	}
-	err = limitRequest(ctx, func(call context.Context) (err error) {
-		response, err = t.Transport.RoundTrip(call, t.addr, request)
+	err = kafkawire.LimitRequest(ctx, func(call context.Context) (err error) {
+		response, err = t.Transport.RoundTrip(call, t.Addr, request)
 		return err
 	})
 	if c.now.Load() != t {
@@ -74,7 +75,7 @@ func (c *connections) widen(brokers []string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.with(brokers)
-	if old := c.now.Load().addrs; !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(old, addr) }) {
+	if old := c.now.Load().Addrs; !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(old, addr) }) {
 		return false
 	}
 	c.replace(all)
@@ -86,7 +87,7 @@ func (c *connections) widen(brokers []string) bool {
 func (c *connections) narrow() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	others := !slices.Equal(c.now.Load().addrs, c.configured)
+	others := !slices.Equal(c.now.Load().Addrs, c.configured)
 	c.replace(c.configured)
 	return others
 }
@@ -102,16 +103,16 @@ func (c *connections) only(addrs []string) {
 func (c *connections) allow(answer time.Duration) (more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	more = answer > c.answer && !c.now.Load().suffices()
+	more = answer > c.answer && !c.now.Load().Suffices()
 	if more || answer < c.answer {
 		c.answer = answer
-		c.replace(c.now.Load().addrs)
+		c.replace(c.now.Load().Addrs)
 	}
 	return more
 }
 
 func (c *connections) replace(addrs []string) {
-	old := c.now.Swap(newTransport(c.make(c.answer), addrs))
+	old := c.now.Swap(kafkawire.NewTransport(c.make(c.answer), addrs))
 	old.CloseIdleConnections()
 }
 
@@ -185,10 +186,10 @@ const ToSlowBrokers = "if the brokers are slow, walpost gives them more time by 
 // allowTime gives the slowest of the brokers as much time to set up a connection as its
 // answers need.
 func (k *Kafka) allowTime() {
-	limit := k.responseTimeout.allowed()
+	limit := k.responseTimeout.Allowed()
 	k.mu.Lock()
 	for _, b := range k.brokers {
-		limit = max(limit, b.responseTimeout.allowed())
+		limit = max(limit, b.responseTimeout.Allowed())
 	}
 	k.mu.Unlock()
 	if k.transport.allow(limit) {
@@ -222,7 +223,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 		return err
 	}
 	for retry.Wait(ctx, k.timing.addresses) == nil {
-		call, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+		call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 		ids := k.clustersAt(call, k.transport.configured)
 		cancel()
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
@@ -281,7 +282,7 @@ func (k *Kafka) clustersAt(ctx context.Context, addrs []string) []string {
 func (k *Kafka) findOurs(ctx context.Context) bool {
 	ours, addrs := k.cluster, k.transport.with(k.brokerAddrs)
 	k.mu.Unlock()
-	call, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed()/2)
+	call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed()/2)
 	defer cancel()
 	ids := k.clustersAt(call, addrs)
 	k.mu.Lock()

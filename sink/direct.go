@@ -122,7 +122,7 @@ func (*fetchRequest) ApiKey() protocol.ApiKey { return protocol.Fetch }
 // refreshLibraryIfStale makes the library ask for the brokers at once, if it does not know the
 // present ones. By itself it asks every few seconds.
 func (k *Kafka) refreshLibraryIfStale(ctx context.Context, brokers []metadata.ResponseBroker) {
-	call, stop := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	call, stop := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	answer, err := k.transport.RoundTrip(call, k.client.Addr, &metadata.Request{TopicNames: []string{}})
 	stop()
 	if known, ok := answer.(*metadata.Response); err == nil && ok && sameBrokers(known.Brokers, brokers) {

@@ -14,6 +14,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/fetch"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/responsecheck"
 )
 
@@ -240,14 +241,14 @@ func (k *Kafka) askFetch(ctx context.Context, request *fetchRequest) (*fetchAnsw
 		return nil, fmt.Errorf("unexpected answer %T", answer)
 	}
 	if !a.read() {
-		return nil, a.named(wrongLength)
+		return nil, a.named(kafkawire.WrongLength)
 	}
 	return a, nil
 }
 
 // named says which broker has given a malformed answer.
 func (a *fetchAnswer) named(err error) error {
-	if m, ok := errors.AsType[malformed](err); ok {
+	if m, ok := errors.AsType[kafkawire.Malformed](err); ok {
 		return &responsecheck.Error{Broker: a.broker, Text: string(m) + " (answer to Fetch)"}
 	}
 	return err
@@ -255,28 +256,28 @@ func (a *fetchAnswer) named(err error) error {
 
 // read goes through the answer up to the records. It is false where the answer ends early.
 func (a *fetchAnswer) read() bool {
-	in := input{rest: a.bytes}
+	in := kafkawire.Input{Rest: a.bytes}
 	since := func(version int16, size int) int64 { // a field of later versions
 		if a.version < version {
 			return 0
 		}
-		return in.number(size)
+		return in.Number(size)
 	}
-	in.number(4) // of the request
+	in.Number(4) // of the request
 	a.throttled = time.Duration(since(1, 4)) * time.Millisecond
 	a.err = kafka.Error(since(7, 2))
 	since(7, 4) // session
-	for topics := in.number(4); topics > 0 && !in.short; topics-- {
-		topic := string(in.bytes(in.number(2)))
-		for partitions := in.number(4); partitions > 0 && !in.short; partitions-- {
-			p := fetched{Partition: Partition{topic, int32(in.number(4))}, err: kafka.Error(in.number(2)), end: in.number(8)}
+	for topics := in.Number(4); topics > 0 && !in.Short; topics-- {
+		topic := string(in.Bytes(in.Number(2)))
+		for partitions := in.Number(4); partitions > 0 && !in.Short; partitions-- {
+			p := fetched{Partition: Partition{topic, int32(in.Number(4))}, err: kafka.Error(in.Number(2)), end: in.Number(8)}
 			since(4, 8)                // last stable offset
 			since(5, 8)                // first offset
-			in.bytes(16 * since(4, 4)) // aborted transactions
+			in.Bytes(16 * since(4, 4)) // aborted transactions
 			since(11, 4)               // another replica to read from
-			p.records = in.bytes(in.number(4))
+			p.records = in.Bytes(in.Number(4))
 			a.partitions = append(a.partitions, p)
 		}
 	}
-	return !in.short
+	return !in.Short
 }

@@ -153,7 +153,7 @@ func testOneOfOursIsLeft(t *testing.T) {
 	r.drained(t)
 	gone.Store(true)
 	r.transport.CloseIdleConnections()
-	r.until(t, "the broker that is left", func() bool { return !slices.Contains(r.transport.now.Load().addrs, name) })
+	r.until(t, "the broker that is left", func() bool { return !slices.Contains(r.transport.now.Load().Addrs, name) })
 	r.send(t, "t", 0, "k")
 	r.until(t, "the next event", func() bool { return r.ackedTotal() == r.sent })
 	r.check(t, "t")

@@ -3,11 +3,9 @@ package sink
 import (
 	"context"
 	"errors"
-	"io"
 	"time"
 
 	"github.com/segmentio/kafka-go"
-	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/describegroups"
 	"github.com/segmentio/kafka-go/protocol/heartbeat"
 	"github.com/segmentio/kafka-go/protocol/joingroup"
@@ -15,6 +13,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/syncgroup"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/retry"
 )
 
@@ -113,7 +112,7 @@ func (k *Kafka) members(ctx context.Context, group string) ([]string, error) {
 
 func (k *Kafka) describe(ctx context.Context, group string) ([]describegroups.ResponseGroupMember, error) {
 	r, err := groupCall[*describegroups.Response](ctx, k, k.opt.RequestTimeout,
-		groupRequest{group: group, version: 4, Message: &describegroups.Request{Groups: []string{group}}})
+		kafkawire.GroupRequest{GroupID: group, Version: 4, Message: &describegroups.Request{Groups: []string{group}}})
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +192,7 @@ func (m *member) stay(ctx context.Context, serves func(context.Context) bool, te
 
 // join returns when all others have joined again, or are forgotten.
 func (m *member) join(ctx context.Context, says string) error {
-	joined, err := groupCall[*joingroup.Response](ctx, m.k, joinTimeout, groupRequest{group: m.group, version: 5, Message: &joingroup.Request{
+	joined, err := groupCall[*joingroup.Response](ctx, m.k, joinTimeout, kafkawire.GroupRequest{GroupID: m.group, Version: 5, Message: &joingroup.Request{
 		GroupID: m.group, MemberID: m.id, GroupInstanceID: m.name, ProtocolType: "walpost",
 		SessionTimeoutMS: int32(memberTimeout.Milliseconds()), RebalanceTimeoutMS: int32(m.patience.Milliseconds()),
 		Protocols: []joingroup.RequestProtocol{{Name: "none", Metadata: []byte(says)}},
@@ -205,7 +204,7 @@ func (m *member) join(ctx context.Context, says string) error {
 		return err
 	}
 	m.id, m.generation = joined.MemberID, joined.GenerationID
-	synced, err := groupCall[*syncgroup.Response](ctx, m.k, joinTimeout, groupRequest{group: m.group, version: 3, Message: &syncgroup.Request{
+	synced, err := groupCall[*syncgroup.Response](ctx, m.k, joinTimeout, kafkawire.GroupRequest{GroupID: m.group, Version: 3, Message: &syncgroup.Request{
 		GroupID: m.group, GenerationID: m.generation, MemberID: m.id, GroupInstanceID: m.name,
 	}})
 	if err == nil {
@@ -220,7 +219,7 @@ func (m *member) live(ctx context.Context) error {
 		if err := retry.Wait(ctx, memberHeartbeat); err != nil {
 			return err
 		}
-		r, err := groupCall[*heartbeat.Response](ctx, m.k, memberTimeout, groupRequest{group: m.group, version: 3, Message: &heartbeat.Request{
+		r, err := groupCall[*heartbeat.Response](ctx, m.k, memberTimeout, kafkawire.GroupRequest{GroupID: m.group, Version: 3, Message: &heartbeat.Request{
 			GroupID: m.group, GenerationID: m.generation, MemberID: m.id, GroupInstanceID: m.name,
 		}})
 		if err == nil {
@@ -239,7 +238,7 @@ func (m *member) leave(ctx context.Context) {
 	}
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_, _ = groupCall[*leavegroup.Response](leaving, m.k, time.Second, groupRequest{group: m.group, version: 3, Message: &leavegroup.Request{
+	_, _ = groupCall[*leavegroup.Response](leaving, m.k, time.Second, kafkawire.GroupRequest{GroupID: m.group, Version: 3, Message: &leavegroup.Request{
 		GroupID: m.group, Members: []leavegroup.RequestMember{{MemberID: m.id, GroupInstanceID: m.name}},
 	}})
 }
@@ -252,33 +251,13 @@ func refusal(code int16) error {
 }
 
 // groupCall sends a request to the coordinator of the group.
-func groupCall[R any](ctx context.Context, k *Kafka, timeout time.Duration, call groupRequest) (r R, err error) {
+func groupCall[R any](ctx context.Context, k *Kafka, timeout time.Duration, call kafkawire.GroupRequest) (r R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	call.client = k.opt.ClientID
+	call.ClientID = k.opt.ClientID
 	response, err := k.client.Transport.RoundTrip(ctx, k.client.Addr, &call)
 	if err != nil {
 		return r, err
 	}
 	return response.(R), nil
-}
-
-// groupRequest is one of the library's own, in a version that the library encodes as
-// the brokers expect: of the newest ones it does not.
-type groupRequest struct {
-	protocol.Message
-	group   string
-	version int16
-	client  string
-}
-
-// Group implements protocol.GroupMessage: the library finds the coordinator.
-func (r *groupRequest) Group() string { return r.group }
-
-// Required implements protocol.RawExchanger.
-func (*groupRequest) Required(map[protocol.ApiKey]int16) bool { return true }
-
-// RawExchange implements protocol.RawExchanger.
-func (r *groupRequest) RawExchange(conn io.ReadWriter) (protocol.Message, error) {
-	return protocol.RoundTrip(conn, r.version, 1, r.client, r.Message)
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/walpost/walpost/internal/kafkawire"
 )
 
 // Options of a Kafka sink. The zero value of a field is its default.
@@ -86,7 +88,7 @@ type Kafka struct {
 	client          *kafka.Client // of Kafka as it is now
 	transport       *connections  // the library's own
 	freezes         *freezes
-	responseTimeout *responseTimeout // to all requests but those with records
+	responseTimeout *kafkawire.ResponseTimeout // to all requests but those with records
 	group           *errgroup.Group
 
 	room    chan struct{} // a token when Submit may try again
@@ -223,7 +225,7 @@ func New(opt Options) (*Kafka, error) {
 		observer:        opt.Observer,
 		timing:          usualTiming(),
 		transport:       transport,
-		responseTimeout: newResponseTimeout(opt.RequestTimeout),
+		responseTimeout: kafkawire.NewResponseTimeout(opt.RequestTimeout),
 		freezes:         sleeps,
 		client:          &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Transport: direct{transport}},
 		room:            make(chan struct{}, 1),

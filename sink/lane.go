@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/retry"
 )
 
@@ -65,7 +66,7 @@ const (
 // slowest partition of its request is replicated.
 type broker struct {
 	id              int32
-	responseTimeout *responseTimeout // to requests with records
+	responseTimeout *kafkawire.ResponseTimeout // to requests with records
 	healthy         []*lane
 	troubled        []*lane
 	mayTake         *sync.Cond // for senders of healthy lanes

@@ -90,7 +90,7 @@ func (p *patience) failing(last *time.Time) time.Duration {
 	switch {
 	case !served:
 		p.spent = 0
-	case p.k.responseTimeout.grewSince(*last): // the protection has not failed: the sink has waited too briefly
+	case p.k.responseTimeout.GrewSince(*last): // the protection has not failed: the sink has waited too briefly
 	case !last.IsZero():
 		p.spent += now.Sub(from)
 	}
@@ -143,7 +143,7 @@ const ifItLasts = "nothing if the cluster is new or has just started: walpost go
 
 // toCoordinator says what brings one back.
 func (k *Kafka) toCoordinator(ctx context.Context, topic, settings string) string {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	cluster, err := k.metadata(ctx, []string{topic})
 	if err != nil || len(cluster.Topics) != 1 || cluster.Topics[0].ErrorCode != 0 {
@@ -255,7 +255,7 @@ func (k *Kafka) writesUnderAnother() bool {
 
 // coordinates says whether the cluster ever had a transaction coordinator.
 func (k *Kafka) coordinates(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	cluster, err := k.metadata(ctx, []string{transactionTopic})
 	return err != nil || len(cluster.Topics) == 0 || kafka.Error(cluster.Topics[0].ErrorCode) != kafka.UnknownTopicOrPartition

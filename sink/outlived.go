@@ -52,7 +52,7 @@ func (k *Kafka) Outlived(ctx context.Context, list []*Record) error {
 	defer cancel()
 	var response *kafka.DescribeConfigsResponse
 	for attempt := 1; ; attempt++ {
-		err := k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+		err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
 			response, err = k.client.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
 				ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: []string{"retention.ms", "cleanup.policy", "message.timestamp.type"},
 			}}})

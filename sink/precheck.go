@@ -104,7 +104,7 @@ func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
 		return false
 	}
 	// A broker that hangs must not delay the partitions of the others for long.
-	call, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed()/10)
+	call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed()/10)
 	defer cancel()
 	ends, _ := k.listOffsets(call, partitions, latest) // after an error no partition has answered
 	k.mu.Lock()

@@ -338,7 +338,7 @@ func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
 // successor fences us off would break that off, and end the successor. The answer is
 // that there is no transaction to end.
 func (k *Kafka) stillOurs(ctx context.Context, id string, own producer) error {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	response, err := k.client.EndTxn(ctx, &kafka.EndTxnRequest{
 		TransactionalID: id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
@@ -390,7 +390,7 @@ func (k *Kafka) initProducer(ctx context.Context, request *kafka.InitProducerIDR
 
 // askProducer asks once, and again only where the broker allows less time.
 func (k *Kafka) askProducer(ctx context.Context, id string, own producer) (producer, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	request := &kafka.InitProducerIDRequest{ProducerID: int(own.id), ProducerEpoch: int(own.epoch)}
 	if id != "" {

@@ -224,7 +224,7 @@ func (k *Kafka) laneOf(p Partition) *lane {
 // endOffsets are those of the partitions whose leaders tell; of the others it says why not.
 func (k *Kafka) endOffsets(ctx context.Context, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
 	var answers map[Partition]offset
-	err = k.responseTimeout.askSeveral(ctx, func(call context.Context) (err error) {
+	err = k.responseTimeout.AskSeveral(ctx, func(call context.Context) (err error) {
 		answers, err = k.listOffsets(call, partitions, latest)
 		return err
 	})

@@ -60,7 +60,7 @@ func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
 }
 
 func (k *Kafka) askReadable(ctx context.Context, request *fetchRequest, topics []*topic) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	answer, err := k.askFetch(ctx, request)
 	if err != nil {

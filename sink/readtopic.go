@@ -94,7 +94,7 @@ func (e *StalledError) Hint() string {
 func (l *topicReader) again(ctx context.Context, call func(context.Context) error) error {
 	var failed time.Time
 	for attempt := 1; ; attempt++ {
-		err := l.k.responseTimeout.askSeveral(ctx, call)
+		err := l.k.responseTimeout.AskSeveral(ctx, call)
 		if errors.Is(err, kafka.TopicAuthorizationFailed) {
 			return unreadableError{err}
 		}

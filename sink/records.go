@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go/compress"
+
+	"github.com/walpost/walpost/internal/kafkawire"
 )
 
 const (
@@ -28,68 +30,6 @@ const (
 	transactionalBatch = 1 << 4
 	controlBatch       = 1 << 5
 )
-
-// malformed says what is wrong with an answer.
-type malformed string
-
-func (m malformed) Error() string { return string(m) }
-
-const wrongLength malformed = "it ends before what it announces, or has more"
-
-// input is read from its beginning. After its end there are zeros, and short is set.
-type input struct {
-	rest  []byte
-	short bool
-}
-
-// bytes gives the next ones; nil when n is negative, which is Kafka's null.
-func (in *input) bytes(n int64) []byte {
-	switch {
-	case n < 0:
-		return nil
-	case n > int64(len(in.rest)):
-		in.rest, in.short = nil, true
-		return nil
-	}
-	b := in.rest[:n:n]
-	in.rest = in.rest[n:]
-	return b
-}
-
-// number has so many bytes.
-func (in *input) number(size int) int64 {
-	n := uint64(0)
-	for _, b := range in.bytes(int64(size)) {
-		n = n<<8 | uint64(b)
-	}
-	unused := 64 - 8*size
-	return int64(n<<unused) >> unused
-}
-
-func (in *input) varint() int64 {
-	if len(in.rest) > 0 && in.rest[0] < 0x80 {
-		n := int64(in.rest[0])
-		in.rest = in.rest[1:]
-		return n>>1 ^ -(n & 1)
-	}
-	n, size := binary.Varint(in.rest)
-	if size <= 0 {
-		in.rest, in.short = nil, true
-		return 0
-	}
-	in.rest = in.rest[size:]
-	return n
-}
-
-// field is bytes with their length in front, as a varint.
-func (in *input) field() []byte {
-	if rest := in.rest; len(rest) > 64 && rest[0]&0x81 == 0 { // 0 to 63 bytes, as most keys and headers
-		end := 1 + int(rest[0]>>1)
-		in.rest = rest[end:]
-		return rest[1:end:end]
-	}
-	return in.bytes(in.varint())
-}
 
 // recordReader reads what the partition of an answer has. What it gives is good until begin.
 type recordReader struct {
@@ -115,7 +55,7 @@ func (r *recordReader) forget() { r.record, r.headers = Scanned{}, nil }
 
 func (r *recordReader) take(n int) error {
 	if r.takes += n; r.takes > mostOfAnswer {
-		return malformed(fmt.Sprintf("its records take more than %d bytes of memory", mostOfAnswer))
+		return kafkawire.Malformed(fmt.Sprintf("its records take more than %d bytes of memory", mostOfAnswer))
 	}
 	return nil
 }
@@ -150,7 +90,7 @@ func (r *recordReader) read(set []byte, from int64, each func(writer, *Scanned) 
 // checkBatch returns the length of the first batch.
 func checkBatch(set []byte) (end int, err error) {
 	if len(set) <= batchMagic {
-		return 0, malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
+		return 0, kafkawire.Malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
 	}
 	length := int(int32(binary.BigEndian.Uint32(set[batchLength:])))
 	end = batchLength + 4 + length
@@ -159,13 +99,13 @@ func checkBatch(set []byte) (end int, err error) {
 	case version == 2:
 		head, crc, of, table = batchHeader, batchCRC, batchAttrs, castagnoli
 	case version > 2:
-		return 0, malformed(fmt.Sprintf("a batch has the unknown version %d", version))
+		return 0, kafkawire.Malformed(fmt.Sprintf("a batch has the unknown version %d", version))
 	}
 	if end < head || end > len(set) {
-		return 0, malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
+		return 0, kafkawire.Malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
 	}
 	if sum := crc32.Checksum(set[of:end], table); sum != binary.BigEndian.Uint32(set[crc:]) {
-		return 0, malformed("the checksum of a batch is wrong")
+		return 0, kafkawire.Malformed("the checksum of a batch is wrong")
 	}
 	return end, nil
 }
@@ -184,9 +124,9 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 		return last, nil
 	}
 	count, codec := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&7)
-	plain, done, err := unpack(codec, b[batchHeader:])
+	plain, done, err := kafkawire.Decompress(codec, b[batchHeader:])
 	defer done()
-	if errors.Is(err, errLarger) || err == nil && r.bounded && takesTooMuch(plain, int(count), codec) {
+	if errors.Is(err, kafkawire.ErrTooLarge) || err == nil && r.bounded && takesTooMuch(plain, int(count), codec) {
 		r.larger += int64(count)
 		return last, nil
 	}
@@ -196,15 +136,15 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 	if err != nil {
 		return 0, err
 	}
-	in := input{rest: plain}
+	in := kafkawire.Input{Rest: plain}
 	for range count {
 		s := &r.record
-		in.varint() // its length, which the rest says as well
-		in.bytes(1) // its attributes: there are none
-		s.Time = time.UnixMilli(baseTime + in.varint())
-		s.Offset = base + in.varint()
+		in.Varint() // its length, which the rest says as well
+		in.Bytes(1) // its attributes: there are none
+		s.Time = time.UnixMilli(baseTime + in.Varint())
+		s.Offset = base + in.Varint()
 		w.offset = s.Offset
-		s.Key, s.Value = in.field(), in.field()
+		s.Key, s.Value = in.Field(), in.Field()
 		if err := r.readHeaders(&in); err != nil {
 			return 0, err
 		}
@@ -219,47 +159,47 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 			return 0, err
 		}
 	}
-	if len(in.rest) > 0 {
-		return 0, wrongLength
+	if len(in.Rest) > 0 {
+		return 0, kafkawire.WrongLength
 	}
 	return last, nil
 }
 
-// takesTooMuch says whether the records of a batch take more than mostUnpacked beside the answer. An empty header has two bytes there.
+// takesTooMuch says whether the records of a batch take more than kafkawire.MaxDecompressed beside the answer. An empty header has two bytes there.
 func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
-	room := int64(mostUnpacked)
+	room := int64(kafkawire.MaxDecompressed)
 	if codec != compress.None {
 		room -= int64(len(plain))
 	}
 	if int64(count)*recordTakes+int64(len(plain)/2)*headerTakes <= room {
 		return false // as nearly always
 	}
-	in := input{rest: plain}
+	in := kafkawire.Input{Rest: plain}
 	for range count {
-		in.varint() // its length
-		in.bytes(1) // its attributes
-		in.varint() // its time
-		in.varint() // its offset
-		in.field()
-		in.field()
-		n := max(in.varint(), 0)
-		if in.short || n > int64(len(in.rest)) {
+		in.Varint() // its length
+		in.Bytes(1) // its attributes
+		in.Varint() // its time
+		in.Varint() // its offset
+		in.Field()
+		in.Field()
+		n := max(in.Varint(), 0)
+		if in.Short || n > int64(len(in.Rest)) {
 			return false // the reader says what is wrong
 		}
 		if room -= recordTakes + n*headerTakes; room < 0 {
 			return true
 		}
 		for range 2 * n {
-			in.field()
+			in.Field()
 		}
 	}
 	return false
 }
 
-func (r *recordReader) readHeaders(in *input) error {
-	n := in.varint()
-	if in.short || n > int64(len(in.rest)) {
-		return wrongLength
+func (r *recordReader) readHeaders(in *kafkawire.Input) error {
+	n := in.Varint()
+	if in.Short || n > int64(len(in.Rest)) {
+		return kafkawire.WrongLength
 	}
 	if err := r.take(recordTakes + int(max(n, 0))*headerTakes); err != nil {
 		return err
@@ -270,14 +210,14 @@ func (r *recordReader) readHeaders(in *input) error {
 		r.names = append(r.names, make([]string, count-len(r.names))...)
 	}
 	for i := range count {
-		if name := in.field(); r.names[i] != string(name) {
+		if name := in.Field(); r.names[i] != string(name) {
 			r.names[i] = string(name)
 		}
 		h := &r.headers[at+i]
-		h.Name, h.Value = r.names[i], in.field()
+		h.Name, h.Value = r.names[i], in.Field()
 	}
-	if in.short {
-		return wrongLength
+	if in.Short {
+		return kafkawire.WrongLength
 	}
 	r.record.Headers = r.headers[at:len(r.headers):len(r.headers)]
 	return nil
@@ -286,7 +226,7 @@ func (r *recordReader) readHeaders(in *input) error {
 // endOf reads the end of a transaction.
 func endOf(w writer, key []byte, each func(writer, *Scanned) error) error {
 	if len(key) != 4 {
-		return malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(key)))
+		return kafkawire.Malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(key)))
 	}
 	w.transactional = true
 	switch binary.BigEndian.Uint16(key[2:]) {
@@ -313,9 +253,9 @@ func (r *recordReader) message(b []byte, from int64, each func(writer, *Scanned)
 	}
 	list := []Scanned{outer}
 	if codec != compress.None {
-		plain, done, err := unpack(codec, outer.Value)
+		plain, done, err := kafkawire.Decompress(codec, outer.Value)
 		defer done()
-		if errors.Is(err, errLarger) {
+		if errors.Is(err, kafkawire.ErrTooLarge) {
 			r.larger++ // there may be more records in it
 			return outer.Offset, nil
 		}
@@ -357,18 +297,18 @@ func (r *recordReader) message(b []byte, from int64, each func(writer, *Scanned)
 }
 
 func (r *recordReader) old(b []byte) (Scanned, compress.Compression, error) {
-	in := input{rest: b}
-	s := Scanned{Record: Record{Topic: r.record.Topic, Partition: r.record.Partition}, Offset: in.number(8)}
-	in.bytes(8) // its length and its checksum
-	version, attributes := in.number(1), in.number(1)
+	in := kafkawire.Input{Rest: b}
+	s := Scanned{Record: Record{Topic: r.record.Topic, Partition: r.record.Partition}, Offset: in.Number(8)}
+	in.Bytes(8) // its length and its checksum
+	version, attributes := in.Number(1), in.Number(1)
 	millis := int64(0)
 	if version > 0 {
-		millis = in.number(8)
+		millis = in.Number(8)
 	}
 	s.Time = time.UnixMilli(millis)
-	s.Key, s.Value = in.bytes(in.number(4)), in.bytes(in.number(4))
-	if in.short || len(in.rest) > 0 {
-		return s, 0, wrongLength
+	s.Key, s.Value = in.Bytes(in.Number(4)), in.Bytes(in.Number(4))
+	if in.Short || len(in.Rest) > 0 {
+		return s, 0, kafkawire.WrongLength
 	}
 	return s, compress.Compression(attributes & 7), r.take(recordTakes)
 }

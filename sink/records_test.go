@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/responsecheck"
 )
 
@@ -205,13 +206,13 @@ func TestTooMuchUnpacked(t *testing.T) {
 		if codec == 0 {
 			continue
 		}
-		for _, size := range []int{mostUnpacked / 2, mostUnpacked} {
+		for _, size := range []int{kafkawire.MaxDecompressed / 2, kafkawire.MaxDecompressed} {
 			set := append(recordSet(t, 2, codec, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
 			var r recordReader
 			read := 0
 			next, err := r.read(set, 0, func(writer, *Scanned) error { read++; return nil })
 			passed := int64(0)
-			if size == mostUnpacked {
+			if size == kafkawire.MaxDecompressed {
 				passed = 1
 			}
 			if err != nil || r.larger != passed {
@@ -222,7 +223,7 @@ func TestTooMuchUnpacked(t *testing.T) {
 			}
 		}
 	}
-	set := recordSet(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, mostUnpacked/4)})
+	set := recordSet(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, kafkawire.MaxDecompressed/4)})
 	var r recordReader
 	if _, err := r.read(set, 0, func(writer, *Scanned) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
 		t.Errorf("headers, %d bytes: %v", len(set), err)

@@ -437,7 +437,7 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 // the transactional id is refused, or patience is at its end; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := f.k.responseTimeout.ask(ctx, call)
+		err := f.k.responseTimeout.Ask(ctx, call)
 		if err == nil {
 			f.failed = time.Time{}
 			f.k.mu.Lock()

@@ -136,7 +136,7 @@ func (s *sender) findLimit(ctx context.Context, topic string, request, known int
 func (k *Kafka) configuredLimit(ctx context.Context, id int32) int {
 	const setting = "socket.request.max.bytes"
 	var response *kafka.DescribeConfigsResponse
-	err := k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+	err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
 		response, err = k.client.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
 			ResourceType: kafka.ResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{setting},
 		}}})

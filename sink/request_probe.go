@@ -90,7 +90,7 @@ func (s *sender) probe(ctx context.Context, topic string, size int) outcome {
 			Partition: math.MaxInt32, RecordSet: protocol.RawRecordSet{Reader: bytes.NewReader(set)},
 		}}}},
 	}
-	err := s.broker.responseTimeout.request(ctx, func(call context.Context) error {
+	err := s.broker.responseTimeout.Request(ctx, func(call context.Context) error {
 		_, err := k.transport.RoundTrip(call, k.client.Addr, request)
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -38,11 +39,11 @@ func testTailOfASlowBroker(t *testing.T) {
 	predecessor(t, c, 4)
 	c.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		c.SleepControl(func() { <-time.After(timeoutGrowth*configured/2 + configured/2) })
+		c.SleepControl(func() { <-time.After(kafkawire.TimeoutGrowth*configured/2 + configured/2) })
 		return nil, nil, false
 	})
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery, o.RequestTimeout = true, configured })
-	r.responseTimeout.noteIfSlow(2 * configured)
+	r.responseTimeout.NoteIfSlow(2 * configured)
 	r.start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}}))
 	if tail := r.Status().Protection.Tail; tail != "" {
@@ -57,45 +58,21 @@ func TestPatienceWithASlowBroker(t *testing.T) {
 	t.Parallel()
 	for slow, want := range map[bool]time.Duration{false: 50 * time.Second, true: 30 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			k := &Kafka{responseTimeout: newResponseTimeout(time.Second), lastAnswer: time.Now()}
+			k := &Kafka{responseTimeout: kafkawire.NewResponseTimeout(time.Second), lastAnswer: time.Now()}
 			if slow {
-				k.responseTimeout.noteIfSlow(time.Second + 1) // the limit is 4 s now, and grows twice more
+				k.responseTimeout.NoteIfSlow(time.Second + 1) // the limit is 4 s now, and grows twice more
 			}
 			p, failed := k.patience(), time.Time{}
 			p.failing(&failed)
 			for range 5 {
 				<-time.After(10 * time.Second)
-				k.responseTimeout.noteTimeout()
+				k.responseTimeout.NoteTimeout()
 				p.failing(&failed)
 			}
 			if got := p.soFar(); got != want {
 				t.Errorf("slow %t: %s are counted, want %s", slow, got, want)
 			}
 		})
-	}
-}
-
-// TestTimeForANewConnection: each response comes in time, and those of a SASL handshake together do not.
-func TestTimeForANewConnection(t *testing.T) {
-	t.Parallel()
-	const s = time.Second
-	for name, tt := range map[string]struct {
-		responses []time.Duration
-		want      time.Duration
-	}{
-		"the response was lost":               {[]time.Duration{s / 100}, 10 * s},
-		"an open connection is slow, too":     {[]time.Duration{2 * s}, 20 * s},
-		"each is a little slower than before": {[]time.Duration{11 * s, 12 * s, 13 * s}, 40 * s},
-	} {
-		timeout := newResponseTimeout(10 * s)
-		timeout.noteTimeout()
-		for _, took := range tt.responses {
-			timeout.noteIfSlow(took)
-			timeout.noteIfQuick(took)
-		}
-		if got := timeout.allowed(); got != tt.want {
-			t.Errorf("%s: %s, want %s", name, got, tt.want)
-		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -44,7 +45,7 @@ func testHeadersThatBecomeLarge(t *testing.T) {
 	with := func(codec protocol.Attributes, headers int) []byte {
 		return recordSet(t, 2, codec, protocol.Record{Headers: make([]protocol.Header, headers)})
 	}
-	many := mostUnpacked/headerTakes + 1
+	many := kafkawire.MaxDecompressed/headerTakes + 1
 	large := recordSet(t, 2, protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, 4<<20)), Headers: make([]protocol.Header, 8192)})
 	offsets, span := scanBatches(t, [][]byte{with(protocol.Zstd, many), large, with(0, many), with(0, 1)}, 4)
 	if !slices.Equal(offsets, []int64{1, 3}) || span.Larger != 2 {

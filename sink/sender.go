@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/kafkawire"
 )
 
 // Who owns the memory: a request refers to the encoder's buffer, through readers
@@ -34,7 +35,7 @@ const maxRecordBytes = 95 << 20
 // lanes, of which the second works only while requests are cut for their size,
 // and one for troubled lanes.
 func (k *Kafka) addBroker(ctx context.Context, id int32) *broker {
-	b := &broker{id: id, responseTimeout: newResponseTimeout(k.opt.RequestTimeout), mayTake: sync.NewCond(&k.mu), mayTakeTroubled: sync.NewCond(&k.mu)}
+	b := &broker{id: id, responseTimeout: kafkawire.NewResponseTimeout(k.opt.RequestTimeout), mayTake: sync.NewCond(&k.mu), mayTakeTroubled: sync.NewCond(&k.mu)}
 	k.brokers[id] = b
 	for _, troubled := range []bool{false, false, true} {
 		k.group.Go(func() error { return k.send(ctx, b, troubled) })
@@ -204,7 +205,7 @@ func (s *sender) produce(ctx context.Context) error {
 	var resp kafka.Response
 	err := failpoint.Fail("sink.before-send")
 	if err == nil {
-		err = s.broker.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+		err = s.broker.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
 			resp, err = k.transport.RoundTrip(call, k.client.Addr, s.req)
 			return err
 		})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -23,7 +24,7 @@ func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 			t.Cleanup(r.transport.CloseIdleConnections)
 			enc, err := newEncoder("none")
 			must.OK(t, err)
-			s := sender{kafka: r.Kafka, broker: &broker{responseTimeout: newResponseTimeout(time.Minute)}, enc: enc, size: 1}
+			s := sender{kafka: r.Kafka, broker: &broker{responseTimeout: kafkawire.NewResponseTimeout(time.Minute)}, enc: enc, size: 1}
 			ctx, cancel := context.WithCancel(r.ctx)
 			defer cancel()
 			if stopping {
@@ -32,7 +33,7 @@ func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 					cancel()
 				}()
 			} else {
-				s.broker.responseTimeout = newResponseTimeout(100 * time.Millisecond)
+				s.broker.responseTimeout = kafkawire.NewResponseTimeout(100 * time.Millisecond)
 			}
 			must.OK(t, s.produce(ctx))
 			if s.enc.buf != nil || s.req != nil || s.readers != nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/kafkawire"
 	"github.com/walpost/walpost/internal/retry"
 )
 
@@ -45,7 +46,7 @@ type tail struct {
 	replaced replacedRecords
 }
 
-const tailParallel = 4
+const tailParallel = kafkawire.ParallelReads
 
 func newTail(k *Kafka, r *Recovery) *tail {
 	t := &tail{
@@ -242,7 +243,7 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 // again repeats a call while its failure passes.
 func (t *tail) again(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := t.k.responseTimeout.askSeveral(ctx, call)
+		err := t.k.responseTimeout.AskSeveral(ctx, call)
 		if err == nil {
 			t.ready()
 			return nil
@@ -303,7 +304,7 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 	from := s.from
 	for attempt := 1; from < s.to; {
 		var next int64
-		err := t.k.responseTimeout.askSeveral(ctx, func(call context.Context) (err error) {
+		err := t.k.responseTimeout.AskSeveral(ctx, func(call context.Context) (err error) {
 			next, err = fetch(call, from)
 			return err
 		})

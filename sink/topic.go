@@ -185,7 +185,7 @@ type survey struct {
 // its brokers.
 func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	var resp *metadata.Response
-	err := k.responseTimeout.ask(ctx, func(call context.Context) (err error) {
+	err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
 		resp, err = k.metadata(call, names)
 		return err
 	})
@@ -333,7 +333,7 @@ const askEvery = time.Second
 // askForTopics looks the topics up in the way that makes a broker create them,
 // if it is set to. What came of it is seen the next time.
 func (k *Kafka) askForTopics(ctx context.Context, names []string) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	_, err := k.client.Transport.RoundTrip(ctx, k.client.Addr, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})
 	if err != nil {
@@ -644,7 +644,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	call, cancel := context.WithTimeout(ctx, k.responseTimeout.allowed())
+	call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	policy := &k.opt.Topics
 	configs := make([]kafka.TopicConfig, len(names))

@@ -1,11 +1,9 @@
 package sink
 
 import (
-	"maps"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
@@ -16,27 +14,6 @@ func testTopicIDs(t *testing.T) {
 		r := newRig(t, newCluster(t, kfake.SeedTopics(3, "a", "b"), kfake.MaxVersions(versions)), nil).start(t)
 		if ids, err := r.TopicIDs(r.ctx, []string{"a", "missing", "b"}); err != nil || len(ids) != want {
 			t.Errorf("%v, %v; want %d ids", ids, err, want)
-		}
-	}
-}
-
-// TestIDsAnswer reads what another library has written, and every beginning of that.
-func TestIDsAnswer(t *testing.T) {
-	t.Parallel()
-	partition := kmsg.MetadataResponseTopicPartition{Replicas: []int32{1, 2}, ISR: []int32{1}}
-	partition.UnknownTags.Set(7, []byte("new"))
-	resp := kmsg.MetadataResponse{Version: metadataWithIDs, Brokers: []kmsg.MetadataResponseBroker{{Host: "h", Rack: new("r")}}, Topics: []kmsg.MetadataResponseTopic{
-		{Topic: new("without"), Partitions: []kmsg.MetadataResponseTopicPartition{partition, partition}},
-		{Topic: new("unasked"), TopicID: [16]byte{2}},
-		{Topic: new("a"), TopicID: [16]byte{15: 1}},
-	}}
-	answer, asked, ids := idsAnswer(resp.AppendTo(make([]byte, 5))), []string{"without", "a"}, map[string]string{}
-	if !answer.read(asked, ids) || !maps.Equal(ids, map[string]string{"a": "AAAAAAAAAAAAAAAAAAAAAQ"}) {
-		t.Errorf("ids: %v", ids)
-	}
-	for n := range len(answer) - 5 { // what follows the topics is not read
-		if answer[:n].read(asked, ids) {
-			t.Errorf("%d of %d bytes are taken", n, len(answer))
 		}
 	}
 }

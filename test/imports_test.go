@@ -24,7 +24,7 @@ var mayImport = map[string][]string{
 	"decoder":                {},
 	"checkpoint":             {"internal/gapkind", "internal/pg", "internal/failpoint", "internal/shell"},
 	"slot":                   {"internal/pg", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/shell"},
-	"sink":                   {"internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
+	"sink":                   {"internal/kafkawire", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
 	"sink/sinktest":          {"sink"},
 	"internal/event":         {"decoder"},
 	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/pg"},
@@ -51,6 +51,7 @@ var mayImport = map[string][]string{
 	"internal/config":        {"internal/pg", "internal/keystore"},
 	"internal/cloudlogin":    {"internal/config", "internal/retry"},
 	"internal/keystore":      {},
+	"internal/kafkawire":     {},
 	"internal/responsecheck": {},
 	"internal/drill":         {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/retry", "internal/setup", "internal/judge"},
 	"internal/judge":         {},
@@ -126,7 +127,7 @@ var onlyIn = []struct {
 	why     string
 	allowed []string
 }{
-	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/responsecheck"}},
+	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/kafkawire", "internal/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
 		[]string{"internal/status", "slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/quarantine", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",

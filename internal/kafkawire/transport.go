@@ -1,4 +1,4 @@
-package sink
+package kafkawire
 
 import (
 	"context"
@@ -11,23 +11,24 @@ import (
 	"github.com/segmentio/kafka-go"
 )
 
-// transport with the addresses at which it asks for the cluster.
+// Transport is a kafka-go transport together with its bootstrap addresses.
 //
-// Its own timeouts are for single responses. A request on a new connection needs up to ten, with TLS and SASL. When such a
-// request was late, the sink took a transport with longer timeouts. That ended all logins which were under way, and the
-// next request was late, too. So a transport watches its connections, and stays while its timeouts suffice.
-type transport struct {
+// The library's timeouts apply to single responses, and a request on a new connection needs up to ten
+// with TLS and SASL. Replacing the transport after each late request would abort the logins in progress
+// and make the next request late too. So a Transport watches its connections, and is kept while its timeouts suffice.
+type Transport struct {
 	*kafka.Transport
-	addrs []string
-	addr  net.Addr
+	Addrs []string
+	Addr  net.Addr
 
 	began    time.Time
-	heard    atomic.Int64 // how long after began a broker has last sent something; zero: none has
+	heard    atomic.Int64 // time from began to the last bytes received; zero if there were none
 	tooShort atomic.Bool  // a connection has failed where more time might have helped
 }
 
-func newTransport(library *kafka.Transport, addrs []string) *transport {
-	t := &transport{Transport: library, addrs: addrs, addr: kafka.TCP(addrs...), began: time.Now()}
+// NewTransport wraps the Dial function of library in order to watch its connections.
+func NewTransport(library *kafka.Transport, addrs []string) *Transport {
+	t := &Transport{Transport: library, Addrs: addrs, Addr: kafka.TCP(addrs...), began: time.Now()}
 	dial := library.Dial
 	library.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
@@ -40,16 +41,16 @@ func newTransport(library *kafka.Transport, addrs []string) *transport {
 	return t
 }
 
-// suffices says that responses arrive, and that the transport's timeouts have ended none.
-func (t *transport) suffices() bool {
+// Suffices reports whether responses are arriving and none was cut off by the transport's timeouts.
+func (t *Transport) Suffices() bool {
 	heard := time.Duration(t.heard.Load())
 	return heard > 0 && time.Since(t.began)-heard < t.DialTimeout && !t.tooShort.Load()
 }
 
-// watchedConn belongs to one goroutine at a time, as the connections of the library do.
+// watchedConn reports reads and timeouts to its Transport. Like the library's connections, it is used by one goroutine at a time.
 type watchedConn struct {
 	net.Conn
-	of       *transport
+	of       *Transport
 	answered bool
 }
 
