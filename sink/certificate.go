@@ -168,7 +168,7 @@ func (k *Kafka) followCertificate(ctx context.Context, before *x509.Certificate)
 }
 
 // tryCertificate makes one new connection. Its error says that the broker refuses the client certificate.
-func (k *Kafka) tryCertificate(ctx context.Context) error {
+func (k *kafkaClient) tryCertificate(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	_, err := k.askAnew(ctx, k.transport.now.Load().Addr)

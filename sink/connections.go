@@ -199,7 +199,7 @@ func (k *Kafka) allowTime() {
 
 // checkSameCluster ends the relay when the configured addresses lead to different clusters: whichever answers
 // first would get the events. Those that do not answer are left out.
-func (k *Kafka) checkSameCluster(ctx context.Context) error {
+func (k *kafkaClient) checkSameCluster(ctx context.Context) error {
 	addrs := k.transport.configured
 	if len(addrs) < 2 {
 		return nil
@@ -254,14 +254,14 @@ func (k *Kafka) moved() *DeliveryError {
 }
 
 // askAnew asks for the cluster's metadata on a connection of its own.
-func (k *Kafka) askAnew(ctx context.Context, addr net.Addr) (kafka.Response, error) {
+func (k *kafkaClient) askAnew(ctx context.Context, addr net.Addr) (kafka.Response, error) {
 	t := k.transport.make(k.opt.RequestTimeout)
 	defer t.CloseIdleConnections()
 	return t.RoundTrip(ctx, addr, &metadata.Request{TopicNames: []string{}})
 }
 
 // clustersAt asks at each address for the id of the cluster. It is empty where no broker answers.
-func (k *Kafka) clustersAt(ctx context.Context, addrs []string) []string {
+func (k *kafkaClient) clustersAt(ctx context.Context, addrs []string) []string {
 	ids := make([]string, len(addrs))
 	var asked sync.WaitGroup
 	for i, addr := range addrs {

@@ -121,7 +121,7 @@ func (*fetchRequest) ApiKey() protocol.ApiKey { return protocol.Fetch }
 
 // refreshLibraryIfStale makes the library ask for the brokers at once, if it does not know the
 // present ones. By itself it asks every few seconds.
-func (k *Kafka) refreshLibraryIfStale(ctx context.Context, brokers []metadata.ResponseBroker) {
+func (k *kafkaClient) refreshLibraryIfStale(ctx context.Context, brokers []metadata.ResponseBroker) {
 	call, stop := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	answer, err := k.transport.RoundTrip(call, k.client.Addr, &metadata.Request{TopicNames: []string{}})
 	stop()
@@ -132,7 +132,7 @@ func (k *Kafka) refreshLibraryIfStale(ctx context.Context, brokers []metadata.Re
 }
 
 // refreshLibrary makes the library ask for brokers and controller, and waits for that.
-func (k *Kafka) refreshLibrary(ctx context.Context) {
+func (k *kafkaClient) refreshLibrary(ctx context.Context) {
 	call, stop := context.WithTimeout(ctx, lookTimeout)
 	defer stop()
 	_, _ = k.transport.RoundTrip(call, k.client.Addr, refreshRequest{})

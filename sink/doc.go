@@ -35,6 +35,7 @@
 // hold only the later records of their key. A topic that has lost records can wait in the
 // same way (lost.go, precheck.go, wait.go).
 //
+// Kafka embeds three structs: kafkaClient (client.go), producerState and asideState.
 // Kafka.mu guards queues, lanes and topics. Comments call it "the mutex". Some helpers have their own.
 //
 // Commands use the package, too: Scan, Find and LastValues read topics.

@@ -154,7 +154,7 @@ func awaitTurn(ctx context.Context) {
 	}
 }
 
-func (k *Kafka) newFetch(from leader, wait time.Duration, maxBytes int32) *fetchRequest {
+func (k *kafkaClient) newFetch(from leader, wait time.Duration, maxBytes int32) *fetchRequest {
 	return &fetchRequest{
 		ReplicaID:    -1, // a client
 		MaxWaitTime:  int32(wait.Milliseconds()),
@@ -231,7 +231,7 @@ type fetched struct {
 	records []byte
 }
 
-func (k *Kafka) askFetch(ctx context.Context, request *fetchRequest) (*fetchAnswer, error) {
+func (k *kafkaClient) askFetch(ctx context.Context, request *fetchRequest) (*fetchAnswer, error) {
 	answer, err := k.transport.RoundTrip(ctx, k.client.Addr, request)
 	if err != nil {
 		return nil, err

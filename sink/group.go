@@ -59,7 +59,7 @@ func (k *Kafka) GroupMembers(ctx context.Context, group string, limit time.Durat
 
 // askAhead makes the cluster look for the coordinator of a transactional id. It changes
 // nothing: no transaction has such a producer.
-func (k *Kafka) askAhead(ctx context.Context, id string) (done <-chan struct{}, stop func()) {
+func (k *kafkaClient) askAhead(ctx context.Context, id string) (done <-chan struct{}, stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	asked := make(chan struct{})
 	go func() {
@@ -83,7 +83,7 @@ func (k *Kafka) ExplainGroupError(ctx context.Context, group string, err error) 
 // CallMembers makes the members of a group join it again. It gives the names of those that do, and
 // whether their PostgreSQL servers answer. It takes as long as the cluster needs to forget members
 // that were killed. caller is the name of this relay.
-func (k *Kafka) CallMembers(ctx context.Context, group, caller string) (serves map[string]bool, err error) {
+func (k *kafkaClient) CallMembers(ctx context.Context, group, caller string) (serves map[string]bool, err error) {
 	defer k.disconnect()
 	m := &member{k: k, group: group, name: caller, patience: 2 * memberTimeout}
 	defer m.leave(ctx)
@@ -101,7 +101,7 @@ func (k *Kafka) CallMembers(ctx context.Context, group, caller string) (serves m
 	return serves, err
 }
 
-func (k *Kafka) members(ctx context.Context, group string) ([]string, error) {
+func (k *kafkaClient) members(ctx context.Context, group string) ([]string, error) {
 	list, err := k.describe(ctx, group)
 	var names []string
 	for i := range list {
@@ -110,7 +110,7 @@ func (k *Kafka) members(ctx context.Context, group string) ([]string, error) {
 	return names, err
 }
 
-func (k *Kafka) describe(ctx context.Context, group string) ([]describegroups.ResponseGroupMember, error) {
+func (k *kafkaClient) describe(ctx context.Context, group string) ([]describegroups.ResponseGroupMember, error) {
 	r, err := groupCall[*describegroups.Response](ctx, k, k.opt.RequestTimeout,
 		kafkawire.GroupRequest{GroupID: group, Version: 4, Message: &describegroups.Request{Groups: []string{group}}})
 	if err != nil {
@@ -130,7 +130,7 @@ func (k *Kafka) describe(ctx context.Context, group string) ([]describegroups.Re
 // takes its place. The name may have the characters that a topic's name can have. serves says
 // whether the PostgreSQL server that the relay streams from answers: Call asks for that. tell
 // gets nil when the relay is a member, and else the reason why it is none.
-func (k *Kafka) StayInGroup(ctx context.Context, group, name string, serves func(context.Context) bool, tell func(error)) {
+func (k *kafkaClient) StayInGroup(ctx context.Context, group, name string, serves func(context.Context) bool, tell func(error)) {
 	defer k.disconnect()
 	var refused error // Kafka's answer to the last attempt
 	for attempt := 1; ctx.Err() == nil; attempt++ {
@@ -163,7 +163,7 @@ func (k *Kafka) StayInGroup(ctx context.Context, group, name string, serves func
 
 // member of a group, from join to leave.
 type member struct {
-	k           *Kafka
+	k           *kafkaClient
 	group, name string
 	patience    time.Duration // with the others, when the group is arranged again
 	id          string
@@ -251,7 +251,7 @@ func refusal(code int16) error {
 }
 
 // groupCall sends a request to the coordinator of the group.
-func groupCall[R any](ctx context.Context, k *Kafka, timeout time.Duration, call kafkawire.GroupRequest) (r R, err error) {
+func groupCall[R any](ctx context.Context, k *kafkaClient, timeout time.Duration, call kafkawire.GroupRequest) (r R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	call.ClientID = k.opt.ClientID

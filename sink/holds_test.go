@@ -8,7 +8,7 @@ import (
 // TestHoldsOfEachKind: many holds of one kind hide no other kind.
 func TestHoldsOfEachKind(t *testing.T) {
 	t.Parallel()
-	k := &Kafka{held: map[*lane]struct{}{}}
+	k := &Kafka{producerState: producerState{held: map[*lane]struct{}{}}}
 	for _, h := range append(slices.Repeat([]Hold{{Class: Permanent, Reason: "a"}}, MaxHolds+1), Hold{Class: Poison, Reason: "b"}) {
 		k.held[&lane{hold: &h}] = struct{}{}
 	}

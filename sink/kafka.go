@@ -9,7 +9,6 @@ import (
 	"sort"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -81,24 +80,24 @@ type TopicPolicy struct {
 // its batch is under way goes with the next one, so batches grow with load and
 // no record waits for others.
 type Kafka struct {
-	opt             Options
-	log             *zap.Logger
-	observer        Observer
-	timing          timing
-	client          *kafka.Client // of Kafka as it is now
-	transport       *connections  // the library's own
-	freezes         *freezes
-	responseTimeout *kafkawire.ResponseTimeout // to all requests but those with records
-	group           *errgroup.Group
+	kafkaClient
+	group *errgroup.Group
 
 	room    chan struct{} // a token when Submit may try again
 	refresh chan struct{} // a token asks for fresh metadata
 	wake    chan struct{} // a token tells the retry loop of a new due time
 
-	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
+	// mu guards the two structs below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
 	// belongs to its sender, which reads its records and its sequence without the mutex.
-	mu           sync.Mutex
+	mu sync.Mutex
+	producerState
+	asideState
+}
+
+// producerState is what delivery needs: queues, lanes, brokers, the producer id and what
+// recovery has found. Kafka.mu guards it.
+type producerState struct {
 	pool         pool
 	full         bool  // Submit waits for room
 	roomNeeded   int64 // bytes that Submit waits for
@@ -115,13 +114,8 @@ type Kafka struct {
 	held         map[*lane]struct{}   // lanes with a hold
 	loggedAt     map[string]time.Time // when a kind of message was last logged above debug level
 	outage       *Hold                // no broker answers, or none lets us in
-	suspects     map[Partition]suspected
-	doubts       chan struct{}       // has a token in it while there are new ones
-	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
-	lost         map[Partition]int64 // partitions that lack records which they had, see Lost
-	waiting      waiting             // topics that are held for a loss
-	prechecks    chan struct{}       // has a token in it while records wait for a check of their topic
-	foreignSince time.Time           // since when another cluster answers at the configured addresses; zero: ours does
+	registered   map[Partition]int64  // partitions that the next relay knows of, each with an offset after which all later records lie
+	foreignSince time.Time            // since when another cluster answers at the configured addresses; zero: ours does
 
 	// Since Recover:
 	transactional     string                                           // the transactional id; empty: none
@@ -157,10 +151,7 @@ type Kafka struct {
 	sessionHold       *Hold              // the cluster gives no producer id, or does not tell what it has
 	registerHold      *Hold              // new partitions cannot be made durable
 	producerHold      *Hold              // the producer id cannot be made durable
-	quarantine        quarantine
-	releasing         string // the topic to which records are released from quarantine
 	closed            bool
-	runEnded          atomic.Bool // Run has returned
 
 	records      int // queued or under way
 	lanes        int // lanes that have records
@@ -173,6 +164,18 @@ type Kafka struct {
 	askedOther   time.Time // when another broker was last asked for metadata because something was held
 	topicHolds   int
 	created      int // topics
+}
+
+// asideState tracks records that are set aside, and topics that have or may have lost records.
+// Kafka.mu guards it.
+type asideState struct {
+	quarantine quarantine
+	releasing  string // the topic to which records are released from quarantine
+	suspects   map[Partition]suspected
+	doubts     chan struct{}       // has a token in it while there are new ones
+	lost       map[Partition]int64 // partitions that lack records which they had, see Lost
+	waiting    waiting             // topics that are held for a loss
+	prechecks  chan struct{}       // has a token in it while records wait for a check of their topic
 }
 
 // New checks the options and connects to nothing yet.
@@ -220,36 +223,39 @@ func New(opt Options) (*Kafka, error) {
 	})
 	transport.oauth = opt.Security.OAuth
 	return &Kafka{
-		opt:             opt,
-		log:             opt.Log,
-		observer:        opt.Observer,
-		timing:          usualTiming(),
-		transport:       transport,
-		responseTimeout: kafkawire.NewResponseTimeout(opt.RequestTimeout),
-		freezes:         sleeps,
-		client:          &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Transport: direct{transport}},
-		room:            make(chan struct{}, 1),
-		refresh:         make(chan struct{}, 1),
-		wake:            make(chan struct{}, 1),
-		topics:          make(map[string]*topic),
-		lookahead:       newLookahead(),
-		brokers:         make(map[int32]*broker),
-		held:            make(map[*lane]struct{}),
-		ackedLanes:      make(map[*lane]struct{}),
-		sessionWanted:   make(chan struct{}, 1),
-		fencing:         make(chan struct{}, 1),
-		unreadable:      make(map[string]bool),
-		producers:       producers{turn: make(chan struct{}, 1)},
-		loggedAt:        make(map[string]time.Time),
-		registered:      make(map[Partition]int64),
-		doubts:          make(chan struct{}, 1),
-		prechecks:       make(chan struct{}, 1),
-		quarantine:      newQuarantine(),
+		kafkaClient: kafkaClient{
+			opt:             opt,
+			log:             opt.Log,
+			observer:        opt.Observer,
+			timing:          usualTiming(),
+			transport:       transport,
+			responseTimeout: kafkawire.NewResponseTimeout(opt.RequestTimeout),
+			freezes:         sleeps,
+			client:          &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Transport: direct{transport}},
+		},
+		room:    make(chan struct{}, 1),
+		refresh: make(chan struct{}, 1),
+		wake:    make(chan struct{}, 1),
+		producerState: producerState{
+			topics:        make(map[string]*topic),
+			lookahead:     newLookahead(),
+			brokers:       make(map[int32]*broker),
+			held:          make(map[*lane]struct{}),
+			ackedLanes:    make(map[*lane]struct{}),
+			sessionWanted: make(chan struct{}, 1),
+			fencing:       make(chan struct{}, 1),
+			unreadable:    make(map[string]bool),
+			producers:     producers{turn: make(chan struct{}, 1)},
+			loggedAt:      make(map[string]time.Time),
+			registered:    make(map[Partition]int64),
+		},
+		asideState: asideState{
+			doubts:     make(chan struct{}, 1),
+			prechecks:  make(chan struct{}, 1),
+			quarantine: newQuarantine(),
+		},
 	}, nil
 }
-
-// String names the brokers; it holds no credentials.
-func (k *Kafka) String() string { return "kafka " + strings.Join(k.opt.Brokers, ",") }
 
 // Run implements Sink.
 func (k *Kafka) Run(ctx context.Context) error {
@@ -274,17 +280,6 @@ func (k *Kafka) Run(ctx context.Context) error {
 	}
 	return nil
 }
-
-// disconnect closes the connections if Run has ended. Methods that ask Kafka beside Run
-// defer it: their requests may open connections after Run has closed its own.
-func (k *Kafka) disconnect() {
-	if k.runEnded.Load() {
-		k.transport.CloseIdleConnections()
-	}
-}
-
-// CloseIdle ends the connections of a Kafka that was asked, and does not Run.
-func (k *Kafka) CloseIdle() { k.transport.CloseIdleConnections() }
 
 // close wakes the senders so that they see that it is over.
 func (k *Kafka) close() {

@@ -124,7 +124,7 @@ func (k *Kafka) leaders(ctx context.Context, partitions []Partition) (leaders, e
 // A leader gets one request for all its partitions. The client library's own call
 // sends one for each partition, all at once and, while none is answered, each on a
 // connection of its own: thousands of them at a start.
-func (k *Kafka) askLeaders(ctx context.Context, l leaders, time int64) map[Partition]offset {
+func (k *kafkaClient) askLeaders(ctx context.Context, l leaders, time int64) map[Partition]offset {
 	answers := maps.Clone(l.none)
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -167,7 +167,7 @@ func leaderOf(cluster *metadata.Response, p Partition) (int32, error) {
 
 // leaderOffsets asks the one broker that leads the partitions. Where another
 // broker leads one of them by now, the answer says so.
-func (k *Kafka) leaderOffsets(ctx context.Context, id int32, partitions []Partition, time int64) map[Partition]offset {
+func (k *kafkaClient) leaderOffsets(ctx context.Context, id int32, partitions []Partition, time int64) map[Partition]offset {
 	request := &offsetsRequest{ReplicaID: -1} // a client
 	if time == stored {
 		time, request.ReplicaID = latest, debugger

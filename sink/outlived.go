@@ -37,7 +37,7 @@ func RetentionFor(age time.Duration) int64 {
 // their own time. All are of one topic. Where Kafka does not tell what the topic keeps, as without
 // the right to read its settings, they are published (I10). With Options.LateAfter only those can be too old
 // whose time the application has chosen: the others get that of sending.
-func (k *Kafka) Outlived(ctx context.Context, list []*Record) error {
+func (k *kafkaClient) Outlived(ctx context.Context, list []*Record) error {
 	list = slices.DeleteFunc(slices.Clone(list), func(r *Record) bool { return !r.Dated && k.opt.LateAfter > 0 })
 	if len(list) == 0 {
 		return nil

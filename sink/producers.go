@@ -337,7 +337,7 @@ func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
 // stillOurs asks without changing anything: an older pair that takes the id while a
 // successor fences us off would break that off, and end the successor. The answer is
 // that there is no transaction to end.
-func (k *Kafka) stillOurs(ctx context.Context, id string, own producer) error {
+func (k *kafkaClient) stillOurs(ctx context.Context, id string, own producer) error {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	response, err := k.client.EndTxn(ctx, &kafka.EndTxnRequest{
@@ -357,7 +357,7 @@ const epochsBack = 200
 
 // coordinatorWentBack tells why the coordinator refuses our epoch. Another relay would have raised it, so an older epoch that
 // is accepted shows that the coordinator has lost the newer ones. This changes nothing, see stillOurs.
-func (k *Kafka) coordinatorWentBack(ctx context.Context, id string, own producer) bool {
+func (k *kafkaClient) coordinatorWentBack(ctx context.Context, id string, own producer) bool {
 	for older := own; older.epoch > max(own.epoch-epochsBack, 0); {
 		older.epoch--
 		if err := k.stillOurs(ctx, id, older); err == nil || classify(err).class != Fenced {
@@ -380,7 +380,7 @@ func (k *Kafka) maybeOurs(ctx context.Context, id string, own producer) error {
 	return err
 }
 
-func (k *Kafka) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
+func (k *kafkaClient) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
 	response, err := k.client.InitProducerID(ctx, request)
 	if err == nil {
 		err = response.Error
@@ -389,7 +389,7 @@ func (k *Kafka) initProducer(ctx context.Context, request *kafka.InitProducerIDR
 }
 
 // askProducer asks once, and again only where the broker allows less time.
-func (k *Kafka) askProducer(ctx context.Context, id string, own producer) (producer, error) {
+func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) (producer, error) {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	request := &kafka.InitProducerIDRequest{ProducerID: int(own.id), ProducerEpoch: int(own.epoch)}
@@ -420,7 +420,7 @@ var errNoProducers = errors.New("the broker does not know the request InitProduc
 
 // lacksProducers says whether the cluster knows no producer ids. Then it closes the connection on which it is asked
 // for one, as a broker does that stops.
-func (k *Kafka) lacksProducers(ctx context.Context) bool {
+func (k *kafkaClient) lacksProducers(ctx context.Context) bool {
 	known, err := k.client.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
 	return err == nil && known.Error == nil && !slices.ContainsFunc(known.ApiKeys, func(key kafka.ApiVersionsResponseApiKey) bool {
 		return key.ApiKey == int(protocol.InitProducerId)

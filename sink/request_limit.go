@@ -133,7 +133,7 @@ func (s *sender) findLimit(ctx context.Context, topic string, request, known int
 }
 
 // configuredLimit asks a broker for its setting; zero: it does not tell.
-func (k *Kafka) configuredLimit(ctx context.Context, id int32) int {
+func (k *kafkaClient) configuredLimit(ctx context.Context, id int32) int {
 	const setting = "socket.request.max.bytes"
 	var response *kafka.DescribeConfigsResponse
 	err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {

@@ -58,7 +58,10 @@ func TestPatienceWithASlowBroker(t *testing.T) {
 	t.Parallel()
 	for slow, want := range map[bool]time.Duration{false: 50 * time.Second, true: 30 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			k := &Kafka{responseTimeout: kafkawire.NewResponseTimeout(time.Second), lastAnswer: time.Now()}
+			k := &Kafka{
+				kafkaClient:   kafkaClient{responseTimeout: kafkawire.NewResponseTimeout(time.Second)},
+				producerState: producerState{lastAnswer: time.Now()},
+			}
 			if slow {
 				k.responseTimeout.NoteIfSlow(time.Second + 1) // the limit is 4 s now, and grows twice more
 			}

@@ -332,7 +332,7 @@ const askEvery = time.Second
 
 // askForTopics looks the topics up in the way that makes a broker create them,
 // if it is set to. What came of it is seen the next time.
-func (k *Kafka) askForTopics(ctx context.Context, names []string) {
+func (k *kafkaClient) askForTopics(ctx context.Context, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
 	defer cancel()
 	_, err := k.client.Transport.RoundTrip(ctx, k.client.Addr, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})

@@ -14,7 +14,7 @@ import (
 // have grown past their old ends. The client library does not know the version of Metadata that has the ids.
 
 // TopicIDs gives the ids of those topics that exist, as Kafka's tools print them. A cluster before Kafka 2.8 has none.
-func (k *Kafka) TopicIDs(ctx context.Context, names []string) (map[string]string, error) {
+func (k *kafkaClient) TopicIDs(ctx context.Context, names []string) (map[string]string, error) {
 	defer k.disconnect()
 	versions, err := k.client.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
 	if err != nil {
