@@ -269,7 +269,6 @@ func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	if err != nil {
 		return
 	}
-	a.warnOfGenerated(ctx, conn, cfg)
 	a.warnOfMapping(ctx, conn, cfg)
 	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
 		a.warnOfServer(cfg, info)
@@ -294,37 +293,13 @@ func (a *app) warnOfServer(cfg *config.Config, info *slot.Info) {
 	}
 }
 
-func (a *app) warnOfGenerated(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	if a.connector != nil {
-		return // Debezium does without, too
-	}
-	if columns, err := tablecheck.Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
-		a.warn("PostgreSQL does not publish generated columns: events come without what "+strings.Join(columns, ", ")+" would give",
-			"make it an ordinary column, which the application or a trigger before the insert fills")
-	}
-}
-
-// warnOfMapping names the columns of headers that a table lacks, and what tablecheck.MappingWarnings finds. That is no
-// error: a migration may add a column later, and not every consumer reads ids and headers.
+// warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
 func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	for _, t := range cfg.Postgres.Tables {
-		table := slot.Table{Schema: t.Schema, Name: t.Name}
-		def, err := slot.FindTable(ctx, conn, table)
-		if err != nil || def == nil {
-			continue
-		}
-		for _, h := range t.Headers {
-			names := strings.Split(h.Column, "\n") // a column that was renamed has several
-			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
-				a.warn(fmt.Sprintf("table %s has no column %s: events come without this header", table, names[0]),
-					"correct the headers of the table in the configuration, or add the column")
-			}
-		}
-		if a.connector == nil {
-			for _, w := range tablecheck.MappingWarnings(ctx, conn, cfg, def) {
-				a.warn(w.Text, w.HintText)
-			}
-		}
+	if a.connector != nil {
+		return
+	}
+	for _, w := range tablecheck.Warnings(ctx, conn, cfg) {
+		a.warn(w.Text, w.HintText)
 	}
 }
 

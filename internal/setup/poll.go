@@ -39,16 +39,9 @@ func Poll(ctx context.Context, cfg *pgx.ConnConfig, opt Options) (*Result, error
 		return nil, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	var version int
-	var standby bool
-	if err := conn.QueryRow(ctx, "select current_setting('server_version_num')::integer, pg_is_in_recovery()").Scan(&version, &standby); err != nil {
-		return nil, failed("look at the server", err)
-	}
-	switch {
-	case version < oldestPolled:
-		return nil, &slot.Error{Kind: slot.ErrServer, Text: "PostgreSQL 13 or later is needed", HintText: "upgrade the server"}
-	case standby:
-		return nil, &slot.Error{Kind: slot.ErrServer, Text: "this server is a standby, where nothing can be written", HintText: "name the primary in postgres.dsn"}
+	version, err := polledServer(ctx, conn)
+	if err != nil {
+		return nil, err
 	}
 	steps, missing, err := planTables(ctx, conn, opt)
 	if err != nil {
@@ -332,4 +325,24 @@ func PollSQL(opt Options) (string, error) {
 		return "", err
 	}
 	return b.String(), nil
+}
+
+// CheckPolled reports why a relay cannot poll this server.
+func CheckPolled(ctx context.Context, conn *pgx.Conn) error {
+	_, err := polledServer(ctx, conn)
+	return err
+}
+
+func polledServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
+	var standby bool
+	if err := conn.QueryRow(ctx, "select current_setting('server_version_num')::integer, pg_is_in_recovery()").Scan(&version, &standby); err != nil {
+		return 0, failed("look at the server", err)
+	}
+	switch {
+	case version < oldestPolled:
+		return 0, &slot.Error{Kind: slot.ErrServer, Text: "PostgreSQL 13 or later is needed", HintText: "upgrade the server"}
+	case standby:
+		return 0, &slot.Error{Kind: slot.ErrServer, Text: "this server is a standby, where nothing can be written", HintText: "name the primary in postgres.dsn"}
+	}
+	return version, nil
 }

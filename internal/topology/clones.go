@@ -55,7 +55,7 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	if h.kafka() == nil || here == nil || here.Started == "" || h.leave != nil {
 		return "", false
 	}
-	id := group(systemID, databaseID, installation, h.Config.Postgres.Slot)
+	id := Group(systemID, databaseID, installation, h.Config.Postgres.Slot)
 	wait := lookTimeout
 	if _, waited := h.Off(); waited || inVain {
 		wait /= 10
@@ -119,7 +119,7 @@ func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot str
 	if here == nil || left == nil {
 		return nil
 	}
-	id := group(left.SystemID, left.DatabaseID, left.Installation, slot)
+	id := Group(left.SystemID, left.DatabaseID, left.Installation, slot)
 	look, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	members, _ := kafka.GroupMembers(look, id, lookTimeout/10)
@@ -182,8 +182,8 @@ func memberName(here *pg.Server, slot string) string {
 	return name
 }
 
-// group is the same for all relays of a database, on its primary and on its standbys.
-func group(systemID, databaseID, installation, slot string) string {
+// Group is the same for all relays of a database, on its primary and on its standbys.
+func Group(systemID, databaseID, installation, slot string) string {
 	id := "walpost-" + databaseID
 	if databaseID == "" {
 		id = "walpost-" + systemID + "-" + slot

@@ -1,0 +1,80 @@
+package registry
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+)
+
+// Probed is the answer of one address of a registry.
+type Probed struct {
+	Address   string // without credentials
+	Registers bool   // the converter registers its schemas
+	Err       error
+	Unsure    bool // the server answered, but does not list schemas
+}
+
+// probeError has the next step for a registry that cannot be used.
+type probeError struct {
+	error
+	hint string
+}
+
+// Hint is the next step.
+func (e *probeError) Hint() string { return e.hint }
+
+// Probe sends one read-only request to each address of a converter's registry. It returns nil if there is none.
+func Probe(of kafkaconnect.Converter) []Probed {
+	c, ok := of.(*converter)
+	if !ok {
+		return nil
+	}
+	var via client
+	var path, option string
+	var registers bool
+	switch s := c.store.(type) {
+	case *confluent: // the filter keeps the answer short
+		via, registers, path, option = s.client, s.register, "subjects?limit=1&subjectPrefix=walpost-check", "schema.registry.url"
+	case *apicurio:
+		via, registers, path, option = s.client, s.register, "search/artifacts?limit=1", apicurioPrefix+"url"
+	}
+	option = part(c.role) + ".converter." + option
+	list := make([]Probed, len(via.bases))
+	var asked sync.WaitGroup
+	for i, base := range via.bases {
+		p := &list[i]
+		address, err := url.Parse(base)
+		if err != nil || address.Host == "" { // the text may hold a password
+			p.Address, p.Err = "(invalid)", &probeError{errors.New("the address is not a URL"), "correct " + option}
+			continue
+		}
+		address.User = nil
+		p.Address, p.Registers = address.String(), registers
+		asked.Go(func() { p.judge(&via, base+path, option) })
+	}
+	asked.Wait()
+	return list
+}
+
+func (p *Probed) judge(via *client, address, option string) {
+	text, err := via.one(http.MethodGet, address, "", nil)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // without the URL and its user
+	}
+	no, refused := errors.AsType[*refusal](err)
+	switch {
+	case refused && (no.status == http.StatusUnauthorized || no.status == http.StatusForbidden || no.status == http.StatusProxyAuthRequired):
+		p.Err = &probeError{fmt.Errorf("the registry answers %d: %w", no.status, err), "correct the registry's credentials in the converter's options"}
+	case refused:
+		p.Unsure, p.Err = true, &probeError{fmt.Errorf("the server answers %d to a request for the list of schemas", no.status), "check the path in " + option}
+	case err != nil:
+		p.Err = &probeError{err, "start the registry, or correct " + option}
+	case !json.Valid(text):
+		p.Err = &probeError{errors.New("the answer is not that of a schema registry"), "correct " + option}
+	}
+}

@@ -1,0 +1,98 @@
+package setup
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// Privilege is one of those that Grant gives a relay.
+type Privilege struct {
+	Name     string // such as "select", or "update (published_at)"
+	Object   string // as GRANT takes it
+	Required bool   // normal operation needs it; the others are for backfills and operator commands
+}
+
+// These queries read the catalog by name, which needs no USAGE on the schema. They ignore objects that do not exist.
+const (
+	lackingSQL = `
+select array(select p from pg_class c join pg_namespace n on n.oid = relnamespace, unnest($3::text[]) p
+              where nspname = $1 and relname = $2 and not case
+                    when $4 <> '' then coalesce((select has_column_privilege(c.oid, attnum, p) from pg_attribute where attrelid = c.oid and attname = $4), true)
+                    when relkind = 'S' then has_sequence_privilege(c.oid, p)
+                    else has_table_privilege(c.oid, p) end)`
+	lackingUsageSQL = `select array(select nspname::text from pg_namespace where nspname = any ($1::text[]) and not has_schema_privilege(oid, 'usage') order by 1)`
+	partitionsSQL   = `
+with recursive tree as (
+  select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = $1 and relname = $2
+  union select inhrelid from pg_inherits join tree on inhparent = tree.oid)
+select array(select format('%I.%I', nspname, relname) from tree join pg_class c using (oid) join pg_namespace n on n.oid = relnamespace
+              where relispartition and not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete')) order by 1)`
+)
+
+// Lacking lists the privileges of relayGrants that the role of conn does not have.
+func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege, err error) {
+	names := func(sql string, args ...any) (found []string) {
+		if err == nil {
+			err = conn.QueryRow(ctx, sql, args...).Scan(&found)
+		}
+		return found
+	}
+	need := func(required bool, schema, name, column string, privileges ...string) {
+		if lacking := names(lackingSQL, schema, name, privileges, column); len(lacking) > 0 {
+			p := Privilege{strings.Join(lacking, ", "), pg.QuoteIfNeeded(schema) + "." + pg.QuoteIfNeeded(name), required}
+			if column != "" {
+				p.Name += " (" + pg.QuoteIfNeeded(column) + ")"
+			}
+			list = append(list, p)
+		}
+	}
+	reads := opt.Polls || opt.LaterSlot || opt.Deletes
+	schemas := []string{"walpost"}
+	for _, t := range opt.Tables {
+		schemas = append(schemas, t.Schema)
+	}
+	for _, schema := range names(lackingUsageSQL, schemas) {
+		list = append(list, Privilege{"usage", "schema " + pg.QuoteIfNeeded(schema), reads || schema == "walpost"})
+	}
+	for _, t := range opt.Tables {
+		need(reads, t.Schema, t.Name, "", "select")
+		if opt.Marks != "" {
+			need(true, t.Schema, t.Name, opt.Marks, "update")
+		}
+		if opt.Deletes {
+			need(true, t.Schema, t.Name, "", "delete")
+			if partitions := names(partitionsSQL, t.Schema, t.Name); len(partitions) > 0 {
+				list = append(list, Privilege{"select, delete", strings.Join(partitions, ", "), true})
+			}
+		}
+	}
+	if opt.Polls {
+		need(true, "walpost", "poll_cursor", "", "select", "insert", "update")
+	}
+	if opt.Shares > 1 {
+		need(true, "walpost", "poll_worker", "", "select", "insert", "update", "delete")
+	}
+	for _, table := range checkpoint.Tables {
+		switch name := strings.TrimPrefix(table, "walpost."); name {
+		case "hold":
+			need(opt.Deletes, "walpost", name, "", "select")
+		case "operator_log": // INSERT is granted on some of its columns
+			need(false, "walpost", name, "", "select")
+		case "checkpoint_offset":
+			need(true, "walpost", name, "", "select", "insert", "update", "delete")
+		default:
+			need(slices.Contains([]string{"checkpoint", "gap", "quarantine", "quarantine_part"}, name), "walpost", name, "", "select", "insert", "update")
+			need(false, "walpost", name, "", "delete")
+		}
+	}
+	if err != nil {
+		return nil, failed("check the privileges", err)
+	}
+	return list, nil
+}

@@ -1,0 +1,41 @@
+package tablecheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/slot"
+)
+
+// Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
+// are no errors: a migration may add a column later, and not every consumer reads ids and headers.
+func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*slot.Error) {
+	warn := func(text, hint string) {
+		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
+	}
+	if columns, err := Unpublished(ctx, conn, cfg); err == nil && len(columns) > 0 {
+		warn("PostgreSQL does not publish generated columns: events come without what "+strings.Join(columns, ", ")+" would give",
+			"make it an ordinary column, which the application or a trigger before the insert fills")
+	}
+	for _, t := range cfg.Postgres.Tables {
+		table := slot.Table{Schema: t.Schema, Name: t.Name}
+		def, err := slot.FindTable(ctx, conn, table)
+		if err != nil || def == nil {
+			continue
+		}
+		for _, h := range t.Headers {
+			names := strings.Split(h.Column, "\n") // a column that was renamed has several
+			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return slices.Contains(names, c.Name) }) {
+				warn(fmt.Sprintf("table %s has no column %s: events come without this header", table, names[0]),
+					"correct the headers of the table in the configuration, or add the column")
+			}
+		}
+		list = append(list, MappingWarnings(ctx, conn, cfg, def)...)
+	}
+	return list
+}
