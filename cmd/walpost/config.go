@@ -71,7 +71,7 @@ func newConfigValidateCommand(a *app) *cobra.Command {
 		Use:   "validate [flags]",
 		Short: "Check the configuration for errors",
 		Long: `Check the configuration as "walpost run" would, without connecting to anything unless
-you pass --connect.`,
+you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`,
 		Example: `  walpost config validate
   walpost config validate --connect --config /etc/walpost.yaml`,
 		Args: noArgs,
@@ -85,15 +85,24 @@ you pass --connect.`,
 					return err
 				}
 			}
+			next := ""
+			if connect {
+				next = a.withFlags("walpost check")
+			}
 			if a.json() {
 				return cli.WriteJSON(a.stdout, struct {
 					Valid bool   `json:"valid"`
 					File  string `json:"file"`
-				}{true, cfg.File})
+					Next  string `json:"next,omitempty"`
+				}{true, cfg.File, next})
 			}
 			from := "no file"
 			if cfg.File != "" {
 				from = cfg.File
+			}
+			if connect {
+				_, err = fmt.Fprintf(a.stdout, "the configuration is valid (%s) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: %s\n", from, next)
+				return err
 			}
 			_, err = fmt.Fprintf(a.stdout, "ok: the configuration is valid (%s)\n", from)
 			return err
@@ -133,7 +142,6 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 			return setupExit(err)
 		}
 	}
-	a.warnOfGenerated(ctx, conn, cfg)
 	a.warnOfMapping(ctx, conn, cfg)
 	return nil
 }

@@ -28,7 +28,7 @@ var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Setup commands", []string{"init", "config", "drill", "completion"}},
+	{"Setup commands", []string{"init", "check", "config", "drill", "completion"}},
 	{"Run commands", []string{"run", "drain", "maintenance", "guard", "cleanup", "hold"}},
 	{"Inspection commands", []string{"status", "peek", "verify", "version", "help"}},
 	{"Repair commands", []string{"recover", "quarantine", "replay", "kafka-only", "slot"}},

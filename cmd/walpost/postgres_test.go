@@ -209,7 +209,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "validate with the tables", args: []string{"config", "validate", "--connect", "--brokers=k"},
-			want: result{0, "ok: the configuration is valid (no file)\n", ""},
+			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check\n", ""},
 		},
 		{
 			name: "validate with a column that is not there", args: []string{"config", "validate", "--connect", "--brokers=k", "--config=" + typo},
@@ -219,7 +219,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "validate with a header that has no column", args: []string{"config", "validate", "--connect", "--brokers=k", "--config=" + headerTypo},
-			want: result{0, "ok: the configuration is valid (" + headerTypo + ")\n", "warning: table public.outbox_events has no column tennant: events come without this header\n" +
+			want: result{0, "the configuration is valid (" + headerTypo + ") and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --config " + headerTypo + "\n", "warning: table public.outbox_events has no column tennant: events come without this header\n" +
 				"hint: correct the headers of the table in the configuration, or add the column\n"},
 		},
 		{
@@ -235,7 +235,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "validate with a generated column", args: []string{"config", "validate", "--connect", "--brokers=k", "--table=public.computed"},
-			want: result{0, "ok: the configuration is valid (no file)\n", "warning: PostgreSQL does not publish generated columns: events come without what tenant_id of public.computed would give\n" +
+			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --table public.computed\n", "warning: PostgreSQL does not publish generated columns: events come without what tenant_id of public.computed would give\n" +
 				"hint: make it an ordinary column, which the application or a trigger before the insert fills\n"},
 		},
 		{

@@ -17,6 +17,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.say":                   "any message",
 	"cmd/walpost app.operate":               "any operation",
 	"cmd/walpost operation.print":           "any operation --plan",
+	"cmd/walpost app.check":                 "check",
 	"cmd/walpost app.printCleanup":          "cleanup",
 	"cmd/walpost app.printConfig":           "config print",
 	"cmd/walpost newConfigReferenceCommand": "config reference",

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/check"
+	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/logging"
+)
+
+func newCheckCommand(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "check [flags]",
+		Short: "Check PostgreSQL, Kafka and the schema registry",
+		Long: `Check everything that the relay needs: server settings, privileges, the outbox and its
+mapping, publication and slot; each broker, ACLs, topics and certificates; the schema
+registry. Each line is pass, warn or fail, with the value seen and a fix.
+
+It takes the options of "walpost run", changes nothing, and is safe beside a running
+relay. It exits with 3 if a line fails.`,
+		Example: `  walpost check --dsn postgres://walpost@db/shop --brokers kafka:9092
+  walpost check --config /etc/walpost.yaml -o json
+  walpost check --debezium connector.json --worker connect-distributed.properties`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.check(cmd) },
+	}
+	addRelayFlags(cmd)
+	return cmd
+}
+
+func (a *app) check(cmd *cobra.Command) error {
+	cfg, err := a.load(cmd, everything)
+	if err != nil {
+		return err
+	}
+	opt := check.Options{Config: cfg, ReadFile: a.readFile}
+	if a.connector != nil {
+		opt.Connector = new(a.startOptions(cfg, nil, zap.NewNop()))
+	}
+	report, err := check.Run(cmd.Context(), opt)
+	if err != nil {
+		return &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	for i := range report.Lines {
+		l := &report.Lines[i]
+		l.Text, l.Next = logging.Scrub(l.Text), logging.Scrub(a.withFlags(l.Next))
+	}
+	failed := report.Count(health.Fail) > 0
+	if a.json() {
+		err = cli.WriteJSON(a.stdout, struct {
+			OK bool `json:"ok"`
+			health.CheckReport
+		}{!failed, report})
+	} else {
+		_, err = io.WriteString(a.stdout, checkText(report))
+	}
+	if err == nil && failed {
+		return cli.SilentExit(cli.Findings)
+	}
+	return err
+}
+
+// checkText groups the lines by part. A fix has a line of its own and is never wrapped, so that it can be pasted.
+func checkText(report health.CheckReport) string {
+	var b strings.Builder
+	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
+	for _, part := range []struct {
+		health.Part
+		title string
+	}{{health.Postgres, "PostgreSQL"}, {health.Kafka, "Kafka"}, {health.Registry, "Schema registry"}} {
+		title := part.title + "\n"
+		for _, l := range report.Lines {
+			if l.Part != part.Part {
+				continue
+			}
+			text := l.Text
+			if l.Subject != "" {
+				text = l.Subject + ": " + text
+			}
+			line("%s  %s  %-20s  %s", title, l.Severity, l.Code, cli.OneLine(text))
+			title = ""
+			if l.Role != "" {
+				line("        fix (as %s): %s", l.Role, cli.OneLine(l.Next))
+			} else if l.Next != "" {
+				line("        fix: %s", cli.OneLine(l.Next))
+			}
+		}
+		var skipped []string
+		for _, s := range report.NotChecked {
+			if s.Part == part.Part {
+				skipped = append(skipped, cli.OneLine(strings.TrimSpace(s.Code+" "+s.Subject)))
+			}
+		}
+		if len(skipped) > 0 {
+			line("  not checked: %s", strings.Join(skipped, ", "))
+		}
+		if title == "" {
+			line("")
+		}
+	}
+	line("%d pass, %d warn, %d fail, %d not checked", report.Count(health.Pass), report.Count(health.Warn), report.Count(health.Fail), len(report.NotChecked))
+	return b.String()
+}

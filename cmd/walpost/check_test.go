@@ -1,0 +1,75 @@
+package main
+
+import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/kafkafacts"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// TestCheckSentences keeps the layout and the sentences of faults that the tests on real servers do not stage.
+func TestCheckSentences(t *testing.T) {
+	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	certificate := func(name string, days int) *x509.Certificate {
+		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: now.AddDate(0, 0, days)}
+	}
+	ran, allowed := health.CheckOutcome{Ran: true}, kafkafacts.Access{Allowed: 2}
+	topic := func(name string, replicas, inSync, leaderless int, minInSync, policy string) kafkafacts.Topic {
+		return kafkafacts.Topic{
+			Name: name, Partitions: 6, Replicas: replicas, InSync: inSync, Leaderless: leaderless, Write: allowed, Read: allowed, DescribeConfigs: allowed,
+			Configs: map[string]string{"min.insync.replicas": minInSync, "cleanup.policy": policy},
+		}
+	}
+	connected := kafkafacts.Broker{
+		Address: "a:9093", Advertised: true, Reached: kafkafacts.Connected, IPs: []string{"192.0.2.1"}, Remote: "192.0.2.1:9093", ClusterID: "one",
+		TLSVersion: "TLS 1.3", Chain: []*x509.Certificate{certificate("a", 90), certificate("CA", 13)},
+	}
+	got := checkText(health.JoinChecks(
+		health.CheckPostgres(health.CheckPostgresFacts{
+			Now: now, Address: "192.0.2.9:5432", Database: "shop", Role: "the relay", TLSVersion: "TLS 1.3", Version: "18.1", WALLevel: "logical",
+			ServerChain: []*x509.Certificate{certificate("db", 15)}, ClientChain: []*x509.Certificate{certificate("relay", -1)},
+			Server: ran, Replication: ran, WALLimit: ran, Capacity: health.CheckOutcome{Ran: true, Err: errors.New("no replication slot\nis free")},
+			TableNames: []string{"public.outbox"}, Tables: ran, Privileges: ran,
+			Lacking:   []health.CheckPrivilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
+			OwnTables: health.CheckObject{NeverCreated: true}, Publication: health.CheckObject{Name: "walpost", NeverCreated: true}, Slot: health.CheckObject{Name: "walpost", RelayCreates: true},
+		}),
+		health.CheckKafka(health.CheckKafkaFacts{
+			Now: now, Mechanism: "PLAIN", Username: "$ConnectionString", TransactionalID: "walpost-1-walpost", Group: "walpost-2", Sampled: true,
+			Partitions: 6, ReplicationFactor: -1, Configs: map[string]string{"cleanup.policy": "compact,delete"},
+			Cluster: kafkafacts.Cluster{
+				Brokers: []kafkafacts.Broker{
+					connected,
+					{Address: "b:9093", Advertised: true, Reached: kafkafacts.DNS, Err: errors.New("no such host")},
+					{Address: "old:9093", Reached: kafkafacts.DNS, Err: errors.New("no such host")},
+				},
+				TransactionalID: kafkafacts.Access{Allowed: 1, Denied: []string{"c:9093"}},
+				Topics: []kafkafacts.Topic{
+					topic("sound", 3, 3, 0, "2", "delete"), topic("leaderless", 3, 0, 1, "2", "delete"), topic("lagging", 3, 1, 0, "2", "delete"),
+					topic("single", 1, 1, 0, "1", "delete"), topic("lax", 3, 3, 0, "1", "delete"), topic("compacted", 3, 3, 0, "2", "compact"),
+					{Name: "missing", Missing: true},
+					{Name: "hidden", Hidden: true, Write: kafkafacts.Access{Denied: []string{"a:9093"}}, Read: kafkafacts.Access{Denied: []string{"a:9093"}}},
+				},
+			},
+		}),
+		health.CheckRegistries([]health.CheckRegistryFacts{
+			{Converter: "value", Address: "https://one/", Err: errors.New("connection refused")}, {Converter: "value", Address: "https://two/"},
+		}),
+	))
+	const golden = "testdata/check.golden"
+	if *update {
+		must.OK(t, os.WriteFile(golden, []byte(got), 0o644))
+	}
+	want, err := os.ReadFile(golden)
+	must.OK(t, err)
+	if diff := cmp.Diff(string(want), got); diff != "" {
+		t.Errorf("%s differs; -update rewrites it:\n%s", golden, diff)
+	}
+}
