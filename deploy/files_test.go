@@ -436,9 +436,6 @@ func TestNames(t *testing.T) {
 		}
 		text := read(t, file)
 		for _, name := range regexp.MustCompile(`WALPOST_[A-Z_]+`).FindAllString(text, -1) {
-			if name == "WALPOST_RELAY_STAY_ALIVE" && !strings.Contains(reference, "relay.stay_alive") {
-				continue // a binary without this option only warns of the variable
-			}
 			if !strings.Contains(reference, name) && name != "WALPOST_CONFIG" {
 				t.Errorf("%s: there is no %s", file, name)
 			}

@@ -99,6 +99,8 @@ spec:
             - {name: WALPOST_CONFIG, value: /etc/walpost/walpost.yaml}
             - name: WALPOST_RELAY_STAY_ALIVE
               value: "true"
+            - name: WALPOST_ADMIN_TRUST_LOOPBACK
+              value: "true"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

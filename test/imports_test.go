@@ -90,6 +90,7 @@ var mayImport = map[string][]string{
 		"internal/wire", "slot",
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
+	"internal/page":   {"checkpoint", "internal/admin", "internal/cli", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/singleflight", "internal/status", "internal/wire"},
 	"internal/wire": {
 		"internal/setup", "checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
 		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
@@ -148,7 +149,7 @@ var onlyIn = []struct {
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
+	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/page", "internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
 }
 
 // pure packages do no I/O themselves. internal/route takes only the type of a record from sink.

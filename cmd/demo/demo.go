@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/demo"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/page"
+	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -32,6 +34,7 @@ type demonstration struct {
 	conn            *pgx.ConnConfig
 	brokers         []string
 	reached         bool // the brokers have answered
+	kept            bool // the check has passed, and the relay runs on
 	service         *demo.Service
 }
 
@@ -49,7 +52,7 @@ func (d *demonstration) run(ctx context.Context) (err error) {
 	defer func() {
 		if ctx.Err() != nil {
 			// Whatever broke off broke off because of that.
-			if err = nil; d.opt.events > 0 {
+			if err = nil; d.opt.events > 0 && !d.kept {
 				err = errInterrupted
 			}
 		}
@@ -100,10 +103,18 @@ func (d *demonstration) run(ctx context.Context) (err error) {
 		stop()
 		return relay.Wait()
 	}
-	if d.opt.events > 0 {
-		err = d.check(work, instance, stopped)
-	} else {
+	d.say("status page: http://%s/", instance.Addr())
+	switch {
+	case d.opt.events == 0:
 		err = d.watch(work, instance)
+	case !d.opt.keep:
+		err = d.check(work, instance, stopped)
+	default:
+		if err = d.check(work, instance, func() error { return nil }); err == nil {
+			d.kept = true
+			d.say("the relay and its status page run until Ctrl-C")
+			<-work.Done()
+		}
 	}
 	relayErr := stopped()
 	switch {
@@ -121,7 +132,7 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 	config.AddFlags(flags, func(*config.Option) bool { return true })
 	values := map[string]string{
 		"source": d.opt.source, "dsn": d.dsn, "slot": d.names.slot, "publication": d.names.slot,
-		"topic": d.names.topics + ".<aggregate_type>", "admin-listen": "off", "drain-timeout": "5s",
+		"topic": d.names.topics + ".<aggregate_type>", "admin-listen": "127.0.0.1:0", "drain-timeout": "5s",
 	}
 	if d.opt.source != config.SourceMessage {
 		values["table"] = d.table().String()
@@ -152,7 +163,10 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.New(wire.Options{Config: cfg, Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log})
+	return wire.New(wire.Options{
+		Config: cfg, Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log,
+		Page: page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile}, "demo", nil),
+	})
 }
 
 // check lets the service commit its events, waits for the relay, and compares.

@@ -55,7 +55,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 const help = `demo starts a throw-away PostgreSQL and an in-process Kafka broker, creates an
 outbox, lets a small order service write to it, relays with the code of
-"walpost run", and prints what arrives on Kafka, until Ctrl-C.
+"walpost run", and prints what arrives on Kafka, until Ctrl-C. It also prints the
+address of the relay's status page.
 
 With --events it goes as fast as it can, stops after that many committed events,
 reads everything back from Kafka and checks it: nothing may be missing, doubled,
@@ -104,6 +105,7 @@ const (
 type options struct {
 	events  int
 	source  string
+	keep    bool
 	serve   bool
 	read    string
 	dsn     string
@@ -119,6 +121,7 @@ func newFlags(o *options) *pflag.FlagSet {
 	fs := pflag.NewFlagSet("demo", pflag.ContinueOnError)
 	fs.SortFlags = false
 	fs.IntVar(&o.events, "events", 0, "stop after `N` committed events and check them; 0 goes on until Ctrl-C")
+	fs.BoolVar(&o.keep, "keep", false, "after the check of --events, keep the relay and its status page running until Ctrl-C")
 	fs.StringVar(&o.source, "source", config.SourceSlot, "where events come from, `slot|poll|message`")
 	fs.BoolVar(&o.serve, "serve", false, "start PostgreSQL and Kafka only, print their addresses, and keep them until Ctrl-C")
 	fs.StringVar(&o.read, "read", "", "print the records of this `topic` on --brokers, and exit")
@@ -148,6 +151,8 @@ func parse(args []string) (*options, error) {
 		return nil, cli.UsageError(fmt.Sprintf("--events: %d is less than 0", o.events), "name the number of events to commit")
 	case o.serve && fs.Changed("events"):
 		return nil, cli.UsageError("--serve and --events are both set", "keep one of them: --serve writes no events")
+	case o.serve && o.keep:
+		return nil, cli.UsageError("--serve and --keep are both set", "keep one of them: --serve starts no relay")
 	case o.serve && o.external():
 		return nil, cli.UsageError("--serve starts servers, and --dsn and --brokers name some that run", "leave out --serve, or --dsn and --brokers")
 	case o.serve && fs.Changed("source"):

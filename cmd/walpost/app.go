@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -33,6 +34,7 @@ type app struct {
 	warned bool   // load has said the warnings
 	waits  *waits
 
+	page    admin.Page     // of the relay that this process runs; nil: none
 	given   *given         // nil before load
 	running *wire.Instance // the relay that a command runs itself; nil: none
 

@@ -237,7 +237,7 @@ func TestAddressIsTaken(t *testing.T) {
 	}
 	cfg := &config.Config{}
 	cfg.Admin.Listen = taken.Addr().String()
-	if _, err := newWaiting(t.Context(), cfg, zap.NewNop(), nil); cli.ExitCode(err) != 1 {
+	if _, err := newWaiting(t.Context(), cfg, zap.NewNop(), nil, nil, "", nil); cli.ExitCode(err) != 1 {
 		t.Errorf("while PostgreSQL is away: exit code %d, for %v", cli.ExitCode(err), err)
 	}
 }

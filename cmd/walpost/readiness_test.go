@@ -51,7 +51,7 @@ func TestReferencePageOfReadiness(t *testing.T) {
 // forwardedReasons are expressions that only pass on a reason that is found elsewhere.
 var forwardedReasons = []string{
 	"reason", "t.reason", "kind.reason", "t.failed.reason", "classify(err).reason", "holdReason(hold, waited)",
-	"why.Reason", "r.Reason", "p.FailedReason", "relay.ReasonOf(err)", "w.reason", "is.Reason", "snapshot.Reason", "snapshot.State",
+	"why.Reason", "r.Reason", "p.FailedReason", "w.reason", "is.Reason", "snapshot.Reason", "snapshot.State",
 }
 
 // readinessReasons finds the reasons in the source, each with one of its positions.

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/page"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
@@ -61,10 +62,18 @@ func (a *app) relay(ctx context.Context, cmd *cobra.Command, cfg *config.Config,
 	}
 	intake, hard, stop := signals(ctx, log)
 	defer stop()
-	if beside == nil && cfg.Sink == config.SinkKafka && cfg.Guard.OnCritical == config.GuardRelease {
-		return a.relayReleasing(intake, hard, cmd, cfg, log)
+	info, _ := debug.ReadBuildInfo()
+	a.page = page.New(a.gatherer(cfg), newVersionInfo(info, version, revision).Version, a.given.withFlags)
+	run := func() error {
+		if beside == nil && cfg.Sink == config.SinkKafka && cfg.Guard.OnCritical == config.GuardRelease {
+			return a.relayReleasing(intake, hard, cmd, cfg, log)
+		}
+		return a.runInstance(intake, hard, wire.Options{Config: cfg, Log: log}, beside)
 	}
-	return a.runInstance(intake, hard, wire.Options{Config: cfg, Log: log}, beside)
+	if beside == nil && cfg.Relay.StayAlive {
+		return a.stayAlive(intake, cfg, log, run)
+	}
+	return run()
 }
 
 // runInstance runs one instance of the relay to its end.
@@ -80,7 +89,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		return err
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
-	opt.Stdout, opt.ReadFile, opt.CompleteHint = a.stdout, a.readFile, a.given.withFlags
+	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.stdout, a.readFile, a.given.withFlags, a.page
 	instance, err := wire.New(opt)
 	if err != nil {
 		return startExit(err)

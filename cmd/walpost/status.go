@@ -43,6 +43,7 @@ themselves. Each problem is printed to stderr with a hint, and makes the exit co
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "refresh every 2 seconds until interrupted")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" || o.Name == "guard.wal_budget" })
+	addRelayFlags(cmd) // Kafka is asked with the relay's login
 	return cmd
 }
 
@@ -70,7 +71,8 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 func (a *app) gatherer(cfg *config.Config) *status.Gatherer {
 	g := &status.Gatherer{Config: cfg, ReadFile: a.readFile, Connector: a.connector != nil}
 	if a.connector != nil {
-		g.Tables = func(ctx context.Context, conn *pgx.Conn) ([]slot.Table, error) { return a.tables(ctx, conn, cfg) }
+		own := &app{connector: new(*a.connector)} // the page asks while the relay reads the connector
+		g.Tables = func(ctx context.Context, conn *pgx.Conn) ([]slot.Table, error) { return own.tables(ctx, conn, cfg) }
 	}
 	g.IDColumn, _ = a.idColumn(cfg) // "run" reports a mapping that is wrong
 	return g

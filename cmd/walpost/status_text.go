@@ -31,7 +31,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 		t.Row(string(p.Part), p.State, logging.Scrub(p.Detail))
 	}
 	if f.Relay != nil {
-		instanceRows(t, f.Relay)
+		instanceRows(t, f.Relay, r.Verdict.Code)
 	}
 	switch {
 	case f.Unreachable != nil && f.Relay == nil:
@@ -45,7 +45,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	return t.Flush()
 }
 
-func instanceRows(t *cli.Table, l *health.Instance) {
+func instanceRows(t *cli.Table, l *health.Instance, verdict string) {
 	t.Row("in flight", fmt.Sprintf("%d events", l.InFlight), fmt.Sprintf("in %d partitions", l.Partitions))
 	t.Row("published", fmt.Sprintf("%d events", l.Published), fmt.Sprintf("%.0f/s", l.PublishedSec))
 	if why := l.Protection.Fence; why != nil {
@@ -57,7 +57,7 @@ func instanceRows(t *cli.Table, l *health.Instance) {
 	if why := l.Protection.Checkpoint; why != nil {
 		t.Row("at-least-once", "checkpoint off", *why+"; a slot that was made anew or moved is not noticed either, and a restart forgets a gap")
 	}
-	if why := l.Protection.Copy; why != nil {
+	if why := l.Protection.Copy; why != nil && verdict != health.KafkaRefuses && verdict != health.KafkaUnreachable { // else it repeats the cause
 		t.Row("copies", "not noticed", *why)
 	}
 	if p := l.Poison; p != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retry"
@@ -77,7 +78,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 		}
 		if probed == nil {
 			var fault error
-			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.withFlags); fault != nil {
+			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.withFlags, a.page, health.PostgresUnreachable, err); fault != nil {
 				return nil, fault
 			}
 		}

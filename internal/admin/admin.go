@@ -26,7 +26,7 @@ const (
 	grace    = time.Second // of answers under way at the end
 )
 
-// Options of a Server; all but Log, HintText, WALGuard and Shares are required.
+// Options of a Server; Listen, Snapshot, Live and Metrics are required.
 type Options struct {
 	Listen       string // host:port; an empty host is every address
 	Snapshot     func() relay.Snapshot
@@ -38,6 +38,9 @@ type Options struct {
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
 	// gives each to Observe.
 	Shares map[string]func() relay.Snapshot
+	Page   Page // nil: there is none
+	// TrustLoopback says that only this machine can connect from and to the loopback address; see isLocal.
+	TrustLoopback bool
 }
 
 // Server is the admin listener.
@@ -144,6 +147,9 @@ func (s *Server) Run(ctx context.Context) error {
 			_ = s.http.Serve(s.own)
 		}()
 	}
+	if s.opt.Page != nil {
+		defer s.record(ctx)()
+	}
 	err := s.http.Serve(s.listener)
 	if !stop() {
 		<-closed // Serve returns as soon as Shutdown begins
@@ -178,6 +184,9 @@ func (s *Server) handler() http.Handler {
 		mux.Handle("GET "+path, p)
 	}
 	mux.Handle("GET /metrics", s.opt.Metrics.Handler(s.stdlog()))
+	if s.opt.Page != nil {
+		mux.HandleFunc("GET /{$}", s.page)
+	}
 	mux.HandleFunc("/", s.nothing)
 	return mux
 }

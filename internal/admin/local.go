@@ -28,7 +28,11 @@ func (s *Server) isLocal(r *http.Request) bool {
 	if !ok || !from.IsLoopback() {
 		return false
 	}
-	if at, ok := parseAddr(s.listener.Addr().String()); (s.own != nil || s.ownTaken) && (!ok || !at.IsLoopback()) {
+	listens := s.listener.Addr()
+	if asked, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && s.opt.TrustLoopback {
+		listens = asked // kubectl port-forward connects to the pod's loopback address
+	}
+	if at, ok := parseAddr(listens.String()); (s.own != nil || s.ownTaken) && (!ok || !at.IsLoopback()) {
 		return false
 	}
 	return s.isOwnName(r.Host)

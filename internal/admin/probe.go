@@ -90,22 +90,28 @@ func (s *Server) ready(r *http.Request) (int, any) {
 	return http.StatusOK, body
 }
 
+var notLocal = map[string]any{
+	"error": "served to this machine only",
+	"hint":  "run walpost status on the machine (or in the pod) itself; or let it listen to this machine alone: admin.listen=127.0.0.1:8642; for kubectl port-forward, set admin.trust_loopback",
+}
+
 func (s *Server) status(r *http.Request) (int, any) {
 	if !s.isLocal(r) {
-		return http.StatusForbidden, map[string]any{
-			"error": "served to this machine only",
-			"hint":  "run walpost status on the machine (or in the pod) itself; or let it listen to this machine alone: admin.listen=127.0.0.1:8642",
-		}
+		return http.StatusForbidden, notLocal
 	}
 	snapshot, ok := cmp.Or(s.shares[r.URL.Query().Get("slot")], s.snapshot).Get(r.Context())
 	if !ok {
 		return http.StatusServiceUnavailable, map[string]any{"error": locked}
 	}
+	return http.StatusOK, s.statusFrom(snapshot)
+}
+
+func (s *Server) statusFrom(snapshot relay.Snapshot) Status {
 	status := StatusFrom(snapshot, s.opt.CompleteHint)
 	if s.opt.WALGuard != nil {
 		status.WALGuard = s.opt.WALGuard()
 	}
-	return http.StatusOK, status
+	return status
 }
 
 // endpoints in the order in which they are listed to who asks for another.

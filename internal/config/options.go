@@ -326,6 +326,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Relay.DrainTimeout },
 		},
 		{
+			Name: "relay.stay_alive", Flag: "stay-alive", Group: groupRelay, Default: "false",
+			Help: "instead of exiting with 4, stay up and not ready until an operator has acted",
+			at:   func(c *Config) any { return &c.Relay.StayAlive },
+		},
+		{
 			// 8642 lies outside 9090-9999, where the exporters of the
 			// Prometheus world have their ports.
 			Name: "admin.listen", Flag: "admin-listen", Group: groupRelay, Default: ":8642",
@@ -336,6 +341,11 @@ func baseOptions() []Option {
 			Name: "admin.topic_names", Flag: "admin-topic-names", Group: groupRelay, Default: "true",
 			Help: "include topic names in the metrics, which anyone who reaches admin.listen can read",
 			at:   func(c *Config) any { return &c.Admin.TopicNames },
+		},
+		{
+			Name: "admin.trust_loopback", Flag: "admin-trust-loopback", Group: groupRelay, Default: "false",
+			Help: "serve the status page to loopback clients, such as kubectl port-forward, while admin.listen is open to the network",
+			at:   func(c *Config) any { return &c.Admin.TrustLoopback },
 		},
 
 		{

@@ -170,7 +170,7 @@ func (f *Finding) advise(hint string) { f.Hint, f.Next = hint, firstStep(hint) }
 
 var (
 	leadingCommand = regexp.MustCompile(`^(?:run |start )?"(walpost [^"]+)"`)
-	alternative    = regexp.MustCompile(`; (?:or|else|if|where|these) |\. [A-Z"]`)
+	alternative    = regexp.MustCompile(`; (?:or|else|if|where|these|a) |\. [A-Z"]`)
 )
 
 // firstStep shortens a hint for display: to its leading command, or to what precedes its first alternative.

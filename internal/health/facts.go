@@ -62,7 +62,8 @@ type Facts struct {
 	Relay *Instance // nil: none answered at Listen
 	Kafka Probe
 
-	Skipped []error // checks that could not be made
+	Operations []Operation // the newest first
+	Skipped    []error     // checks that could not be made
 }
 
 // MostWaiting is how many waiting rows of a polled table are counted.
@@ -72,6 +73,12 @@ const MostWaiting = 10_000
 type Exposure struct {
 	Rows        int64
 	First, Last time.Time // zero: the rows have no time
+}
+
+// Operation is an entry of the operator log. Its arguments and outcome are left out: they can quote events.
+type Operation struct {
+	At                        time.Time
+	Operator, Command, Reason string
 }
 
 // Probe is Kafka's answer to a metadata request.

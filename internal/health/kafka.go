@@ -46,7 +46,7 @@ func (f *Facts) probeFinding() *Finding {
 		switch {
 		case hold != nil:
 			found.Since = hold.Since
-		case l.KafkaContact.After(f.Kafka.At), code == KafkaRefuses && !l.KafkaContact.IsZero():
+		case l.KafkaContact.After(f.Kafka.At), (code == KafkaRefuses || e.Reason == "connection") && !l.KafkaContact.IsZero(): // a listener hangs up on a client without TLS or SASL
 			return nil
 		default:
 			found.Since = l.KafkaContact

@@ -197,6 +197,8 @@ func quarantineCause(reason, topic string) string {
 		return "too large for topic " + topic
 	case sink.RowTooLarge:
 		return "too large for the relay"
+	case sink.RecordsLost:
+		return "topic " + topic + " has lost records"
 	case sink.TopicDenied:
 		return "no ACL for topic " + topic
 	case sink.Unavailable:

@@ -237,8 +237,11 @@ func (f *Facts) postgresState(found []Finding) PartState {
 
 func (f *Facts) relayState() PartState {
 	if r := f.Relay; r != nil {
-		s := PartState{Relay, Pass, r.State, "since " + Stamp(r.Since) + ", instance " + r.Instance}
-		if r.Reason != nil {
+		s := PartState{Relay, Pass, r.State, "since " + Stamp(r.Since)}
+		if r.Instance != "" {
+			s.Detail += ", instance " + r.Instance
+		}
+		if r.Reason != nil && *r.Reason != r.State {
 			s.Detail += ": " + *r.Reason
 		}
 		if r.State != string(Streaming) && !r.IsStandby() {

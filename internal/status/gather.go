@@ -32,6 +32,8 @@ type Gatherer struct {
 	IDColumn func(*decoder.Relation) string
 	// Connector says that the publication is a Debezium connector's, which may filter rows.
 	Connector bool
+	// Operations says to read the operator log too.
+	Operations bool
 	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
 	Instance func(context.Context) *admin.Status
 }
@@ -150,6 +152,10 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 		return nil, err
 	}
 	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
+	if g.Operations {
+		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
+		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[health.Operation]) // the role may not read the log
+	}
 	gaps := f.Gaps
 	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
 		gaps = []checkpoint.Gap{{PublishedBefore: left.PublishedBefore}}
@@ -157,6 +163,9 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	g.expose(ctx, conn, f, gaps)
 	return left, nil
 }
+
+// operationsSQL takes the row that each command writes before it acts.
+const operationsSQL = `select at, operator, command, reason from walpost.operator_log where slot = $1 and outcome is null order by id desc limit 20`
 
 // queryStore reads walpost's tables, which may be missing or unreadable.
 func (g *Gatherer) queryStore(ctx context.Context, conn *pgx.Conn, f *health.Facts) (err error) {

@@ -50,6 +50,7 @@ type Options struct {
 	Log  *zap.Logger
 	// CompleteHint completes the commands in the hints of the admin listener; nil: they stay.
 	CompleteHint func(hint string) string
+	Page         admin.Page // the status page; nil: there is none
 }
 
 // Translation says what makes records, and how the relay begins.
@@ -83,6 +84,7 @@ func New(opt Options) (*Instance, error) {
 	if cfg.Admin.Listen != "" {
 		if i.admin, err = admin.New(admin.Options{
 			Listen: cfg.Admin.Listen, Snapshot: w.relay.Snapshot, Live: w.relay.Live, Metrics: w.metrics, Log: log, CompleteHint: opt.CompleteHint, WALGuard: w.guarded.Load,
+			Page: opt.Page, TrustLoopback: cfg.Admin.TrustLoopback,
 		}); err != nil {
 			return nil, err
 		}
@@ -185,6 +187,14 @@ func (i *Instance) Run(intake, hard context.Context) error {
 		})
 	}
 	return group.Wait()
+}
+
+// Addr is where the admin listener listens; empty: it is off.
+func (i *Instance) Addr() string {
+	if i.admin == nil {
+		return ""
+	}
+	return i.admin.Addr()
 }
 
 // Snapshot tells how things are.

@@ -97,7 +97,10 @@ func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 		return i, nil
 	}
 	var err error
-	i.admin, err = admin.New(admin.Options{Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, CompleteHint: opt.CompleteHint})
+	i.admin, err = admin.New(admin.Options{
+		Listen: cfg.Admin.Listen, Snapshot: w.snapshot, Shares: snapshots, Live: w.live, Metrics: first, Log: opt.Log, CompleteHint: opt.CompleteHint,
+		Page: opt.Page, TrustLoopback: cfg.Admin.TrustLoopback,
+	})
 	return i, err
 }
 

@@ -72,9 +72,11 @@ relay:
   in_flight_bytes: 64MiB
   max_event_bytes: 24MiB
   drain_timeout: 25s
+  stay_alive: true
 admin:
   listen: "off"
   topic_names: false
+  trust_loopback: true
 log:
   level: debug
   format: json

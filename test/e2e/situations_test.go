@@ -1,0 +1,207 @@
+package e2e
+
+import (
+	"encoding/json"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+// situation is what status, the page and /readyz must say.
+type situation struct {
+	code   string // of the verdict
+	words  string // in the first line
+	reason string // of /readyz; empty: it answers 200
+}
+
+var (
+	pageVerdict = regexp.MustCompile(`(?s)data-code="(\w+)".*?<h1>(.*?)</h1>`)
+	tags        = regexp.MustCompile(`<[^>]*>`)
+)
+
+// shows waits until all three agree on a situation, and returns the output of status. flags are for status.
+func (o *outbox) shows(r *relay, want situation, flags ...string) (output string) {
+	t := o.t
+	t.Helper()
+	testkit.Await(t, "the page and /readyz to show "+want.code, func() bool {
+		var ready struct{ Reason string }
+		code, body, err := r.get("/readyz")
+		if err != nil || json.Unmarshal(body, &ready) != nil || ready.Reason != want.reason || (code == 200) != (want.reason == "") {
+			return false
+		}
+		_, body, _ = r.get("/")
+		m := pageVerdict.FindStringSubmatch(string(body))
+		return m != nil && m[1] == want.code && strings.Contains(html.UnescapeString(tags.ReplaceAllString(m[2], "")), want.words)
+	})
+	command := append([]string{"status", "--admin-listen", r.Admin()}, flags...)
+	stdout, stderr, exit := o.run(command...)
+	t.Logf("%s%s", stdout, stderr)
+	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == health.OK) {
+		t.Errorf("status exits with %d, and its first line must have %q", exit, want.words)
+	}
+	var report struct {
+		Verdict  health.Verdict
+		Findings []health.Finding
+	}
+	data, _, _ := o.run(append(command, "-o", "json")...)
+	must.OK(t, json.Unmarshal([]byte(data), &report))
+	if report.Verdict.Code != want.code {
+		t.Errorf("verdict %+v, want %s", report.Verdict, want.code)
+	}
+	for _, f := range report.Findings {
+		if strings.Count(stdout+stderr, f.Text) > 1 {
+			t.Errorf("said more than once: %s", f.Text)
+		}
+	}
+	return stdout + stderr
+}
+
+// TestTenSituations: the first line of status and of the page names the cause, and agrees with /readyz.
+func TestTenSituations(t *testing.T) {
+	tier.Long(t, tier.Commands)
+	t.Parallel()
+	kafka := privateKafka(t, kafkaserver.Options{SASL: true})
+	at := func(t *testing.T, dsn string) *outbox { return newOutboxAt(t, dsn, kafka.Addr()) }
+	shared := func(t *testing.T) *outbox { return at(t, testkit.Postgres(t, kafkaMajor).NewDB(t)) }
+	withStandby := func(o *outbox, flags ...string) (active, standby *relay) {
+		active = o.publishTen(flags...)
+		standby = o.start(flags...)
+		standby.awaitReason("waiting_for_slot")
+		return active, standby
+	}
+	const waits = "waiting_for_slot"
+	situations := map[string]func(*testing.T){
+		"idle": func(t *testing.T) {
+			o := shared(t)
+			r := o.start()
+			o.shows(r, situation{health.OK, "Publishing: idle", ""})
+			inBrowser(t, r, "healthy", "idle, no events")
+			refreshesInBrowser(t, r)
+			r.stop()
+			o.awaitSlotFree()
+			if stdout, _, _ := o.run("status"); !regexp.MustCompile(`^Not publishing since .*: no relay is running\n`).MatchString(stdout) {
+				t.Errorf("without a relay:\n%s", stdout)
+			}
+		},
+		"standby relay": func(t *testing.T) {
+			o := shared(t)
+			_, standby := withStandby(o)
+			o.shows(standby, situation{health.OK, "this instance is a standby", waits})
+			inBrowser(t, standby, "standby", "(this one)")
+		},
+		"wrong password": func(t *testing.T) {
+			o, file := shared(t), filepath.Join(t.TempDir(), "password")
+			must.OK(t, os.WriteFile(file, []byte("not-the-secret"), 0o600))
+			login := []string{"--kafka-sasl-mechanism", "SCRAM-SHA-256", "--kafka-sasl-username", kafkaserver.User, "--kafka-sasl-password-file", file}
+			o = o.viaBrokers(kafka.SASLAddr()[0])
+			o.shows(o.start(login...), situation{health.KafkaRefuses, "password", health.KafkaRefuses}, login...)
+		},
+		"slot lost": func(t *testing.T) {
+			server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: map[string]string{"max_slot_wal_keep_size": "1MB"}})
+			o := at(t, server.DSN("postgres"))
+			o.publishTen().stop()
+			o.insertMany("order", 11, 10, 3)
+			testkit.Await(t, "a lost slot", func() bool {
+				o.exec(`select pg_logical_emit_message(false, 'filler', 'x'), pg_switch_wal()`)
+				o.exec(`checkpoint`)
+				return query[string](o, `select wal_status from pg_replication_slots`) == "lost"
+			})
+			r := o.start("--stay-alive")
+			r.awaitSaid("waiting for an operator")
+			said := o.shows(r, situation{health.SlotLost, "slot is lost", health.SlotLost})
+			if !regexp.MustCompile(`Missing: gap \d+: up to \d+ events written from \S+ to `).MatchString(said) || strings.Count(said, "is lost, because") != 1 {
+				t.Error("status must give the gap's count and times, and its cause once")
+			}
+			if code, _ := r.code("/livez"); code != 200 || r.metric(`walpost_ready{slot="`+o.slot+`"}`) != 0 {
+				t.Errorf("/livez answers %d, or the metrics say ready", code)
+			}
+			inBrowser(t, r, "gap", "events written from")
+			o.exec(`alter system reset max_slot_wal_keep_size`)
+			o.exec(`select pg_reload_conf()`)
+			o.must("recover")
+			r.awaitReady()
+			o.noRepeats("order", 20)
+			r.stop()
+		},
+		"publication dropped": func(t *testing.T) {
+			o := shared(t)
+			r := o.publishTen()
+			o.exec(`drop publication ` + o.slot)
+			o.shows(r, situation{health.Publication, "publication is missing", health.Publication})
+		},
+		"topic missing": func(t *testing.T) {
+			o := shared(t)
+			active, standby := withStandby(o, "--quarantine-topic-missing-after", "1h")
+			o.insertMany("invoice", 1, 1, 1)
+			words := "topic " + o.topic("invoice") + " is missing"
+			o.shows(active, situation{health.TopicMissing, words, health.TopicMissing})
+			o.shows(standby, situation{health.TopicMissing, words, waits})
+			o.createTopic("invoice")
+			o.shows(standby, situation{health.OK, "Publishing", waits})
+		},
+		"oversized event": func(t *testing.T) {
+			o := shared(t)
+			r := o.publishTen()
+			o.exec(`insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
+				select gen_random_uuid(), 'order', 'large', 'Created', jsonb_build_object('private', string_agg(md5(n::text), '')), now() from generate_series(1, 100000) n`)
+			o.shows(r, situation{health.Quarantined, "too large for topic " + o.topic("order"), ""})
+			if _, page, _ := r.get("/"); strings.Contains(string(page), "private") {
+				t.Error("the page shows a payload")
+			}
+			o.must("maintenance", "start", "--reason", "<b>limits</b>")
+			inBrowser(t, r, "quarantine", "&lt;b&gt;limits")
+		},
+		"WAL near its limit": func(t *testing.T) {
+			server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true, Settings: map[string]string{"max_slot_wal_keep_size": "96MB"}})
+			o := at(t, server.DSN("postgres"))
+			r := o.publishTen()
+			testkit.ExecOn(t, testkit.Connect(t, o.dsn), `begin; create table pinned ()`)
+			for query[bool](o, `select safe_wal_size > 20 * 1024 * 1024 from pg_replication_slots`) {
+				o.exec(`select pg_logical_emit_message(false, 'filler', 'x'), pg_switch_wal()`)
+			}
+			o.shows(r, situation{health.WALNearLimit, "WAL is near its limit", ""})
+		},
+		"clone": func(t *testing.T) {
+			server := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
+			o := at(t, server.DSN("postgres"))
+			o.publishTen()
+			clone := o.copied(server)
+			if stdout, _, _ := clone.run("status"); !regexp.MustCompile(`^.*is a clone`).MatchString(stdout) {
+				t.Errorf("before a relay has run on the clone:\n%s", stdout)
+			}
+			r := clone.start("--stay-alive")
+			r.awaitSaid("waiting for an operator")
+			clone.shows(r, situation{health.Clone, "is a clone", health.Clone})
+			clone.must("init", "--copy")
+			r.awaitReady()
+		},
+	}
+	t.Run("with Kafka", func(t *testing.T) {
+		for name, stage := range situations {
+			t.Run(name, func(t *testing.T) { t.Parallel(); stage(t) })
+		}
+	})
+	t.Run("broker down", func(t *testing.T) {
+		o := shared(t)
+		active, standby := withStandby(o)
+		must.OK(t, kafka.Kill9(t.Context(), 0))
+		o.insertMany("order", 11, 10, 3)
+		o.shows(standby, situation{health.KafkaUnreachable, "Kafka is unreachable", waits})
+		o.shows(active, situation{health.KafkaUnreachable, "Kafka is unreachable", health.KafkaUnreachable})
+		inBrowser(t, active, "kafka-down", "Not publishing since")
+		var out testkit.Output
+		watch := o.startArgs(&out, append([]string{"status", "--watch"}, o.flags()...)...)
+		testkit.Await(t, "two rounds of --watch", func() bool { return strings.Count(out.String(), "Not publishing") >= 2 })
+		watch.stop()
+	})
+}
