@@ -162,14 +162,14 @@ type Relay struct {
 	InFlightBytes Size
 	MaxEventBytes Size // of a row, as PostgreSQL sends it
 	DrainTimeout  time.Duration
-	StayAlive bool // in place of exit code 4
+	StayAlive     bool // in place of exit code 4
 }
 
 // Admin is the listener of probes and metrics.
 type Admin struct {
-	Listen     string // empty when there is none
-	TopicNames bool   // metrics have them
-	TrustLoopback bool // a connection from and to the loopback address is local
+	Listen        string // empty when there is none
+	TopicNames    bool   // metrics have them
+	TrustLoopback bool   // a connection from and to the loopback address is local
 }
 
 // Debezium is a connector's configuration that is used as it is.
