@@ -412,6 +412,9 @@ func (s *Stream) below() int64 {
 // Done is closed when the session has ended, for any reason.
 func (s *Stream) Done() <-chan struct{} { return s.done }
 
+// HeldBack is always nil: only a walsender withholds events.
+func (*Stream) HeldBack() error { return nil }
+
 // Abort ends it at once. Receive returns slot.ErrClosed. The lease stays until it is over, or this
 // instance takes it again.
 func (s *Stream) Abort() {

@@ -54,7 +54,7 @@ func (a *advanced) is(gap checkpoint.Gap) bool {
 // write the checkpoint.
 func (r *Relay) beganAdvanced(session *resume, at pglogrepl.LSN) bool {
 	if r.opt.CountMissing == nil {
-		if session.answer.MaybeAdvanced && r.opt.Messages {
+		if session.answer.MaybeAdvanced && r.opt.Source.Messages {
 			r.log.Warn("not known whether somebody has advanced the slot before this start: no table has the events", zap.String("hint", advancedHint))
 		}
 		return false

@@ -152,8 +152,8 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 		b.useRows(func() backfill.Rows {
 			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}
 		})
-		open := b.relay.opt.Open
-		b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+		open := b.relay.opt.Source.Open
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 			b.mu.Lock()
 			b.slotAt = 100 // the server keeps what is confirmed when it likes
 			b.mu.Unlock()

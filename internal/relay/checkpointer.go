@@ -23,7 +23,7 @@ const (
 	// checkpointBytes is how far the mark may move without an event before it is written all the same.
 	// The checkpoint's own WAL must not make the next checkpoint necessary.
 	checkpointBytes = 1 << 20
-	// reserve is the default of Options.Reserve.
+	// reserve is the default of Source.Reserve.
 	reserve = 2 * checkpointBytes
 	// waitingInterval is how often it is written while Kafka takes no events, to record how old they are.
 	waitingInterval = time.Minute

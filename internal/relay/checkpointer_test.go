@@ -326,8 +326,8 @@ func withLeft(t *testing.T, l *left) *bench {
 	b.kafka.auto = true
 	b.useKafka(leftKafka{l})
 	b.useStore(l)
-	open := b.relay.opt.Open
-	b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+	open := b.relay.opt.Source.Open
+	b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 		if err := begin.Before(); err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ const (
 	postgresRefuses = health.PostgresRefuses
 )
 
-// ErrMisnamed is an error of Options.Open, and Misnamed the reason that the relay gives for it.
+// ErrMisnamed is an error of Source.Open, and Misnamed the reason that the relay gives for it.
 var ErrMisnamed = errors.New("events of the last topic template are in quarantine, and later events of their aggregates would pass them")
 
 const Misnamed = health.Misnamed

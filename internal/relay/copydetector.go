@@ -63,7 +63,7 @@ func streamsFrom(server string) string {
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
 func (t *term) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
-	return TransactionalID(h.SystemID, t.opt.SlotName, t.opt.Polls, c)
+	return TransactionalID(h.SystemID, t.opt.SlotName, t.opt.Source.Polls, c)
 }
 
 // TransactionalID is the ID that the relays of a slot or cursor use. c may be nil.

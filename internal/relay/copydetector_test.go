@@ -12,7 +12,7 @@ import (
 func TestTransactionalIDOfACursor(t *testing.T) {
 	t.Parallel()
 	id := func(polls bool, database, installation string) string {
-		r := &term{parts: &parts{env: &env{opt: Options{SlotName: "walpost.poll", Polls: polls}}}}
+		r := &term{parts: &parts{env: &env{opt: Options{SlotName: "walpost.poll", Source: Source{Polls: polls}}}}}
 		return r.transactionalID(slot.History{SystemID: "7000"}, &checkpoint.Checkpoint{DatabaseID: database, Installation: installation})
 	}
 	if shop, billing := id(true, "a", ""), id(true, "b", ""); shop == billing || shop != id(true, "a", "") || shop == id(true, "a", "copy") {

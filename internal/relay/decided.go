@@ -19,7 +19,7 @@ type submitFunc = func(context.Context, *sink.Record) error
 // as when an operator takes its mark away. From a slot, each row comes once, at its own position: see hasHandled. But a
 // refill may have brought it before, and then the quarantine does not know that position.
 func (p *pump) applyDecisionsToStream(ctx context.Context, c *decoder.Change, placed route.PlacedPlan, give submitFunc, aside bool) (submitFunc, error) {
-	if refilled := p.quarantine.fromTable; !p.opt.Polls && (len(refilled) == 0 || !refilled[digest(&p.record, aside)]) {
+	if refilled := p.quarantine.fromTable; !p.opt.Source.Polls && (len(refilled) == 0 || !refilled[digest(&p.record, aside)]) {
 		return give, nil
 	}
 	give, _, err := p.applyDecisions(ctx, c, placed, give, aside)
@@ -73,7 +73,7 @@ func (q *quarantine) decided(ctx context.Context, c *decoder.Change, r *sink.Rec
 	} else {
 		subject = q.decisions.Row(name, c, r)
 	}
-	subject.MayBeNew = q.opt.Polls
+	subject.MayBeNew = q.opt.Source.Polls
 	decision, err := q.decisions.Lookup(ctx, timedStore{q.opt.Quarantine.Store}, subject)
 	if err != nil || decision.Dropped {
 		return false, false, err

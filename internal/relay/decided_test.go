@@ -27,7 +27,7 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 	const id = "4c55df18-b104-476a-a8ef-fee08ab7a99a"
 	for polls, want := range map[bool]string{false: "replacement", true: "row"} {
 		q := setup(t).relay.current().quarantine
-		q.opt.Polls, q.opt.Quarantine.Store = polls, replacedEvent{id: id}
+		q.opt.Source.Polls, q.opt.Quarantine.Store = polls, replacedEvent{id: id}
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
 		q.decisions = deadletter.NewDecisions(&checkpoint.InQuarantine{
 			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(q.eventName(r, false).Table, []byte(id)): 7},

@@ -77,7 +77,7 @@ func (c *chores) lastCount(ctx context.Context) *checkpoint.Deletions {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	published := c.publication.current()
-	if c.opt.Polls || published == nil || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
+	if c.opt.Source.Polls || published == nil || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
 		return nil
 	}
 	defer c.turnLock.Unlock()

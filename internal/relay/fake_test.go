@@ -279,6 +279,8 @@ func (st *stream) Close(ctx context.Context) error {
 	}
 }
 
+func (*stream) HeldBack() error { return nil }
+
 func (st *stream) Abort() { st.once.Do(func() { close(st.stop) }) }
 
 func (st *stream) Done() <-chan struct{} { return st.stop }
@@ -410,14 +412,16 @@ func setup(t testing.TB) *bench {
 	must.OK(t, err)
 	b.relay, err = New(Options{
 		SlotName: "walpost",
-		Open:     b.server.open,
+		Source: Source{
+			Open: b.server.open,
+			NewMonitor: func(w Watcher) Monitor {
+				b.monitor.Watcher = w
+				return b.monitor
+			},
+		},
 		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) {
 			b.kafka.acked = acked
 			return b.kafka, nil
-		},
-		NewMonitor: func(w Watcher) Monitor {
-			b.monitor.Watcher = w
-			return b.monitor
 		},
 		Translator: route.NewRows(mapper, router), Metrics: noMetrics{},
 	})

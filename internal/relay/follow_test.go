@@ -14,7 +14,7 @@ func TestStandbyFollowsAnotherPrimary(t *testing.T) {
 		l := &left{}
 		b := withLeft(t, l)
 		var follows atomic.Int32
-		b.relay.opt.Follows = follows.Load
+		b.relay.opt.Source.Follows = follows.Load
 		b.start()
 		_, at := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(at)

@@ -100,7 +100,7 @@ func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
 		return false, nil
 	}
 	if c.Kind == decoder.KindMessage {
-		return !p.unasked() && (!p.opt.Messages || event.IsEvent(c)), nil // a connector takes most of them
+		return !p.unasked() && (!p.opt.Source.Messages || event.IsEvent(c)), nil // a connector takes most of them
 	}
 	t := c.Transaction
 	if c.Kind != decoder.KindInsert || c.Relation == nil || t == nil ||

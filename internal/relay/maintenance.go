@@ -30,7 +30,7 @@ func (m *maintenance) look(ctx context.Context, e *env) {
 	now := e.now()
 	m.mu.Lock()
 	every := maintenanceInterval
-	if e.opt.Polls {
+	if e.opt.Source.Polls {
 		every = emptyInterval
 	}
 	due := m.now != nil || now.Sub(m.readAt) >= every

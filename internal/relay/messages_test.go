@@ -29,7 +29,7 @@ func TestI9NothingFillsTheGap(t *testing.T) {
 		l := &left{gaps: []checkpoint.Gap{{ID: 1, From: 1, To: 2, Reason: checkpoint.SlotLost, Requested: true, PublishedBefore: "7"}}}
 		b := withLeft(t, l)
 		store := &lookedAt{left: l}
-		b.relay.opt.Messages = true
+		b.relay.opt.Source.Messages = true
 		b.useStore(store)
 		b.start()
 		_, end := b.commit(row{"1", "a", "x"})

@@ -42,8 +42,8 @@ func (r *Relay) Snapshot() Snapshot {
 		Gaps: r.gaps.Open(), Quarantine: r.census.snapshot(), Maintenance: r.maintenance.at(now), MaintenanceKnown: r.maintenance.known(), KafkaOnly: r.kafkaOnly.known(),
 		Slot: observed.Info, SlotErr: observed.Err, SlotAt: observed.At, SlotTook: observed.Took,
 	}
-	if m, ok := r.monitor.(interface{ Cursor() *checkpoint.Cursor }); ok {
-		s.Cursor = m.Cursor()
+	if r.opt.Source.Cursor != nil {
+		s.Cursor = r.opt.Source.Cursor()
 	}
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = term.cleanupWaits(&sinkStatus)
@@ -54,9 +54,7 @@ func (r *Relay) Snapshot() Snapshot {
 	}
 	if stream != nil {
 		s.Received, s.Confirmed, s.LastServerMessage = stream.Positions()
-	}
-	if h, ok := stream.(interface{ HeldBack() error }); ok {
-		heldBack = h.HeldBack()
+		heldBack = stream.HeldBack()
 	}
 	if i := observed.Info; heldBack == nil && i != nil && i.HeldBack != nil && i.Ahead(s.Received) {
 		heldBack = i.HeldBack
@@ -89,8 +87,8 @@ func (r *Relay) Snapshot() Snapshot {
 	s.findPoison(term, t)
 	s.judge(now, t, events, term.starting())
 	s.waitsForStandby(heldBack, commitWaits)
-	if (s.Ready || s.Reason == "gap") && r.opt.CommitsElsewhere != nil { // first that has to end
-		if err := r.opt.CommitsElsewhere(); err != nil {
+	if (s.Ready || s.Reason == "gap") && r.opt.Source.CommitsElsewhere != nil { // first that has to end
+		if err := r.opt.Source.CommitsElsewhere(); err != nil {
 			s.Ready, s.StandbyReady, s.Reason = false, false, classify(err).reason
 			s.explain(err)
 		}
@@ -194,8 +192,7 @@ func (b *backlog) unpublished() *time.Duration {
 
 // undated says that the source does not know when rows were written, but since when they are known to wait.
 func (b *backlog) undated() bool {
-	m, ok := b.monitor.(interface{ Undated() bool })
-	return ok && m.Undated()
+	return b.opt.Source.Undated != nil && b.opt.Source.Undated()
 }
 
 // age of the oldest event that is not published, by the server's clock. With

@@ -12,31 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
-
-// Stream is the part of slot.Stream that the relay uses.
-type Stream interface {
-	Receive() (slot.Message, error)
-	Confirm(pglogrepl.LSN)
-	Positions() (received, flushed pglogrepl.LSN, lastSeen time.Time)
-	History() slot.History
-	Published() *slot.Published
-	WALEnd() pglogrepl.LSN
-	Close(context.Context) error
-	Abort()
-	Done() <-chan struct{} // closed when the connection is gone
-}
-
-// Monitor is the part of slot.Monitor that the relay uses.
-type Monitor interface {
-	Run(context.Context) error
-	Latest() slot.Observation
-	Expect(now *slot.Published, before *slot.Info)
-	Outlast(slot.PublicationChange)
-	LookBehind(context.Context, pglogrepl.LSN) error
-	Root(ctx context.Context, oid uint32) (root slot.Table, published, ok bool, err error)
-}
 
 // Store is the part of checkpoint.Store that the relay uses.
 type Store interface {
@@ -116,25 +92,13 @@ type Metrics interface {
 	DecodeError(reason string)
 }
 
-// Options of a Relay. SlotName, Open, NewSink, NewMonitor, Translator and Metrics
-// are required.
+// Options of a Relay. SlotName, Source, NewSink, Translator and Metrics are required.
 type Options struct {
 	SlotName string
 	Instance string
-	// Locate finds the server for the next session, before anything else is asked of
-	// one. May be nil.
-	Locate func(context.Context) error
-	// CommitsElsewhere says whether events may be committed on a server that is not streamed
-	// from. May be nil.
-	CommitsElsewhere func() error
-	// Follows is the timeline of a standby that is streamed from, if it has followed a new primary since the
-	// stream began; else zero. May be nil.
-	Follows func() int32
+	Source   Source
 	// Cleanup says why published rows have not been deleted for long, or get no marks. May be nil.
 	Cleanup func() error
-	// Open starts a replication session where begin says. The publication must be as
-	// expected, if that is not nil.
-	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error)
 	// Initial gives, before the first session, the rows that are to be published
 	// before the stream; nil when there are none. May be nil itself.
 	Initial func(context.Context) (Initial, error)
@@ -146,8 +110,6 @@ type Options struct {
 	Backfill backfill.Source
 	// WaitOnLoss lets a topic that has lost records wait for their backfill. See lostwait.go.
 	WaitOnLoss bool
-	// Messages says that events are logical messages, so that no table has them.
-	Messages bool
 	// CountMissing says how many events Kafka lacks that were committed before now, and written by the transaction of the
 	// id before or by a later one; empty: since about that time. It waits until everything is confirmed that is committed
 	// now, and gives ErrNotConfirmed where that takes long. May be nil.
@@ -161,9 +123,6 @@ type Options struct {
 	Timed bool
 	// NewSink makes the sink, which reports settled records to acked.
 	NewSink func(acked func([]sink.Ack)) (sink.Sink, error)
-	// NewMonitor makes the monitor, which tells what happens to the publication and
-	// to the server.
-	NewMonitor func(Watcher) Monitor
 	// Predecessor says where another tool, which kept no checkpoint of ours, may
 	// have left events that come again; nil: nowhere. It is looked at after
 	// Initial. May be nil itself.
@@ -177,14 +136,6 @@ type Options struct {
 	CopyDetector CopyDetector
 	// Store keeps the checkpoint; nil is a relay without one.
 	Store Store
-	// Reserve is how far the source may be confirmed beyond the checkpoint: after a crash the relay
-	// cannot tell whether it did that, or an operator. Default 2 MB.
-	Reserve pglogrepl.LSN
-	// Polls says that the source is a query, and no slot. Then only an operator fills gaps, and walpost's tables are read
-	// twice a minute while nothing is open in them: a relay with nothing to do is to ask the server for little.
-	Polls bool
-	// Marks are those of the rows, where they have any.
-	Marks checkpoint.Marks
 	// Heartbeat makes a record now and then; nil: none.
 	Heartbeat *Heartbeat
 	// Translator makes the records.
@@ -196,13 +147,6 @@ type Options struct {
 	DrainTimeout time.Duration
 	Log          *zap.Logger
 	Now          func() time.Time // default time.Now
-}
-
-// Watcher is what the monitor calls.
-type Watcher struct {
-	Broken   func(error)                  // the publication does not publish the tables any more
-	Changed  func(slot.PublicationChange) // the publication publishes the tables, and may not have done so for a while
-	Shutdown func()                       // the server is about to stop
 }
 
 // Heartbeat is a record that says that the relay is there. It stands for no

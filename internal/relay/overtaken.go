@@ -48,7 +48,7 @@ func (q *quarantine) ordered(in *checkpoint.InQuarantine) []checkpoint.Unpublish
 	}
 	slices.SortFunc(all, func(a, b checkpoint.Unpublished) int { return cmp.Compare(a.ID, b.ID) })
 	unordered := checkpoint.NameOf("", nil)
-	return slices.DeleteFunc(all, func(o checkpoint.Unpublished) bool { return o.Key == unordered || o.NoTable && !q.opt.Messages })
+	return slices.DeleteFunc(all, func(o checkpoint.Unpublished) bool { return o.Key == unordered || o.NoTable && !q.opt.Source.Messages })
 }
 
 // overtaken are those of the events that Kafka lacks, where it has a later one that is in quarantine, too. That is certain.

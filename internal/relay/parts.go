@@ -80,7 +80,7 @@ func assemble(opt Options) (*Relay, error) {
 	p := &parts{env: e, status: newStatus(e), tables: newOutboxes(), copies: &copyCheck{env: e}}
 	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
 
-	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Messages: opt.Messages, Polls: opt.Polls, Marks: opt.Marks, Log: e.log, Now: e.now})
+	p.gaps = continuity.NewBook(continuity.BookOptions{Store: opt.Store, Messages: opt.Source.Messages, Polls: opt.Source.Polls, Marks: opt.Source.Marks, Log: e.log, Now: e.now})
 	p.backfills = backfill.NewScheduler(backfill.SchedulerOptions{Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{p}, Log: e.log, Now: e.now})
 	p.checkpointer = &checkpointer{parts: p, writeLock: ctxlock.New()}
 	p.confirmer = &confirmer{env: e, limit: p.checkpointer.limit, progress: make(chan struct{}, 1)}
@@ -88,7 +88,7 @@ func assemble(opt Options) (*Relay, error) {
 		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, checkpointer: p.checkpointer,
 		mended: make(chan struct{}, 1),
 	}
-	p.monitor = opt.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
+	p.monitor = opt.Source.NewMonitor(Watcher{Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Shutdown: r.serverStopping})
 	p.publication.monitor = p.monitor
 	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
 

@@ -17,7 +17,7 @@ import (
 func TestHintOfAPolledGap(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
-	b.relay.opt.Polls = true
+	b.relay.opt.Source.Polls = true
 	b.rebuild()
 	r := b.relay
 	r.gaps.Note(checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
@@ -55,7 +55,7 @@ func TestDiscardedAndNewAgain(t *testing.T) {
 		first.awaitRecords(1)
 		for _, polls := range []bool{true, false} {
 			b := withLeft(t, &left{})
-			b.relay.opt.Polls = polls
+			b.relay.opt.Source.Polls = polls
 			q := b.relay.current().quarantine
 			q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
 			b.start()
@@ -80,7 +80,7 @@ func TestPolledRowWithoutATime(t *testing.T) {
 		for name, claims := range map[string]int{"before": 1, "restarted": 2} {
 			l := &left{}
 			b := withLeft(t, l)
-			b.relay.opt.Polls, b.name, b.kafka.auto = true, "before", false
+			b.relay.opt.Source.Polls, b.name, b.kafka.auto = true, "before", false
 			b.start()
 			_, end := b.commit(row{"1", "a", "x"})
 			b.awaitRecords(1)

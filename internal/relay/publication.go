@@ -121,10 +121,10 @@ func (p *publication) current() *slot.Published {
 // the checkpoint was written, while no relay looked, what committed since is a gap.
 func (p *publication) expect(now *slot.Published, session *resume) {
 	p.set(now)
-	if server := session.found.Info; server.PassesOver() && !p.opt.Messages {
+	if server := session.found.Info; server.PassesOver() && !p.opt.Source.Messages {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
 	}
-	if risk := session.found.Info.IdleRisk(); risk != nil && !p.opt.Polls {
+	if risk := session.found.Info.IdleRisk(); risk != nil && !p.opt.Source.Polls {
 		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
 	}
 	p.monitor.Expect(now, session.found.Info)

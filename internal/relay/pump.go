@@ -173,7 +173,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, left *checkp
 			if !errors.Is(err, slot.ErrUnsendable) {
 				return err
 			}
-			return newUnsendableError(err, p.decoder.Ahead(0, nil).Transaction, p.opt.Messages)
+			return newUnsendableError(err, p.decoder.Ahead(0, nil).Transaction, p.opt.Source.Messages)
 		}
 		if discard {
 			continue
@@ -493,7 +493,7 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 		tx := p.tracker.Begin(commit, t.CommitTime)
 		p.last = position{commit: commit, place: at - 1, tx: tx}
 		p.newest = continuity.Transaction{Commit: commit, XID: t.XID, Time: t.CommitTime, Server: p.server}
-		if t.XID != 0 && !p.opt.Polls { // else it is a message by itself, or polled: not in the order of commits
+		if t.XID != 0 && !p.opt.Source.Polls { // else it is a message by itself, or polled: not in the order of commits
 			p.status.brought(t.CommitTime)
 		}
 	}

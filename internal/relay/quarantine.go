@@ -213,7 +213,7 @@ func (q *quarantine) prepare(ctx context.Context, from, walEnd pglogrepl.LSN, fo
 	q.passed = checkpoint.Position{Commit: walEnd} // they may come once more
 	q.mu.Unlock()
 	*forSink = sink.Quarantine{Keep: q.keep, TopicAfter: q.opt.Quarantine.TopicAfter, InARow: q.opt.Quarantine.InARow}
-	if !q.opt.Polls { // polling reads on only when all that it has read is settled
+	if !q.opt.Source.Polls { // polling reads on only when all that it has read is settled
 		forSink.Gather = gatherTime
 	}
 	forSink.Groups, forSink.WaitOnLoss = q.heldGroups(in), q.term.holdsLostTopics()
@@ -277,7 +277,7 @@ func (q *quarantine) begin(ctx context.Context, in *checkpoint.InQuarantine) err
 		if delivered && !is {
 			return true
 		}
-		if o.NoTable && !q.opt.Messages { // the configuration does not ask for it, and later ones do not wait for it
+		if o.NoTable && !q.opt.Source.Messages { // the configuration does not ask for it, and later ones do not wait for it
 			o.At = checkpoint.Position{}
 		}
 		if o.Key != unordered && first.Commit == 0 {
@@ -523,7 +523,7 @@ func (q *quarantine) keep(ctx context.Context, list []sink.Quarantined) error {
 		*out = checkpoint.Quarantined{
 			State: checkpoint.State(in.Scope), Reason: in.Reason, Detail: in.Detail, Row: in.Row,
 			Topic: in.Topic, Partition: in.Partition, Key: in.Key, Value: in.Value, Time: in.Time,
-			Unplaced: q.opt.Polls && q.beyond.Load(),
+			Unplaced: q.opt.Source.Polls && q.beyond.Load(),
 		}
 		out.Headers = slices.Grow(out.Headers, len(in.Headers))
 		for _, h := range in.Headers {

@@ -18,7 +18,7 @@ func (q *quarantine) awaitsOlder(ctx context.Context) (bool, error) {
 	if !q.confirmer.onProvenStream() || q.term.replaying() {
 		return true, nil
 	}
-	if q.opt.Polls { // those of a slot kept their positions, and Keep has ordered them
+	if q.opt.Source.Polls { // those of a slot kept their positions, and Keep has ordered them
 		if err := callStore(ctx, q.opt.Quarantine.Store.Reorder); err != nil {
 			return true, err
 		}

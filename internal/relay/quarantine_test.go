@@ -148,7 +148,7 @@ func TestI2FoundBehindAMissingEvent(t *testing.T) {
 	check("a", sink.Tag{Commit: 11}, true)
 	check("b", sink.Tag{Commit: 11}, false)
 	check("m", sink.Tag{Commit: 11}, false) // a message that the configuration does not ask for
-	q.opt.Messages = true                   // all events are messages
+	q.opt.Source.Messages = true            // all events are messages
 	if err := q.begin(t.Context(), in); err != nil {
 		t.Fatal(err)
 	}
@@ -629,7 +629,7 @@ func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 		b := withLeft(t, l)
 		b.kafka.auto = false
 		r, store := b.relay, &keepsTen{}
-		r.opt.Polls = true
+		r.opt.Source.Polls = true
 		q := r.current().quarantine
 		q.opt.Quarantine.Store = store // with a limit of zero
 		b.start()

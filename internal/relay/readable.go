@@ -30,7 +30,7 @@ const (
 func (r *Relay) skipTarget(ctx context.Context, t *term, cause error) pglogrepl.LSN {
 	at := r.unpublishedAt(t, cause)
 	end, _ := r.publication.unpublishedUpTo(ctx, at) // without an answer it is asked again
-	if end <= t.tracker.Mark() || r.opt.Polls || r.keepsRows(ctx) {
+	if end <= t.tracker.Mark() || r.opt.Source.Polls || r.keepsRows(ctx) {
 		return end
 	}
 	r.status.set(r.now(), Holding, "publication", cause)
@@ -73,9 +73,9 @@ func firstReadable(bad, good pglogrepl.LSN, readable func(pglogrepl.LSN) (bool, 
 
 // readable says whether the server sends the first row whole that was committed between two positions.
 func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, error) {
-	stream, err := r.opt.Open(ctx, lookAt(from), r.publication.current())
+	stream, err := r.opt.Source.Open(ctx, lookAt(from), r.publication.current())
 	for tries := 0; errors.Is(err, slot.ErrInUse) && tries < 100 && retry.Wait(ctx, 50*time.Millisecond) == nil; tries++ { // the session before
-		stream, err = r.opt.Open(ctx, lookAt(from), r.publication.current())
+		stream, err = r.opt.Source.Open(ctx, lookAt(from), r.publication.current())
 	}
 	if err != nil {
 		return false, err

@@ -39,8 +39,8 @@ func New(opt Options) (*Relay, error) {
 	if opt.DrainTimeout <= 0 {
 		opt.DrainTimeout = 20 * time.Second
 	}
-	if opt.Reserve == 0 {
-		opt.Reserve = reserve
+	if opt.Source.Reserve == 0 {
+		opt.Source.Reserve = reserve
 	}
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()

@@ -138,7 +138,7 @@ func (q *quarantine) due(ctx context.Context, broken bool) (due []checkpoint.Gro
 	empty, topics, partly := q.summary.Events+q.events == 0, q.summary.Topics, q.summary.Partly
 	q.mu.Unlock()
 	if now := q.now(); empty {
-		if since := now.Sub(q.askedAt); since < backInterval || q.opt.Polls && since < emptyInterval {
+		if since := now.Sub(q.askedAt); since < backInterval || q.opt.Source.Polls && since < emptyInterval {
 			return nil, nil
 		}
 		q.askedAt = now

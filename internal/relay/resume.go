@@ -60,7 +60,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	if r.answer, err = prior.Decide(found); err != nil {
 		return 0, false, err
 	}
-	if r.answer.Gap == nil && !t.opt.Messages { // logical messages are in the WAL at every level
+	if r.answer.Gap == nil && !t.opt.Source.Messages { // logical messages are in the WAL at every level
 		if r.answer.Gap, err = prior.LeftOverGap(found, r.answer.From); err != nil {
 			return 0, false, err
 		}
@@ -77,7 +77,7 @@ func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 	p := &continuity.Prior{
 		Stored: stored, Last: t.pump.newest, MaxConfirmed: t.confirmer.newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
 	}
-	if s := t.suspicion(); !t.opt.Polls { // a cursor is restored with the rows
+	if s := t.suspicion(); !t.opt.Source.Polls { // a cursor is restored with the rows
 		p.Restored = s.restored && !s.slotKnown
 		if s.lostQuarantine || stored != nil && stored.WentBack {
 			p.LostQuarantine = s.quarantinedTo

@@ -43,7 +43,7 @@ func (c *checkpointer) save(ctx context.Context) error {
 
 // follow notes that the standby of the last session has reached a newer timeline while the relay read its slot.
 func (c *checkpointer) follow() {
-	if c.opt.Follows != nil && c.opt.Follows() > 0 {
+	if c.opt.Source.Follows != nil && c.opt.Source.Follows() > 0 {
 		c.writeLock.Lock()
 		defer c.writeLock.Unlock()
 		c.followLocked()
@@ -51,7 +51,7 @@ func (c *checkpointer) follow() {
 }
 
 func (c *checkpointer) followLocked() {
-	if follows := c.opt.Follows; follows != nil && c.status.follow(follows()) {
+	if follows := c.opt.Source.Follows; follows != nil && c.status.follow(follows()) {
 		c.otherTimeline = true
 	}
 }
@@ -129,7 +129,7 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 		saving = storedOffsets(offsets)
 	}
 	progress, tables, h := len(saving) > 0, c.tables.entries(), c.status.history()
-	ahead := int64(c.opt.Reserve)
+	ahead := int64(c.opt.Source.Reserve)
 	if c.ending {
 		ahead = 0
 	}
@@ -153,7 +153,7 @@ func (c *checkpointer) writeLocked(ctx context.Context, mark pglogrepl.LSN, offs
 	c.otherTimeline, c.oneMoreSave, c.savedAt = false, progress, c.now()
 	if mark > 0 && !c.ending {
 		c.saved.Store(uint64(mark))
-		c.confirmLimit.Store(uint64(mark + c.opt.Reserve))
+		c.confirmLimit.Store(uint64(mark + c.opt.Source.Reserve))
 		c.confirmer.confirm()
 	}
 	return nil

@@ -32,7 +32,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 		return err
 	}
 	begin := &resume{term: t, loading: loading}
-	stream, err := r.opt.Open(intake, begin, r.publication.current())
+	stream, err := r.opt.Source.Open(intake, begin, r.publication.current())
 	if err != nil {
 		r.opt.Metrics.StreamConnect("error")
 		return err

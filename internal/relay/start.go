@@ -155,7 +155,7 @@ func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string,
 	case stored == nil:
 		return nil, nil, nil
 	case stored.LSN > 0:
-		c.confirmLimit.Store(uint64(max(h.LSN, stored.LSN) + t.opt.Reserve))
+		c.confirmLimit.Store(uint64(max(h.LSN, stored.LSN) + t.opt.Source.Reserve))
 	}
 	switch {
 	case stored.Epoch > epochOf(before)+1:
@@ -171,7 +171,7 @@ func (t *term) claimAtStart(ctx context.Context, h slot.History, cluster string,
 func (t *term) claimCheckpoint(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (*checkpoint.Checkpoint, error) {
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	ahead := int64(t.opt.Reserve)
+	ahead := int64(t.opt.Source.Reserve)
 	if before != nil && h.LSN > before.LSN && !t.gaps.Unwritten() {
 		ahead += int64(h.LSN - before.LSN) // the slot is there already, and rightly so
 	}

@@ -83,8 +83,8 @@ func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
 			<-closing
 			return context.Cause(ctx)
 		}})
-		open := b.relay.opt.Open
-		b.relay.opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
+		open := b.relay.opt.Source.Open
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error) {
 			stream, err := open(ctx, begin, expected)
 			return announcesClose{stream, closing}, err
 		}

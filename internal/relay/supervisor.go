@@ -37,7 +37,7 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 		began := r.now()
 		err := r.attempt(intake, delivery)
 		r.copies.sessionEnded(err)
-		if r.opt.Messages {
+		if r.opt.Source.Messages {
 			err = slot.WithoutTable(err)
 		}
 		before := mark
@@ -70,8 +70,8 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 func (r *Relay) attempt(intake, delivery context.Context) error {
 	r.streamed = false
 	r.checkpointer.follow()
-	if r.opt.Locate != nil {
-		if err := r.opt.Locate(intake); err != nil {
+	if r.opt.Source.Locate != nil {
+		if err := r.opt.Source.Locate(intake); err != nil {
 			return err
 		}
 	}
@@ -173,7 +173,7 @@ func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.St
 		return err
 	}
 	newest := zap.Time("newest_event", r.status.newestEvent())
-	if r.opt.Polls { // the cause speaks of positions, and those of a polled table are not in the WAL
+	if r.opt.Source.Polls { // the cause speaks of positions, and those of a polled table are not in the WAL
 		r.log.Warn("beginning again at the stored cursor: another instance has moved it, or the database was restored and may lack events that are in Kafka", newest)
 		r.log.Debug("why the relay begins again", zap.Error(cause))
 	} else {
@@ -242,7 +242,7 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 		return // nothing shows that there was a slot, or nothing can be written
 	}
 	detail := cause.Error()
-	if !r.opt.Polls && uint64(c.LSN) < r.checkpointer.saved.Load() { // the next relay cannot know that
+	if !r.opt.Source.Polls && uint64(c.LSN) < r.checkpointer.saved.Load() { // the next relay cannot know that
 		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
 		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
 			zap.String("hint", `after "walpost recover", "walpost kafka-only" names them; "walpost verify" shows them as unknown`))

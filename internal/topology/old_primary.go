@@ -107,7 +107,7 @@ func (f *Follower) noteStale(ctx context.Context) {
 	clear(f.staleGaps)
 }
 
-// CommitsElsewhere implements relay.Options.CommitsElsewhere. Transactions without events, such as autovacuum's,
+// CommitsElsewhere implements relay.Source.CommitsElsewhere. Transactions without events, such as autovacuum's,
 // do no harm on an old primary.
 func (f *Follower) CommitsElsewhere() error {
 	if len(f.Hosts.OldPrimaries()) > 0 && !f.oldHasEvents.Load() {

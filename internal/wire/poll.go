@@ -23,11 +23,11 @@ import (
 func (w *wiring) polls(opt *relay.Options, instance string) {
 	monitor := &poll.Monitor{}
 	var watcher relay.Watcher
-	opt.NewMonitor = func(w relay.Watcher) relay.Monitor {
+	opt.Source.NewMonitor = func(w relay.Watcher) relay.Monitor {
 		watcher = w
 		return monitor
 	}
-	opt.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
+	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
@@ -62,7 +62,8 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	w.store.FollowCursor()
 	opt.Store = cursorStore{w.store}
 	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
-	opt.Reserve, opt.Polls, opt.Marks = math.MaxInt64/4, true, MarksOf(w.opt.Config)
+	opt.Source.Reserve, opt.Source.Polls, opt.Source.Marks = math.MaxInt64/4, true, MarksOf(w.opt.Config)
+	opt.Source.Cursor, opt.Source.Undated = monitor.Cursor, monitor.Undated
 	opt.Initial, opt.Backfill, opt.CountMissing, opt.Timed = nil, nil, nil, false
 }
 

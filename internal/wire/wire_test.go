@@ -31,11 +31,13 @@ func TestRelayEndsByItself(t *testing.T) {
 	must.OK(t, err)
 	r, err := relay.New(relay.Options{
 		SlotName: "walpost", Translator: own.Translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
-		NewSink:    func(acked func([]sink.Ack)) (sink.Sink, error) { return sink.NewStdout(io.Discard, acked), nil },
-		NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
-		Open: func(context.Context, slot.Begin, *slot.Published) (relay.Stream, error) {
-			return nil, &slot.Error{Kind: slot.ErrForeign, Text: "another history"}
+		Source: relay.Source{
+			NewMonitor: func(relay.Watcher) relay.Monitor { return noMonitor{} },
+			Open: func(context.Context, slot.Begin, *slot.Published) (relay.Stream, error) {
+				return nil, &slot.Error{Kind: slot.ErrForeign, Text: "another history"}
+			},
 		},
+		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) { return sink.NewStdout(io.Discard, acked), nil },
 	})
 	must.OK(t, err)
 	beside := func(ctx context.Context) { <-ctx.Done() }

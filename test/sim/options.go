@@ -30,10 +30,13 @@ func (i *instance) options() relay.Options {
 		panic(err)
 	}
 	opt := relay.Options{
-		SlotName: slotName, Instance: i.name, Open: i.open, NewSink: i.newSink,
-		NewMonitor: func(watcher relay.Watcher) relay.Monitor {
-			i.shutdown = watcher.Shutdown
-			return monitor{}
+		SlotName: slotName, Instance: i.name, NewSink: i.newSink,
+		Source: relay.Source{
+			Open: i.open,
+			NewMonitor: func(watcher relay.Watcher) relay.Monitor {
+				i.shutdown = watcher.Shutdown
+				return monitor{}
+			},
 		},
 		Translator: route.NewRows(mapper, router), Topics: router.Reaches, Timed: true, Metrics: noMetrics{}, Log: i.logger(),
 	}
@@ -150,8 +153,6 @@ func (monitor) Expect(*slot.Published, *slot.Info)              {}
 func (monitor) Outlast(slot.PublicationChange)                  {}
 func (monitor) LookBehind(context.Context, pglogrepl.LSN) error { return nil }
 func (monitor) Latest() slot.Observation                        { return slot.Observation{ChangesKnownTo: math.MaxUint64} }
-func (monitor) Cursor() *checkpoint.Cursor                      { return nil }
-func (monitor) Undated() bool                                   { return false }
 func (monitor) Root(context.Context, uint32) (root slot.Table, published, ok bool, err error) {
 	return slot.Table{}, false, false, nil
 }

@@ -115,26 +115,28 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 	r, err := relay.New(relay.Options{
 		SlotName: opt.slot,
 		Instance: "discard",
-		Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
-			s, err := slot.Open(ctx, slot.StreamOptions{
-				Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
-				Begin: begin, Tables: tables, Expected: expected, Fits: rows.FitsDefinition(rows.Fits(mapper, router)), Log: log,
-			})
-			if err != nil {
-				return nil, err // not a typed nil in the interface
-			}
-			return s, nil
+		Source: relay.Source{
+			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
+				s, err := slot.Open(ctx, slot.StreamOptions{
+					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
+					Begin: begin, Tables: tables, Expected: expected, Fits: rows.FitsDefinition(rows.Fits(mapper, router)), Log: log,
+				})
+				if err != nil {
+					return nil, err // not a typed nil in the interface
+				}
+				return s, nil
+			},
+			NewMonitor: func(watcher relay.Watcher) relay.Monitor {
+				m := slot.NewMonitor(slot.MonitorOptions{
+					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Log: log,
+				})
+				m.OnPublicationBroken(watcher.Broken)
+				m.OnPublicationChanged(watcher.Changed)
+				m.OnServerShutdown(watcher.Shutdown)
+				return m
+			},
 		},
-		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) { return newDiscard(acked, count), nil },
-		NewMonitor: func(watcher relay.Watcher) relay.Monitor {
-			m := slot.NewMonitor(slot.MonitorOptions{
-				Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Tables: tables, Application: name, Log: log,
-			})
-			m.OnPublicationBroken(watcher.Broken)
-			m.OnPublicationChanged(watcher.Changed)
-			m.OnServerShutdown(watcher.Shutdown)
-			return m
-		},
+		NewSink:    func(acked func([]sink.Ack)) (sink.Sink, error) { return newDiscard(acked, count), nil },
 		Translator: route.NewRows(mapper, router), Metrics: metrics.New(metrics.Options{Slot: opt.slot}),
 		DrainTimeout: 20 * time.Second, Log: log,
 	})

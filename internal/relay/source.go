@@ -1,0 +1,75 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/slot"
+)
+
+// Source is where ordered changes come from, and what it can do: a replication slot, or a polled table
+// that imitates one. Open and NewMonitor are required; the other functions may be nil.
+type Source struct {
+	// Open starts a session where begin says. The publication must be as expected, unless that is nil.
+	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published) (Stream, error)
+	// NewMonitor creates the monitor, which reports what happens to the publication and the server.
+	NewMonitor func(Watcher) Monitor
+
+	// Locate finds the server for the next session. It is called before any query.
+	Locate func(context.Context) error
+	// Follows returns the timeline of the standby that is streamed from, if it has followed a new primary
+	// since the stream began, and otherwise zero.
+	Follows func() int32
+	// CommitsElsewhere returns an error if events may be committed on a server that is not streamed from.
+	CommitsElsewhere func() error
+
+	// Messages says that events are logical messages, so no table has them.
+	Messages bool
+	// Reserve is how far the source may be confirmed beyond the checkpoint. After a crash, the relay cannot
+	// tell whether it or an operator moved the source that far. Default 2 MB.
+	Reserve pglogrepl.LSN
+
+	// Polls says that the source is a query, not a slot. Only an operator fills gaps then, and walpost's
+	// tables are read twice a minute while nothing is open in them, so an idle relay sends few queries.
+	Polls bool
+	// Marks names the column that marks polled rows as published, if there is one.
+	Marks checkpoint.Marks
+	// Cursor returns the polling cursor, or nil before the first session.
+	Cursor func() *checkpoint.Cursor
+	// Undated reports whether rows are waiting whose commit time is unknown.
+	Undated func() bool
+}
+
+// Stream is the part of slot.Stream that the relay uses.
+type Stream interface {
+	Receive() (slot.Message, error)
+	Confirm(pglogrepl.LSN)
+	Positions() (received, flushed pglogrepl.LSN, lastSeen time.Time)
+	History() slot.History
+	Published() *slot.Published
+	WALEnd() pglogrepl.LSN
+	HeldBack() error // why the server withholds events, or nil
+	Close(context.Context) error
+	Abort()
+	Done() <-chan struct{} // closed when the connection is gone
+}
+
+// Monitor is the part of slot.Monitor that the relay uses.
+type Monitor interface {
+	Run(context.Context) error
+	Latest() slot.Observation
+	Expect(now *slot.Published, before *slot.Info)
+	Outlast(slot.PublicationChange)
+	LookBehind(context.Context, pglogrepl.LSN) error
+	Root(ctx context.Context, oid uint32) (root slot.Table, published, ok bool, err error)
+}
+
+// Watcher is what the monitor calls.
+type Watcher struct {
+	Broken   func(error)                  // the publication does not publish the tables any more
+	Changed  func(slot.PublicationChange) // the publication publishes the tables, and may not have done so for a while
+	Shutdown func()                       // the server is about to stop
+}
