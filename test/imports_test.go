@@ -34,7 +34,7 @@ var mayImport = map[string][]string{
 	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
 	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
-	"internal/quarantine":    {"checkpoint", "decoder", "internal/event", "sink"},
+	"internal/quarantine":    {"checkpoint", "decoder", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/replay":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/relay", "internal/route", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
@@ -93,7 +93,7 @@ var mayImport = map[string][]string{
 	"internal/page":   {"checkpoint", "internal/admin", "internal/cli", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/singleflight", "internal/status", "internal/wire"},
 	"internal/wire": {
 		"internal/setup", "checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
-		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/relay", "internal/retention", "internal/route", "internal/rows",
+		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/quarantine", "internal/relay", "internal/retention", "internal/route", "internal/rows",
 		"internal/shell", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
 	},
 	"internal/check": {

@@ -53,11 +53,11 @@ func Points() []Point {
 		{"relay.after-acked", Running, false},
 
 		// An event is set aside, and published later.
-		{"relay.before-keep", Quarantining, true},      // it is nowhere but in memory
-		{"relay.after-keep", Quarantining, false},      // durable, not acknowledged
-		{"sink.after-kept", Quarantining, false},       // the slot may pass it
-		{"relay.before-released", Quarantining, false}, // Kafka has it, and the table does not say so
-		{"relay.after-released", Quarantining, false},
+		{"quarantine.before-keep", Quarantining, true},      // it is nowhere but in memory
+		{"quarantine.after-keep", Quarantining, false},      // durable, not acknowledged
+		{"sink.after-kept", Quarantining, false},            // the slot may pass it
+		{"quarantine.before-released", Quarantining, false}, // Kafka has it, and the table does not say so
+		{"quarantine.after-released", Quarantining, false},
 
 		// The mark moves.
 		{"relay.before-confirm", Running, false},

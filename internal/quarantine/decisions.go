@@ -48,8 +48,8 @@ func ReadDecisions(ctx context.Context, store checkpoint.DecisionReader) (Decisi
 	return NewDecisions(in), nil
 }
 
-// Store reads the entries that a lookup compares a row with.
-type Store interface {
+// DecisionStore reads the entries that a lookup compares a row with.
+type DecisionStore interface {
 	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
 	PayloadSum(ctx context.Context, id int64) ([]byte, error)
 }
@@ -126,7 +126,7 @@ func (d Decision) Applies() bool { return d.Dropped || d.Replacement != nil }
 
 // Lookup returns the decision on a row. An *event.Reject says that too little is kept of a discarded large row
 // to tell whether this is the same one.
-func (d Decisions) Lookup(ctx context.Context, store Store, row Row) (Decision, error) {
+func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
 	if row.payloadSum != nil {
 		sum, err := store.PayloadSum(ctx, d.discarded[row.name])
 		if err != nil || bytes.Equal(sum, row.payloadSum) {
@@ -169,7 +169,7 @@ func (d Decisions) Lookup(ctx context.Context, store Store, row Row) (Decision, 
 }
 
 // LookupOrDrop is Lookup for a command, which cannot ask an operator again: a row in doubt counts as discarded.
-func (d Decisions) LookupOrDrop(ctx context.Context, store Store, row Row) (Decision, error) {
+func (d Decisions) LookupOrDrop(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
 	decision, err := d.Lookup(ctx, store, row)
 	if _, doubt := errors.AsType[*event.Reject](err); doubt {
 		return Decision{Dropped: true}, nil

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
@@ -90,7 +91,7 @@ func (c *checkpointer) keepAdvanced(ctx context.Context) error {
 	switch {
 	case errors.Is(err, checkpoint.ErrNoStore):
 		c.log.Warn("if this relay is stopped within minutes, the next one does not find out whether somebody has advanced the slot", zap.Error(err),
-			zap.String("hint", hint(err)))
+			zap.String("hint", health.Hint(err)))
 	case errors.Is(err, checkpoint.ErrTakenOver), errors.Is(err, checkpoint.ErrGone):
 		return nil // the checkpoint is not written either, and that says so
 	case err != nil:
@@ -201,7 +202,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, it is newer than the data of a restored server, or Kafka has lost them", missing)
 		if err != nil {
 			gap.Detail = "the last relay was killed, or the server was started after it, and it could not be found out whether somebody has advanced the slot since: " + err.Error()
-			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", hint(err)))
+			r.log.Error("the events could not be compared with Kafka", zap.Error(err), zap.String("hint", health.Hint(err)))
 		}
 		r.gaps.Note(gap)
 		for r.gaps.Unwritten() && !r.checkpointer.disabled() && retry.Wait(ctx, 100*time.Millisecond) == nil { // from then on the gap keeps the rows

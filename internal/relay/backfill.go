@@ -94,7 +94,7 @@ func (t *term) settleForBackfill(intake, delivery context.Context) error {
 	defer cancel(nil)
 	go func() {
 		for retry.Wait(settling, 100*time.Millisecond) == nil {
-			if t.quarantine.full.Load() {
+			if t.quarantine.Full() {
 				cancel(errFull)
 			}
 		}
@@ -276,7 +276,7 @@ func (p *parts) checkGaps(ctx context.Context) error {
 type scheduling struct{ *parts }
 
 func (s scheduling) QuarantineFull() bool {
-	return s.current().quarantine.full.Load() && !s.backfillEndsWait()
+	return s.current().quarantine.Full() && !s.backfillEndsWait()
 }
 
 func (s scheduling) Starting() bool { return s.current().starting() }

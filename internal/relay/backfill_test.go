@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -196,6 +197,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 			refilled.Store(true)
 			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 600}}
 		})
+		b.relay.opt.Quarantine = quarantine.Options{Store: empty{}, Off: true}
 		b.start()
 		b.commit(row{"1", "a", "before"})
 		b.awaitRecords(1)
@@ -213,13 +215,13 @@ func TestRefillWaitsForKafka(t *testing.T) {
 		if n := b.sessions(); n != 1 {
 			t.Errorf("%d sessions before the gap is filled", n)
 		}
-		b.relay.current().quarantine.full.Store(true)
+		b.setQuarantineFull(true)
 		b.commitAt(650, row{"2", "a", "behind"})
 		b.awaitRecords(2)
 		if refilled.Load() {
 			t.Error("the gap is filled while an event is in flight")
 		}
-		b.relay.current().quarantine.full.Store(false)
+		b.setQuarantineFull(false)
 		b.kafka.ack(0)
 		b.kafka.ack(1)
 		b.await("the refill", refilled.Load)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -13,12 +13,11 @@ import (
 
 // loop passes one event after the other from the stream to the sink, and its ack back, in
 // transactions of 100. The quarantine is empty, or off.
-func loop(t testing.TB, quarantine bool) (next func()) {
+func loop(t testing.TB, withQuarantine bool) (next func()) {
 	b := setup(t)
 	r, ctx := b.relay.current(), context.Background()
-	if quarantine {
-		r.quarantine.on.Store(true)
-		r.quarantine.handled = map[checkpoint.Position]struct{}{}
+	if withQuarantine {
+		b.beginQuarantine(quarantine.Options{Store: tenRefused{}}, nothingDelivered{})
 	}
 	acks := make([]sink.Ack, 1)
 	r.pump.plans = map[*decoder.Relation]route.Plan{}

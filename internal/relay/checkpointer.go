@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/ctxlock"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -194,7 +195,7 @@ func (c *checkpointer) disable(err error) {
 	c.mu.Unlock()
 	if first {
 		c.log.Warn("no checkpoint: what is in flight when this process is killed comes again, a slot that was made anew or moved is not noticed, and a restart forgets a gap", zap.Error(err),
-			zap.String("hint", hint(err)))
+			zap.String("hint", health.Hint(err)))
 	}
 }
 

@@ -13,6 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/ctxlock"
 )
 
+// idleInterval is how often the relay reads those of walpost's tables in which it expects no change.
+const idleInterval = 30 * time.Second
+
 // chores is the relay's background work. One goroutine runs the chores in turn, because they share the
 // store's connection. Each keeps its own state and interval, and returns at once when it is not due.
 type chores struct {

@@ -3,7 +3,6 @@ package relay
 import (
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/jackc/pglogrepl"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -54,7 +54,7 @@ func classify(err error) kind {
 	var unconfigured *unconfiguredError
 	var gap *incompleteTransactionError
 	var kafka *kafkaError
-	var notEmpty *notEmptyError
+	var notEmpty *quarantine.NotEmptyError
 	var elsewhere *elsewhereError
 	switch {
 	case err == nil:
@@ -121,7 +121,7 @@ func classify(err error) kind {
 		return kind{reconnect, Holding, "table_locked", false}
 	case slot.IsPassing(err):
 		return kind{reconnect, Holding, "postgres_unreachable", false}
-	case ofPostgres(err):
+	case health.FromPostgres(err):
 		return kind{hold, Holding, postgresRefuses, false}
 	default:
 		return kind{hold, Holding, "unexpected", false}
@@ -211,15 +211,6 @@ func (e *misfitError) Hint() string {
 func IsRegistryAway(err error) bool {
 	reject, ok := errors.AsType[*event.Reject](err)
 	return ok && reject.Passing
-}
-
-// ofPostgres says whether the server or the connection to it is what err speaks of.
-func ofPostgres(err error) bool {
-	if _, ok := errors.AsType[*pg.Error](err); ok {
-		return true
-	}
-	_, network := errors.AsType[net.Error](err)
-	return network || pg.SQLState(err) != ""
 }
 
 // kafkaError is what the sink could not do before the stream is read. The sink

@@ -9,7 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -49,7 +51,7 @@ func TestClassifyBlamesTheRightOne(t *testing.T) {
 		{"slot of a relay that prints", &slot.Error{Kind: slot.ErrOnlyPrinted}, waitForSlot, "only_printed"},
 		{"slot of another program", &slot.Error{Kind: slot.ErrStranger}, waitForSlot, "another_program"},
 		{"slot lost", &slot.Error{Kind: slot.ErrLost}, giveUp, "slot_lost"},
-		{"events in a quarantine that is off", fmt.Errorf("begin: %w", &notEmptyError{1}), hold, "quarantine"},
+		{"events in a quarantine that is off", fmt.Errorf("begin: %w", &quarantine.NotEmptyError{1}), hold, "quarantine"},
 		{"of neither", errors.New("snapshot: public.orders is not a configured table"), hold, "unexpected"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -71,7 +73,7 @@ func TestKafkaErrorSaysWhatToDo(t *testing.T) {
 		{&kafkaError{cause}, cause.Hint()},
 		{&kafkaError{kafkaAnswer{}}, "check walpost's rights in Kafka: READ on the topics, WRITE on its TransactionalId"},
 	} {
-		if got := hint(test.err); got != test.want {
+		if got := health.Hint(test.err); got != test.want {
 			t.Errorf("hint %q, want %q", got, test.want)
 		}
 	}

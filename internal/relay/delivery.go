@@ -18,7 +18,11 @@ func (t *term) acked(acks []sink.Ack) {
 		if a.Tx == 0 {
 			continue // a heartbeat
 		}
-		if t.quarantine.acked(&a) {
+		if t.quarantine.Releases(a.Tx) {
+			if !a.Quarantined && !a.AlreadyInKafka {
+				t.status.published.Add(uint64(a.N))
+			}
+			t.quarantine.Acked(a.N)
 			continue
 		}
 		if a.Quarantined {
@@ -61,10 +65,8 @@ func (t *term) acked(acks []sink.Ack) {
 func (r *Relay) drain(delivery context.Context, t *term, stream Stream) (complete bool) {
 	deadline, cancel := context.WithTimeout(delivery, r.opt.DrainTimeout)
 	defer cancel()
-	t.quarantine.endReleases()
-	if t.quarantine.on.Load() {
-		t.quarantine.sink.SetAside()
-	}
+	t.endReleases()
+	t.quarantine.Drain()
 	for {
 		open := t.pump.inTransaction.Load() // first: once it is closed, nothing is added any more
 		if _, events, _ := t.tracker.Pending(); events == 0 && !open {

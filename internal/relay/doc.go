@@ -22,7 +22,7 @@
 //  4. The sink's senders, which call term.acked.
 //  5. The monitor (package slot) watches the slot and the publication.
 //  6. The chores (chores.go) write the checkpoint and the gaps, and schedule backfills.
-//  7. The releaser (release.go) publishes events from quarantine.
+//  7. The releaser (quarantine.go) publishes events from quarantine; package quarantine does the work.
 //  8. Two comparisons after a start: which events only Kafka has (kafkaonly.go), and whether an operator
 //     has advanced the slot (advancedslot.go).
 //

@@ -9,8 +9,9 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/failpoint"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -94,7 +95,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 	}
 	at := rows.Start()
 	tx := p.tracker.Begin(at, rows.Taken())
-	p.quarantine.table.Store(tx)
+	p.quarantine.SetTableTransaction(tx)
 	// The mark stays where it is: the slot's position says what is confirmed.
 	defer p.tracker.Seal(tx, 0)
 	p.last = position{commit: at} // positions never go back
@@ -123,7 +124,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 			p.turns.Add(1)
 			change.Ordinal++
 			Fill(&change, row, long)
-			if deadletter.IsLarge(&change) {
+			if quarantine.IsLarge(&change) {
 				defer p.forget(&change, plan)
 			}
 			var publish bool
@@ -157,7 +158,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 			if aside && p.record.Topic != "" {
 				// Kafka may refuse an older row of its key. Rows of the table have no positions, and are released in the
 				// order in which they came into quarantine.
-				if err := p.quarantine.sink.SettleTopic(waiting, p.record.Topic); err != nil {
+				if err := p.quarantine.SettleTopic(waiting, p.record.Topic); err != nil {
 					return err
 				}
 			}
@@ -213,4 +214,10 @@ func RelationOf(table *slot.Definition) *decoder.Relation {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod, BaseOID: c.BaseOID})
 	}
 	return rel
+}
+
+// hasEventID says whether the refusal of a row names its event. By that id a retry finds the row, and cleanup spares it.
+func hasEventID(cause error) bool {
+	reject, ok := errors.AsType[*event.Reject](cause)
+	return ok && reject.EventID != ""
 }

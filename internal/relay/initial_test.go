@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -78,7 +79,7 @@ func (w withoutID) Rows(ctx context.Context, table *slot.Definition, each func([
 
 // refusing is a sink that counts the rows that are set aside.
 type refusing struct {
-	quarantiningSink
+	nothingDelivered
 	rows    atomic.Int64
 	settled chan string // takes the topic when nothing is on its way there any more
 }
@@ -102,8 +103,7 @@ func TestI2RowOfTheTableIsSetAsideAfterOlderOnes(t *testing.T) {
 		r := b.relay.current()
 		r.confirmer.progress = make(chan struct{}, 1)
 		aside := refusing{settled: make(chan string)}
-		r.quarantine.sink = &aside
-		r.quarantine.on.Store(true)
+		b.beginQuarantine(quarantine.Options{Store: tenRefused{}}, &aside)
 		done := make(chan error, 1)
 		go func() {
 			_, err := r.pump.snapshot(t.Context(), t.Context(), withoutID{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 500}}, t, b.relay}}, backfill.Selection{}, backfill.Scan{})

@@ -140,7 +140,7 @@ func (r *Relay) compareKafka(ctx context.Context) {
 			backoff.Reset()
 			counted = time.Time{}
 		}
-		if now := r.now(); now.Sub(counted) >= emptyInterval {
+		if now := r.now(); now.Sub(counted) >= idleInterval {
 			call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 			sum, err := r.opt.Store.KafkaOnly(call)
 			cancel()

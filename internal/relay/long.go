@@ -6,23 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
 // partSize is how much of such a row is in memory.
-const partSize = deadletter.PartSize
+const partSize = quarantine.PartSize
 
 // decodeLong gives the change of a message that is larger than an event may be, without its
 // long values. If it is an event, all of it is kept first, because the slot may pass it once
@@ -40,7 +37,7 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 	if !wanted {
 		return d.DecodeLong(msg.WALStart, from, size)
 	}
-	room, err := p.quarantine.room(ctx, msg.Size)
+	room, err := p.quarantine.HasRoom(ctx, msg.Size)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +64,7 @@ func (p *pump) partsOf(ctx context.Context, c *decoder.Change) *partWriter {
 		if !p.rowKept {
 			return nil
 		}
-		err := p.quarantine.keepPart(ctx, at, number, data)
+		err := p.quarantine.KeepPart(ctx, at, number, data)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			p.log.Warn("a row that is too large to be an event cannot be kept", zap.Error(err),
 				zap.String("hint", `"walpost init" makes the table for it; "walpost init --grant-relay ROLE" grants the privileges`))
@@ -84,7 +81,7 @@ func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
 	}
 	p.blocked.Store(true)
 	defer p.blocked.Store(false)
-	if err := p.quarantine.awaitRoom(ctx, int64(len(p.whole))); err != nil {
+	if err := p.quarantine.AwaitRoom(ctx, int64(len(p.whole))); err != nil {
 		return err
 	}
 	parts := p.partsOf(ctx, c)
@@ -96,7 +93,7 @@ func (p *pump) keepLarge(ctx context.Context, c *decoder.Change) error {
 
 // isEvent says whether a long message is an event that was not dealt with yet.
 func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
-	if !p.quarantine.on.Load() {
+	if !p.quarantine.On() {
 		return false, nil
 	}
 	if c.Kind == decoder.KindMessage {
@@ -104,7 +101,7 @@ func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
 	}
 	t := c.Transaction
 	if c.Kind != decoder.KindInsert || c.Relation == nil || t == nil ||
-		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
+		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t.CommitLSN, c.Ordinal) {
 		return false, nil
 	}
 	plan, err := p.planOf(ctx, c)
@@ -127,20 +124,6 @@ const mostEver = 95 << 20
 
 // memoryFor is how many MiB of memory the relay needs for rows of so many. docs/configuration.md says the same.
 func memoryFor(row int64) int64 { return 96 + 5*max(row-12, 0) }
-
-// tooLarge says whether the event of a row is in quarantine for its size. The relay reads the row only when an operator asks
-// for it. It may have too little memory for that. Else the next relay would read the row, too, and end like the one before.
-func tooLarge(was *checkpoint.Quarantined) bool { return was.Row && was.Reason == rowTooLarge }
-
-var errUnasked = errors.New("a row that was too large is tried only when an operator asks for it")
-
-// endedWith is such an event as it waits for an operator once more, because a relay ended while it published it.
-func endedWith(was *checkpoint.Quarantined) checkpoint.Quarantined {
-	const ended = "a relay ended while it published this event, perhaps for want of memory. Before that: "
-	kept := *was
-	kept.Detail, kept.RetryAt = ended+strings.TrimPrefix(was.Detail, ended), time.Time{}
-	return kept
-}
 
 // TooLarge refuses a change that is larger than an event may be. plan tells the event's id, and may
 // be nil.
@@ -189,56 +172,6 @@ func (e *unkeptError) Unwrap() error { return e.err }
 // Hint says what to do.
 func (e *unkeptError) Hint() string {
 	return `"walpost quarantine list" shows what is there: make room, or raise quarantine.max_bytes; "walpost init" makes the table; then restart walpost`
-}
-
-// room says whether so many bytes more may be in quarantine. What was kept a moment ago may take
-// less there than it had.
-func (q *quarantine) room(ctx context.Context, size int64) (bool, error) {
-	q.mu.Lock()
-	fits, doubtful := q.summary.Bytes+q.bytes+size <= q.opt.Quarantine.MaxBytes, q.bytes > 0
-	q.mu.Unlock()
-	if fits || !doubtful {
-		return fits, nil
-	}
-	var now *checkpoint.QuarantineSummary
-	err := callStore(ctx, func(call context.Context) (err error) {
-		now, err = q.opt.Quarantine.Store.Quarantine(call)
-		return err
-	})
-	if err != nil {
-		return false, err
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.summary.Bytes, q.bytes = now.Bytes, 0
-	return now.Bytes+size <= q.opt.Quarantine.MaxBytes, nil
-}
-
-// awaitRoom waits while so many bytes do not fit, and the sink holds for a full quarantine. The row that fills it does not
-// wait here: it is its event for which the sink holds, and says why.
-func (q *quarantine) awaitRoom(ctx context.Context, size int64) error {
-	for q.full.Load() {
-		if room, err := q.room(ctx, size); err != nil || room {
-			return err
-		}
-		if err := retry.Wait(ctx, 100*time.Millisecond); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (q *quarantine) keepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error {
-	err := callStore(ctx, func(call context.Context) error { return q.opt.Quarantine.Store.KeepPart(call, at, number, data) })
-	if errors.Is(err, checkpoint.ErrTakenOver) {
-		q.takenOver(&TakenOverError{err})
-	}
-	if err == nil {
-		q.mu.Lock()
-		q.bytes += int64(len(data))
-		q.mu.Unlock()
-	}
-	return err
 }
 
 // partWriter cuts what is written to it.

@@ -12,9 +12,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -62,7 +61,7 @@ func TestRowTooLargeHoldsWithoutQuarantine(t *testing.T) {
 
 // partStore keeps parts, and fails as told.
 type partStore struct {
-	QuarantineStore
+	tenRefused
 	parts map[int][]byte
 	err   error
 }
@@ -98,9 +97,11 @@ func TestRowTooLargeIsKept(t *testing.T) {
 	} {
 		b := setup(t)
 		store := &partStore{parts: map[int][]byte{}, err: test.store}
-		q := b.relay.current().quarantine
-		q.opt.Quarantine.Store, q.opt.Quarantine.MaxBytes, q.bytes = store, test.most, test.before
-		q.on.Store(true)
+		b.beginQuarantine(quarantine.Options{Store: store, MaxBytes: test.most}, nothingDelivered{})
+		if test.before > 0 {
+			must.OK(t, b.relay.current().quarantine.KeepPart(t.Context(), checkpoint.Position{}, 0, make([]byte, test.before)))
+			clear(store.parts)
+		}
 		p := b.relay.current().pump
 		p.reconnected(slot.History{}, &slot.Published{}, false)
 		for _, before := range [][]byte{beginMessage(500), relationMessage()} {
@@ -134,63 +135,16 @@ func TestRowTooLargeIsKept(t *testing.T) {
 		if !bytes.Equal(all, data) {
 			t.Errorf("%s: %d parts with %d bytes are not the row of %d", name, len(store.parts), len(all), len(data))
 		}
-		text, ok := deadletter.EncodeRow(c)
+		text, ok := quarantine.EncodeRow(c)
 		if !ok || len(text) > 10_000 {
 			t.Fatalf("%s: the row in quarantine: %v, %d bytes", name, ok, len(text))
 		}
-		again, err := deadletter.ChangeOf(text)
+		again, err := quarantine.ChangeOf(text)
 		if err != nil || again.Long != c.Long || again.Ordinal != 1 || again.Transaction.CommitLSN != 500 {
 			t.Fatalf("%s: out of quarantine: %+v, %v", name, again, err)
 		}
 		if err := decoder.Complete(again, all); err != nil || string(again.New[4].Data) != strings.Repeat("0123456789", 300_000) {
 			t.Errorf("%s: the row is not complete: %v", name, err)
 		}
-	}
-}
-
-// asked is a quarantine that notes what waits again.
-type asked struct {
-	forgotten
-	kept []checkpoint.Quarantined
-}
-
-func (a *asked) Keep(_ context.Context, list []checkpoint.Quarantined) error {
-	a.kept = append(a.kept, list...)
-	return nil
-}
-
-func (a *asked) Waiting(context.Context, int64) (*checkpoint.Quarantined, error) {
-	return &checkpoint.Quarantined{ID: 9, Row: true, Reason: rowTooLarge}, nil
-}
-
-// TestRowTooLargeEndsNoSecondRelay: a relay ended while it published a row that was too large before, as for want of memory. The
-// next one does not read the row, until an operator asks for it again.
-func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
-	t.Parallel()
-	var store asked
-	r := withLeft(t, &left{}).relay.current()
-	r.compare.to = 1 // the database was restored, too, and may not know what was published
-	q, read := r.quarantine, 0
-	q.opt.Quarantine.Store, q.sink = &store, &hasValues{}
-	q.opt.Quarantine.Remake = func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error) {
-		read++
-		return &sink.Record{Topic: "t"}, true, nil
-	}
-	large := checkpoint.Quarantined{ID: 7, Topic: "t", Key: []byte("a"), Row: true, Reason: rowTooLarge, Detail: "26214400 bytes", RetryAt: time.Now()}
-	for range 2 {
-		must.OK(t, q.begin(t.Context(), &checkpoint.InQuarantine{
-			Open: []checkpoint.Unpublished{{ID: 9, Remade: true}}, Releasing: []checkpoint.Quarantined{large, {ID: 8, Topic: "t", Key: []byte("a")}},
-		}))
-		large = store.kept[len(store.kept)-1]
-		if read > 0 || large.ID != 7 || !large.RetryAt.IsZero() || strings.Count(large.Detail, "a relay ended") != 1 || !slices.Equal(store.unreleased, []int64{8}) {
-			t.Fatalf("read %d times, waits as %+v; to be released again: %v", read, large, store.unreleased)
-		}
-	}
-	if _, _, err := q.made(t.Context(), &large); !errors.Is(err, errUnasked) || read > 0 || !slices.Equal(store.unreleased, []int64{7}) {
-		t.Errorf("released with another event of its key: %v, read %d times", err, read)
-	}
-	large.RetryAt = time.Now()
-	if _, _, err := q.made(t.Context(), &large); err != nil || read != 1 {
-		t.Errorf("when an operator asks for it: %v, read %d times", err, read)
 	}
 }

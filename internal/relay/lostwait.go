@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"go.uber.org/zap"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/sink"
@@ -80,54 +78,13 @@ func (p *parts) backfillEndsWait() bool {
 	return p.waitsOnLoss() && p.gaps.Any(func(g checkpoint.Gap) bool { return g.Requested && g.HoldsTopics() })
 }
 
-// heldGroups returns the groups that the sink blocks. A backfill of lost records passes the events that wait
-// for their topic, because its rows are older or the same. Keys with refused events stay blocked.
-func (q *quarantine) heldGroups(in *checkpoint.InQuarantine) (groups []sink.Group) {
-	passes := q.term.kind == fromLoss && q.term.waitsOnLoss()
-	for _, g := range in.Groups {
-		if !g.All || !passes {
-			groups = append(groups, sink.Group(g))
-		}
-	}
-	return groups
-}
-
 // exemptWaiting lets a backfill add as much to the quarantine as if that were empty. Waiting topics may have
 // filled it, and nothing leaves it during a backfill.
-func (q *quarantine) exemptWaiting() {
-	if q.term.kind != fromGap && q.term.kind != fromLoss {
+func (t *term) exemptWaiting() {
+	if t.kind != fromGap && t.kind != fromLoss {
 		return
 	}
-	if w := q.term.waitingTopics(); w.All || len(w.Topics) > 0 {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.exemptEvents, q.exemptBytes = q.summary.Events, q.summary.Bytes
+	if w := t.waitingTopics(); w.All || len(w.Topics) > 0 {
+		t.quarantine.ExemptWaiting()
 	}
-}
-
-// relabelWaiting gives the present reason to events that were quarantined while their topic was missing.
-func (q *quarantine) relabelWaiting(ctx context.Context) {
-	for topic := range q.otherReasons() {
-		if !q.sink.TopicWaits(topic) {
-			continue
-		}
-		if err := callStore(ctx, func(ctx context.Context) error {
-			return q.opt.Quarantine.Store.SetTopicReason(ctx, topic, sink.RecordsLost, sink.RecordsLostDetail)
-		}); err != nil {
-			q.log.Debug("reason in quarantine not updated", zap.String("topic", topic), zap.Error(err))
-		}
-	}
-}
-
-// otherReasons returns the topics whose events are quarantined for another reason than sink.RecordsLost.
-func (q *quarantine) otherReasons() map[string]bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	topics := make(map[string]bool)
-	for _, r := range q.summary.Reasons {
-		if r.WholeTopic && r.Reason != sink.RecordsLost {
-			topics[r.Topic] = true
-		}
-	}
-	return topics
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -33,7 +34,7 @@ func TestWhichTopicsWait(t *testing.T) {
 	} {
 		b := withLeft(t, &left{loaded: leftAt(100), claimed: leftAt(100)})
 		o := &b.relay.opt
-		o.WaitOnLoss, o.Backfill, o.Quarantine.Store = true, source(nil), struct{ QuarantineStore }{}
+		o.WaitOnLoss, o.Backfill, o.Quarantine.Store = true, source(nil), struct{ quarantine.Store }{}
 		if c.change != nil {
 			c.change(o)
 		}

@@ -31,7 +31,7 @@ func (m *maintenance) look(ctx context.Context, e *env) {
 	m.mu.Lock()
 	every := maintenanceInterval
 	if e.opt.Source.Polls {
-		every = emptyInterval
+		every = idleInterval
 	}
 	due := m.now != nil || now.Sub(m.readAt) >= every
 	m.mu.Unlock()

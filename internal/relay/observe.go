@@ -8,7 +8,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -39,7 +38,7 @@ func (r *Relay) Snapshot() Snapshot {
 		Pending: transactions, OldestPending: oldest,
 		EventsReceived: r.status.received.Load(), EventsPublished: r.status.published.Load(),
 		Sink: sinkStatus, CheckpointOff: r.checkpointer.whyOff(),
-		Gaps: r.gaps.Open(), Quarantine: r.census.snapshot(), Maintenance: r.maintenance.at(now), MaintenanceKnown: r.maintenance.known(), KafkaOnly: r.kafkaOnly.known(),
+		Gaps: r.gaps.Open(), Quarantine: r.census.Snapshot(), Maintenance: r.maintenance.at(now), MaintenanceKnown: r.maintenance.known(), KafkaOnly: r.kafkaOnly.known(),
 		Slot: observed.Info, SlotErr: observed.Err, SlotAt: observed.At, SlotTook: observed.Took,
 	}
 	if r.opt.Source.Cursor != nil {
@@ -106,7 +105,7 @@ func (r *Relay) Snapshot() Snapshot {
 
 // waitsForStandby names a standby that stops delivery.
 func (s *Snapshot) waitsForStandby(stream, commit error) {
-	s.setReadiness(s.readiness().WithStandby(stream, commit, hint))
+	s.setReadiness(s.readiness().WithStandby(stream, commit, health.Hint))
 }
 
 // explain takes the two lines for people out of an error.
@@ -114,19 +113,7 @@ func (s *Snapshot) explain(err error) {
 	if err == nil {
 		return
 	}
-	s.Detail, s.Hint = err.Error(), hint(err)
-}
-
-// hint is what an error says to do. Where it says nothing, there is nothing to do but to
-// look why it does not pass.
-func hint(err error) string {
-	if h := pg.Hint(err, ""); h != "" {
-		return h
-	}
-	if slot.IsPassing(err) || ofPostgres(err) {
-		return "it is tried again; if it does not pass, look at PostgreSQL's log, and at what is between the two"
-	}
-	return "it is tried again; if it does not pass, please report it with this log"
+	s.Detail, s.Hint = err.Error(), health.Hint(err)
 }
 
 // isAhead says whether the server, or its primary, had written WAL at the monitor's last look that has
@@ -261,7 +248,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		Events: events, Moved: later(t.lastAck, s.OldestPending.Add(-s.ClockSkew)), LastServerMessage: s.LastServerMessage,
 		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
 		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
-		Gaps: s.Gaps, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: hint,
+		Gaps: s.Gaps, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.Hint,
 	}
 	if s.CheckpointOff != "" {
 		p.CheckpointOff = s.CheckpointOff + ". " + afterRestart

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -52,7 +53,7 @@ type Store interface {
 // Kafka is what the relay uses of sink.Kafka beyond sink.Sink. The sink that only prints has none of it.
 type Kafka interface {
 	backfill.Kafka
-	quarantiningSink
+	quarantine.Sink
 
 	ClusterID(context.Context) (string, error)
 	LookAhead(topics []string)
@@ -63,6 +64,9 @@ type Kafka interface {
 
 	Unmatched(ctx context.Context, each func([]sink.Unmatched) error) (ready bool, err error)
 	Compared()
+
+	Blocking(on bool)
+	Settling(on bool)
 
 	LookAtEnds(context.Context)
 	FindLost(context.Context) bool
@@ -103,7 +107,7 @@ type Options struct {
 	// before the stream; nil when there are none. May be nil itself.
 	Initial func(context.Context) (Initial, error)
 	// Quarantine takes events that would hold everything after them.
-	Quarantine QuarantineOptions
+	Quarantine quarantine.Options
 	// InitialOnly ends the relay when those rows are delivered.
 	InitialOnly bool
 	// Backfill reads the tables to fill gaps. Nil: gaps cannot be filled.

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/ctxlock"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -66,7 +67,7 @@ type parts struct {
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
-	census       census
+	census       quarantine.Census
 	recent       recent
 	topicIDs     topicIDs
 	inVain       inVain

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/sink"
 )
 
 // TestHintOfAPolledGap: the log and /readyz name the commands that work where the relay polls, also before the gap is written.
@@ -56,8 +57,8 @@ func TestDiscardedAndNewAgain(t *testing.T) {
 		for _, polls := range []bool{true, false} {
 			b := withLeft(t, &left{})
 			b.relay.opt.Source.Polls = polls
-			q := b.relay.current().quarantine
-			q.opt.Quarantine.Store, q.sink = discarded{digest: digest(&first.kafka.records[0], false)}, nothingDelivered{}
+			b.relay.opt.Quarantine.Store = discarded{digest: sink.Digest(&first.kafka.records[0])}
+			b.rebuild()
 			b.start()
 			_, end := b.commit(row{"1", "a", "x"}, row{"2", "a", "y"})
 			b.awaitConfirmed(end)

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/failpoint"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -35,7 +35,7 @@ type pump struct {
 	backlog     *backlog
 	confirmer   *confirmer
 	publication *publication
-	quarantine  *quarantine
+	quarantine  *quarantine.Keeper
 	recent      *recent
 
 	decoder        *decoder.Decoder
@@ -357,7 +357,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if p.submitted(t.CommitLSN, at) {
 		return nil
 	}
-	if p.quarantine.hasHandled(t.CommitLSN, c.Ordinal) {
+	if p.quarantine.Handled(t.CommitLSN, c.Ordinal) {
 		p.status.ignore("in_quarantine")
 		return nil
 	}
@@ -405,14 +405,14 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
-	if p.quarantine.on.Load() && !IsRegistryAway(cause) && deadletter.IsLarge(c) {
+	if p.quarantine.On() && !IsRegistryAway(cause) && quarantine.IsLarge(c) {
 		if err := p.keepLarge(waiting, c); err != nil {
 			return err
 		}
 	}
 	set, why := p.setAside(c, placed, cause)
 	if why != nil {
-		if c.Long > 0 && p.quarantine.on.Load() && !p.rowKept {
+		if c.Long > 0 && p.quarantine.On() && !p.rowKept {
 			why = &unkeptError{why}
 		}
 		return p.hold(waiting, c, why)
@@ -431,12 +431,12 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 // setAside makes the record that stands for a change, and gives what takes it; or why the relay has to hold. placed
 // tells where it belongs, and may be nil.
 func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give submitFunc, why error) {
-	if !p.quarantine.on.Load() || IsRegistryAway(cause) {
+	if !p.quarantine.On() || IsRegistryAway(cause) {
 		return nil, cause
 	}
-	describe := deadletter.EncodeRow
-	if p.rowKept && deadletter.IsLarge(c) {
-		describe = deadletter.EncodeShortRow
+	describe := quarantine.EncodeRow
+	if p.rowKept && quarantine.IsLarge(c) {
+		describe = quarantine.EncodeShortRow
 	}
 	value, ok := describe(c)
 	if !ok || c.Long > 0 && !p.rowKept {
@@ -462,19 +462,19 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 	p.log.Warn("event cannot be made, and will be set aside", zap.Error(cause), zap.String("hint",
 		`"walpost quarantine list" shows it then. While older events wait for its topic, it waits with them, and "walpost peek" shows it`))
 	return func(ctx context.Context, r *sink.Record) error {
-		switch replaced, err := p.quarantine.takeReplaced(ctx, r, true); {
+		switch replaced, err := p.quarantine.TakeReplaced(ctx, r, true); {
 		case err != nil:
 			return err
 		case replaced:
 			return p.sink.Submit(ctx, r)
 		}
-		return p.quarantine.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
+		return p.quarantine.Refuse(ctx, r, cause)
 	}, nil
 }
 
 // sendRecord gives a record to the sink.
 func (p *pump) sendRecord(ctx context.Context, r *sink.Record) error {
-	if _, err := p.quarantine.takeReplaced(ctx, r, false); err != nil {
+	if _, err := p.quarantine.TakeReplaced(ctx, r, false); err != nil {
 		return err
 	}
 	return p.sink.Submit(ctx, r)

@@ -88,7 +88,7 @@ func TestNoReleaseAfterTheDrain(t *testing.T) {
 		if !b.relay.drain(t.Context(), b.relay.current(), stream) {
 			t.Fatal("nothing is pending, and the drain is not complete")
 		}
-		if _, ok := b.relay.current().quarantine.beginRelease(1); ok {
+		if _, ok := (quarantineTerm{b.relay.current()}).BeginRelease(1); ok {
 			t.Fatalf("a release begins, and the stop says: %v", b.relay.current().undelivered())
 		}
 		b.stop(nil)

@@ -113,7 +113,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 	}
 	r.log.Info("relay ended", fields...)
 	if !IsFenced(err) { // else another relay has them
-		r.census.tellLeft(r.log)
+		r.census.LogLeft(r.log)
 	}
 	return err
 }

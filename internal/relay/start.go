@@ -87,16 +87,16 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err := t.beginWaiting(ctx, stored); err != nil {
 		return err
 	}
-	t.quarantine.exemptWaiting()
-	t.quarantine.lacksOlder.Store(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
-	return t.quarantine.begin(ctx, aside)
+	t.exemptWaiting()
+	t.quarantine.ExpectOlder(!from.tables && aside != nil && len(aside.Open) > 0 && (t.inherited.suspicion.wentBack || t.compare.wanted()))
+	return t.quarantine.Begin(ctx, aside)
 }
 
 // fenceAndScan runs the sink's recovery. The quarantine is read meanwhile, so a full one hardly delays a start.
 func (t *term) fenceAndScan(ctx context.Context, plan sink.Recovery, from origin) (*checkpoint.InQuarantine, error) {
 	var forSink sink.Quarantine
 	prepared := sync.OnceValues(func() (*checkpoint.InQuarantine, error) {
-		return t.quarantine.prepare(ctx, from.history.LSN, from.walEnd, &forSink)
+		return t.quarantine.Prepare(ctx, from.history.LSN, from.walEnd, &forSink)
 	})
 	go func() { _, _ = prepared() }()
 	plan.Quarantine = func() (sink.Quarantine, error) {

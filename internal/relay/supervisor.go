@@ -208,7 +208,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		switch {
 		case waiting:
 		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:
-			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", hint(cause)))
+			r.log.Error("waiting for the slot", zap.Error(cause), zap.String("hint", health.Hint(cause)))
 		default:
 			r.log.Info("waiting for the slot", zap.Error(cause))
 		}
@@ -219,12 +219,12 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		} else if kind.setup && !r.streamed {
 			wait = min(wait, 10*time.Second) // such an attempt costs little, and no monitor sees the repair before the first stream
 		}
-		r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Error("holding", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
 	default:
 		if wait = pace.passing.Next(); !r.copies.elsewhereSince.IsZero() || errors.Is(cause, pg.ErrStandby) || pg.IsLocked(cause) || errors.Is(cause, ErrMisnamed) {
 			wait = min(wait, 3*time.Second) // after a failover, a lock or an operator's repair, all events wait for this
 		}
-		r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", hint(cause)), zap.Duration("retry_in", wait))
+		r.log.Warn("no replication stream", zap.String("reason", kind.reason), zap.Error(cause), zap.String("hint", health.Hint(cause)), zap.Duration("retry_in", wait))
 	}
 	return wait, nil
 }

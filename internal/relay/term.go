@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/quarantine"
 )
 
 // term is one claim of the checkpoint, one fence and one deduplication scan. It owns the positions, the
@@ -23,7 +24,7 @@ type term struct {
 
 	tracker    *checkpoint.Tracker
 	pump       *pump
-	quarantine *quarantine
+	quarantine *quarantine.Keeper
 	claim      claim // guarded by checkpointer.writeLock
 	compare    comparison
 
@@ -34,6 +35,7 @@ type term struct {
 	replayEnd        pglogrepl.LSN
 	replayed         atomic.Bool   // the stream has passed replayEnd
 	taken            atomic.Uint64 // the stream has brought everything below
+	releasesEnded    atomic.Bool   // see endReleases
 	readsReplacement atomic.Bool   // the next rows are of a table that replaced another
 
 	// The supervisor uses the rest, and the pump while the supervisor waits for it.
@@ -83,7 +85,7 @@ func newTerm(p *parts, inherited outcome) *term {
 		skipTo: inherited.skipTo, gapEnd: inherited.gapEnd,
 	}
 	t.taken.Store(uint64(inherited.taken))
-	t.quarantine = newQuarantine(t)
+	t.quarantine = newQuarantine(t, t.kafka)
 	t.pump = newPump(t)
 	if inherited.resume != nil {
 		t.pump.newest = *inherited.resume
@@ -109,7 +111,7 @@ func (t *term) outcome() outcome {
 // suspicion returns what no start has accounted for yet.
 func (t *term) suspicion() suspicion {
 	if t.started.Load() {
-		return suspicion{quarantinedTo: t.quarantine.keptUpTo()}
+		return suspicion{quarantinedTo: t.quarantine.KeptUpTo()}
 	}
 	return t.inherited.suspicion
 }
@@ -149,7 +151,7 @@ func (t *term) reached(lsn pglogrepl.LSN) {
 		return
 	}
 	t.replayed.Store(true)
-	t.quarantine.lostReplaces, t.quarantine.fromTable = nil, nil // none of these events can come any more
+	t.quarantine.ReplayOver()
 	t.kafka.ReplayOver(uint64(t.replayEnd))
 	failpoint.Hit("relay.replay-over")
 }
@@ -162,8 +164,8 @@ func (t *term) replaying() bool {
 // settleAll is settle before a term ends for good. Without a stream nothing leaves the quarantine, so a
 // full one takes what is in flight all the same. That is no more than the relay has in memory.
 func (t *term) settleAll(intake, delivery context.Context) error {
-	t.quarantine.beyond.Store(true)
-	defer t.quarantine.beyond.Store(false)
+	t.quarantine.KeepBeyondLimits(true)
+	defer t.quarantine.KeepBeyondLimits(false)
 	return t.settle(intake, delivery)
 }
 

@@ -27,8 +27,8 @@ type Source struct {
 	Selection  Selection
 	Withheld   *checkpoint.Withheld // nil: there is no quarantine
 	Decisions  quarantine.Decisions
-	Store      quarantine.Store // on another connection than Conn
-	Allow      []string         // topics.allow, which also holds for replacements
+	Store      quarantine.DecisionStore // on another connection than Conn
+	Allow      []string                 // topics.allow, which also holds for replacements
 
 	topics route.Allow
 	groups map[string]struct{} // of Withheld

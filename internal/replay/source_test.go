@@ -35,7 +35,7 @@ func TestRowWithoutARegistry(t *testing.T) {
 
 // payloads is a quarantine that has discarded records with these payloads, by their entries.
 type payloads struct {
-	quarantine.Store
+	quarantine.DecisionStore
 	of map[int64]string
 }
 

@@ -8,22 +8,22 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 )
 
 // quarantine has no Store where nothing is delivered, or the slot must not move.
-func (w *wiring) quarantine() relay.QuarantineOptions {
+func (w *wiring) quarantine() quarantine.Options {
 	c := &w.opt.Config.Quarantine
 	if w.confirmsNothing() {
-		return relay.QuarantineOptions{}
+		return quarantine.Options{}
 	}
 	if !c.Enabled {
-		return relay.QuarantineOptions{Store: w.store, Off: true}
+		return quarantine.Options{Store: w.store, Off: true}
 	}
-	return relay.QuarantineOptions{
+	return quarantine.Options{
 		Store: w.store, MaxEvents: int64(c.MaxEvents), MaxBytes: int64(c.MaxBytes), TopicAfter: c.TopicMissingAfter, InARow: c.InARow,
 		Remake: w.remake, Undated: w.translation.Timed,
 		Refused: func(topic string) error {

@@ -399,8 +399,8 @@ func TestQuarantineLongRelease(t *testing.T) {
 	alterTopic(t, o.brokers, name, "max.message.bytes", "20000000")
 	for range 2 {
 		_, _, _ = o.run("quarantine", "retry", "--all", "--wait", "1ms")
-		r = o.startBinary(failpoints(t), []string{failpoint.Env + "=relay.after-released=crash"})
-		r.died("relay.after-released")
+		r = o.startBinary(failpoints(t), []string{failpoint.Env + "=quarantine.after-released=crash"})
+		r.died("quarantine.after-released")
 	}
 	r = o.start()
 	o.awaitQuarantined("published", 5000)
@@ -466,7 +466,7 @@ func TestQuarantineManyKeys(t *testing.T) {
 func TestQuarantineTopicKilled(t *testing.T) {
 	tier.Long(t, tier.Kafka)
 	t.Parallel()
-	for _, point := range []string{"relay.before-released", "relay.after-released"} {
+	for _, point := range []string{"quarantine.before-released", "quarantine.after-released"} {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
 			o := newOutbox(t, kafkaMajor)
@@ -508,8 +508,8 @@ func TestQuarantineRowKilled(t *testing.T) {
 	o.awaitConfirmed()
 	r.stop()
 	_, _, _ = o.run("quarantine", "retry", "--all", "--wait", "1ms")
-	r = o.startBinary(failpoints(t), []string{failpoint.Env + "=relay.before-released=crash"}) // without the partition column
-	r.died("relay.before-released")
+	r = o.startBinary(failpoints(t), []string{failpoint.Env + "=quarantine.before-released=crash"}) // without the partition column
+	r.died("quarantine.before-released")
 	r = o.start()
 	o.awaitQuarantined("published", 3)
 	o.awaitConfirmed()

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -27,7 +28,7 @@ import (
 // wholeStore is all that the relay asks of a store.
 type wholeStore interface {
 	relay.Store
-	relay.QuarantineStore
+	quarantine.Store
 }
 
 // backend is a database with walpost's tables, and the commands that change them.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
@@ -53,7 +54,7 @@ func (i *instance) options() relay.Options {
 		opt.Initial = i.initial
 	}
 	if w.plan.Quarantine {
-		opt.Quarantine = relay.QuarantineOptions{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: true}
+		opt.Quarantine = quarantine.Options{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: true}
 	}
 	return opt
 }

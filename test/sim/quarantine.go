@@ -142,7 +142,7 @@ func ids(list []checkpoint.Quarantined) (names []string) {
 	return names
 }
 
-// Keep implements relay.QuarantineStore.
+// Keep implements quarantine.Store.
 func (s *store) Keep(ctx context.Context, list []checkpoint.Quarantined) error {
 	var fresh, again []*kept
 	for _, q := range list {
@@ -251,7 +251,7 @@ func (d *database) groups(wanted func(*kept) bool) (list []checkpoint.Group) {
 	return list
 }
 
-// InQuarantine implements relay.QuarantineStore.
+// InQuarantine implements quarantine.Store.
 func (s *store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
 	return query(ctx, s, "read the quarantine", func() *checkpoint.InQuarantine {
 		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}, Groups: s.pg.groups((*kept).open)}
@@ -274,7 +274,7 @@ func (s *store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoi
 	})
 }
 
-// Waiting implements relay.QuarantineStore.
+// Waiting implements quarantine.Store.
 func (s *store) Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined, error) {
 	return query(ctx, s, "read an event in quarantine", func() *checkpoint.Quarantined {
 		if k := s.pg.byID(id); k.open() {
@@ -284,12 +284,12 @@ func (s *store) Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined,
 	})
 }
 
-// Due implements relay.QuarantineStore.
+// Due implements quarantine.Store.
 func (s *store) Due(ctx context.Context) ([]checkpoint.Group, error) {
 	return query(ctx, s, "look what is due", func() []checkpoint.Group { return s.pg.groups((*kept).isDue) })
 }
 
-// HeldKeys implements relay.QuarantineStore.
+// HeldKeys implements quarantine.Store.
 func (s *store) HeldKeys(ctx context.Context, topic string) ([]checkpoint.Group, error) {
 	return query(ctx, s, "look which keys are held", func() []checkpoint.Group {
 		return s.pg.groups(func(k *kept) bool { return k.keyed() && k.Topic == topic })
@@ -302,7 +302,7 @@ type released struct {
 	all, held bool
 }
 
-// Release implements relay.QuarantineStore.
+// Release implements quarantine.Store.
 func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit int) ([]checkpoint.Quarantined, bool, error) {
 	read := make(chan released, 1)
 	wanted := func(k *kept) bool { return slices.ContainsFunc(groups, k.in) }
@@ -371,7 +371,7 @@ func (pg *postgres) putOff(groups []checkpoint.Group) {
 	}
 }
 
-// Published implements relay.QuarantineStore.
+// Published implements quarantine.Store.
 func (s *store) Published(ctx context.Context, list []int64, _ string) error {
 	return s.do(ctx, "published", func() error {
 		if s.mine() != nil {
@@ -402,7 +402,7 @@ func (s *store) Published(ctx context.Context, list []int64, _ string) error {
 	})
 }
 
-// Found implements relay.QuarantineStore.
+// Found implements quarantine.Store.
 func (s *store) Found(ctx context.Context, list []int64) error {
 	return s.do(ctx, "found", func() error {
 		for _, id := range list {
@@ -415,7 +415,7 @@ func (s *store) Found(ctx context.Context, list []int64) error {
 	})
 }
 
-// Unreleased implements relay.QuarantineStore.
+// Unreleased implements quarantine.Store.
 func (s *store) Unreleased(ctx context.Context, list []int64, in time.Duration) error {
 	return s.do(ctx, "unreleased", func() error {
 		if s.mine() != nil {
@@ -439,7 +439,7 @@ func (s *store) Unreleased(ctx context.Context, list []int64, in time.Duration) 
 	})
 }
 
-// NotTried implements relay.QuarantineStore.
+// NotTried implements quarantine.Store.
 func (s *store) NotTried(ctx context.Context, list []int64, head int64, why string) error {
 	return s.do(ctx, "not tried", func() error {
 		if s.mine() != nil {
@@ -468,7 +468,7 @@ func (k *kept) ofPartition() bool {
 	return k.State == checkpoint.StateRefused && k.Reason == sink.Unavailable && !k.releasing
 }
 
-// TryAgain implements relay.QuarantineStore.
+// TryAgain implements quarantine.Store.
 func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 	return s.do(ctx, "try again", func() error {
 		for _, k := range s.pg.quarantine {
@@ -484,7 +484,7 @@ func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 	})
 }
 
-// SetTopicReason implements relay.QuarantineStore.
+// SetTopicReason implements quarantine.Store.
 func (s *store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
 	return s.do(ctx, "set reason", func() error {
 		if err := s.mine(); err != nil {
@@ -500,10 +500,10 @@ func (s *store) SetTopicReason(ctx context.Context, topic, reason, detail string
 	})
 }
 
-// Reorder implements relay.QuarantineStore. Only a relay that polls calls it, and the simulation has none.
+// Reorder implements quarantine.Store. Only a relay that polls calls it, and the simulation has none.
 func (s *store) Reorder(context.Context) error { panic("the simulation does not poll") }
 
-// Orphans implements relay.QuarantineStore.
+// Orphans implements quarantine.Store.
 func (s *store) Orphans(ctx context.Context) error {
 	return s.do(ctx, "orphans", func() error {
 		if s.mine() == nil {
@@ -528,13 +528,13 @@ func (d *database) wakeOrphans() {
 	}
 }
 
-// TopicsAfter implements relay.QuarantineStore. No schedule has that many.
+// TopicsAfter implements quarantine.Store. No schedule has that many.
 func (s *store) TopicsAfter(context.Context, string) ([]string, error) { return nil, nil }
 
-// Forget implements relay.QuarantineStore. No schedule takes that long.
+// Forget implements quarantine.Store. No schedule takes that long.
 func (s *store) Forget(context.Context) error { return nil }
 
-// Quarantine implements relay.QuarantineStore.
+// Quarantine implements quarantine.Store.
 func (s *store) Quarantine(ctx context.Context) (*checkpoint.QuarantineSummary, error) {
 	return query(ctx, s, "look at the quarantine", func() *checkpoint.QuarantineSummary {
 		q := &checkpoint.QuarantineSummary{}

@@ -1,4 +1,4 @@
-package relay
+package quarantine
 
 import (
 	"context"
@@ -6,13 +6,12 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 
 // replacedEvent is a quarantine in which an operator has replaced one event.
 type replacedEvent struct {
-	QuarantineStore
+	Store
 	id string
 }
 
@@ -26,13 +25,13 @@ func TestRowWithTheIDOfAReplacedEvent(t *testing.T) {
 	t.Parallel()
 	const id = "4c55df18-b104-476a-a8ef-fee08ab7a99a"
 	for polls, want := range map[bool]string{false: "replacement", true: "row"} {
-		q := setup(t).relay.current().quarantine
-		q.opt.Source.Polls, q.opt.Quarantine.Store = polls, replacedEvent{id: id}
+		q := newKeeper(t)
+		q.polls, q.opt.Store = polls, replacedEvent{id: id}
 		r := &sink.Record{Topic: "t", Value: []byte("row"), Headers: []sink.Header{{Name: "id", Value: []byte(id)}}}
-		q.decisions = deadletter.NewDecisions(&checkpoint.InQuarantine{
+		q.decisions = NewDecisions(&checkpoint.InQuarantine{
 			Decided: map[[16]byte]int64{{1}: 7}, Named: map[checkpoint.KeyName]int64{checkpoint.NameOf(q.eventName(r, false).Table, []byte(id)): 7},
 		})
-		publish, _, err := q.decided(t.Context(), &decoder.Change{}, r, false)
+		publish, _, err := q.ApplyDecision(t.Context(), &decoder.Change{}, r, false)
 		if err != nil || !publish || string(r.Value) != want {
 			t.Errorf("polls=%t: publish=%t, value %q, %v; want %q", polls, publish, r.Value, err, want)
 		}

@@ -1,4 +1,4 @@
-package relay
+package quarantine
 
 import (
 	"context"
@@ -43,7 +43,7 @@ func TestI2Overtaken(t *testing.T) {
 	open[10].At.Commit = 200                     // committed after the restore
 	open[7].At.Commit, open[11].At.Commit = 0, 0 // they came from the table
 	has := inKafka{2: true, 6: true, 9: true}
-	q := withLeft(t, &left{}).relay.current().quarantine
+	q := newKeeper(t)
 	q.sink = &withTail{records: []sink.Unmatched{
 		record("held", 2, then), record("lost", 100, then), record("lost", 101, then.Add(-time.Hour)), record("published", 6, then), record("gap", 9, then), record("other", 102, then),
 		record("young", 103, then), record("refilled", 104, then),
@@ -57,9 +57,9 @@ func TestI2Overtaken(t *testing.T) {
 		}
 	}
 	check(checkpoint.Overtaken{ID: 1})
-	q.compare.to, q.opt.Timed = 100, true
+	termOf(q).wentBackAt, q.timed = 100, true
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 4, By: then}, checkpoint.Overtaken{ID: 8})
-	q.opt.Timed = false
+	q.timed = false
 	check(checkpoint.Overtaken{ID: 1}, checkpoint.Overtaken{ID: 8})
 }
 
@@ -67,8 +67,8 @@ func TestI2Overtaken(t *testing.T) {
 func TestI2OvertakenIsNotReleasedWithItsKey(t *testing.T) {
 	t.Parallel()
 	var store forgotten
-	q := withLeft(t, &left{}).relay.current().quarantine
-	q.opt.Quarantine.Store = &store
+	q := newKeeper(t)
+	q.opt.Store = &store
 	was := checkpoint.Quarantined{ID: 7, Topic: "t", Reason: checkpoint.NewerInKafka}
 	if _, _, err := q.made(t.Context(), &was); !errors.Is(err, checkpoint.ErrNewerInKafka) || !slices.Equal(store.unreleased, []int64{7}) {
 		t.Errorf("events %v stay: %v", store.unreleased, err)

@@ -1,4 +1,4 @@
-package relay
+package quarantine
 
 import (
 	"bytes"
@@ -16,13 +16,13 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// A database that went back may have lost an operator's "walpost quarantine replace". It has the event as it was refused, and
-// Kafka has the new form. The relay would publish the form that the operator did not want, and the later events of its key again.
-// So it takes the new form from Kafka. Where the event is in quarantine, replaceAgain does that at the start. Where the database went
-// back even further, the event comes from the stream or the table once more, and takeReplaced does it then.
+// A restored database may have lost an operator's "walpost quarantine replace". It has the event as it was
+// refused, and Kafka has the replacement. The relay would publish the unwanted form, and repeat the later events
+// of its key. So it takes the replacement from Kafka: in replaceAgain if the event is in quarantine, and in
+// TakeReplaced if the database went back further and the event comes again from the stream or the table.
 
-// replaceAgain gives events in quarantine the form in which Kafka has them, and says which it has changed.
-func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuarantine) (changed map[int64]bool, err error) {
+// replaceAgain gives quarantined events the form in which Kafka has them, and returns those that it changed.
+func (q *Keeper) replaceAgain(ctx context.Context, in *checkpoint.InQuarantine) (changed map[int64]bool, err error) {
 	records := q.sink.TakeReplaced()
 	if err = q.expectReplaced(ctx, records); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (q *quarantine) replaceAgain(ctx context.Context, in *checkpoint.InQuaranti
 	}
 	var ids []int64
 	if err = callStore(ctx, func(ctx context.Context) (err error) {
-		ids, err = q.opt.Quarantine.Store.ReplaceAgain(ctx, forms)
+		ids, err = q.opt.Store.ReplaceAgain(ctx, forms)
 		return err
 	}); err != nil || len(ids) == 0 {
 		return nil, err
@@ -59,8 +59,8 @@ func formOf(r sink.Replaced) checkpoint.Quarantined {
 	return form
 }
 
-// expectReplaced remembers the replaced records of which the quarantine knows nothing.
-func (q *quarantine) expectReplaced(ctx context.Context, records []sink.Replaced) error {
+// expectReplaced remembers the replacements in Kafka that have no entry in quarantine.
+func (q *Keeper) expectReplaced(ctx context.Context, records []sink.Replaced) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (q *quarantine) expectReplaced(ctx context.Context, records []sink.Replaced
 		ids[i] = r.EventID
 	}
 	if err := callStore(ctx, func(ctx context.Context) (err error) {
-		ids, err = q.opt.Quarantine.Store.WithoutEntry(ctx, ids)
+		ids, err = q.opt.Store.WithoutEntry(ctx, ids)
 		return err
 	}); err != nil {
 		return err
@@ -79,15 +79,16 @@ func (q *quarantine) expectReplaced(ctx context.Context, records []sink.Replaced
 		q.lostReplaces[string(id)] = nil
 	}
 	for _, r := range records {
-		if others, lost := q.lostReplaces[string(r.EventID)]; lost && q.allowed(r.Topic) == nil {
+		if others, lost := q.lostReplaces[string(r.EventID)]; lost && q.Allowed(r.Topic) == nil {
 			q.lostReplaces[string(r.EventID)] = append(others, r)
 		}
 	}
 	return nil
 }
 
-// standsFor says whether a replaced record was published in the place of r, which has its id. After a restore, a sequence may give
-// that id to another event with the same payload. A UUID tells, and so does a row that made no record: its value has its position.
+// standsFor reports whether a replacement was published in place of r, which has its id. After a restore, a
+// sequence may give that id to another event with the same payload. A UUID is proof, and so is a row that made no
+// record, whose value contains its position.
 func standsFor(replaced sink.Replaced, r *sink.Record, row bool) bool {
 	sum := sha256.Sum256(r.Value)
 	if !slices.ContainsFunc(replaced.Was, func(was []byte) bool { return string(was) == hex.EncodeToString(sum[:]) }) {
@@ -96,9 +97,10 @@ func standsFor(replaced sink.Replaced, r *sink.Record, row bool) bool {
 	return row || uuid.Validate(string(replaced.EventID)) == nil || replaced.Topic == r.Topic && bytes.Equal(replaced.Key, r.Key)
 }
 
-// takeReplaced gives a record the form that an operator has published in its place, and says whether there is one. row says that r is a row
-// which made no record. It first restores the entry in quarantine: verify, recover and replay need it.
-func (q *quarantine) takeReplaced(ctx context.Context, r *sink.Record, row bool) (bool, error) {
+// TakeReplaced gives a record the form that an operator published in its place, and reports whether there is one.
+// row says that r is a row that made no record. The entry in quarantine is restored first, because verify, recover
+// and replay need it.
+func (q *Keeper) TakeReplaced(ctx context.Context, r *sink.Record, row bool) (bool, error) {
 	if len(q.lostReplaces) == 0 {
 		return false, nil
 	}
@@ -118,7 +120,7 @@ func (q *quarantine) takeReplaced(ctx context.Context, r *sink.Record, row bool)
 	if !row && bytes.Equal(entry.Key, r.Key) {
 		entry.Partition = r.Partition
 	}
-	if err := callStore(ctx, func(ctx context.Context) error { return q.opt.Quarantine.Store.NoteReplaced(ctx, &entry) }); err != nil {
+	if err := callStore(ctx, func(ctx context.Context) error { return q.opt.Store.NoteReplaced(ctx, &entry) }); err != nil {
 		return false, err
 	}
 	q.log.Info("an operator had replaced an event, and the database has lost that: it gets the form that Kafka has", zap.String("event_id", name.ID))

@@ -1,4 +1,4 @@
-package relay
+package quarantine
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 // tries notes how many events the relay lets be tried; zero is all.
 type tries struct {
-	QuarantineStore
+	Store
 	most []int
 }
 
@@ -20,7 +20,7 @@ func (s *tries) TryAgain(_ context.Context, _ string, most int) error {
 	return nil
 }
 
-type nothingBack struct{ quarantiningSink }
+type nothingBack struct{ Sink }
 
 func (nothingBack) PartitionsBack(string) bool { return false }
 
@@ -29,8 +29,8 @@ func (nothingBack) PartitionsBack(string) bool { return false }
 func TestAllFollowAnEventThatItsPartitionTakes(t *testing.T) {
 	t.Parallel()
 	for refused, want := range map[bool][]int{false: {0}, true: nil} {
-		q, store := withLeft(t, &left{}).relay.current().quarantine, &tries{}
-		q.opt.Quarantine.Store, q.sink = store, nothingBack{}
+		q, store := newKeeper(t), &tries{}
+		q.opt.Store, q.sink = store, nothingBack{}
 		q.refusedKeys = map[string]bool{nameOf("t", []byte("a")): refused}
 		q.noteFlowing([]checkpoint.Quarantined{{Topic: "t", Key: []byte("a"), Reason: sink.Unavailable}})
 		for range 2 {

@@ -1,11 +1,10 @@
-package relay
+package quarantine
 
 import (
 	"bytes"
 	"testing"
 
 	"github.com/walpost/walpost/decoder"
-	deadletter "github.com/walpost/walpost/internal/quarantine"
 )
 
 // TestShortRowIsTheSameEvent: a large row from the stream is recognised when it comes whole from the table.
@@ -16,17 +15,17 @@ func TestShortRowIsTheSameEvent(t *testing.T) {
 		text, ok := describe(&decoder.Change{
 			Kind: decoder.KindInsert, Ordinal: xid, Transaction: &decoder.Transaction{CommitLSN: 1, XID: xid},
 			Relation: &decoder.Relation{Name: "outbox", Columns: []decoder.Column{{Name: "payload"}}},
-			New:      []decoder.Value{{Kind: decoder.Text, Data: bytes.Repeat([]byte(fill), 2*partSize)}},
+			New:      []decoder.Value{{Kind: decoder.Text, Data: bytes.Repeat([]byte(fill), 2*PartSize)}},
 		})
 		if !ok {
 			t.Fatal("the row is not described")
 		}
-		return string(deadletter.WithoutPosition(text))
+		return string(WithoutPosition(text))
 	}
-	if identity(deadletter.EncodeShortRow, "x", 7) != identity(deadletter.EncodeRow, "x", 0) {
+	if identity(EncodeShortRow, "x", 7) != identity(EncodeRow, "x", 0) {
 		t.Error("the row from the table is another event")
 	}
-	if identity(deadletter.EncodeShortRow, "x", 7) == identity(deadletter.EncodeShortRow, "y", 7) {
+	if identity(EncodeShortRow, "x", 7) == identity(EncodeShortRow, "y", 7) {
 		t.Error("two rows are the same event")
 	}
 }

@@ -1,0 +1,29 @@
+package health
+
+import (
+	"errors"
+	"net"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Hint returns the hint of an error, or general advice if it has none.
+func Hint(err error) string {
+	if h := pg.Hint(err, ""); h != "" {
+		return h
+	}
+	if slot.IsPassing(err) || FromPostgres(err) {
+		return "it is tried again; if it does not pass, look at PostgreSQL's log, and at what is between the two"
+	}
+	return "it is tried again; if it does not pass, please report it with this log"
+}
+
+// FromPostgres reports whether an error comes from the server or the connection to it.
+func FromPostgres(err error) bool {
+	if _, ok := errors.AsType[*pg.Error](err); ok {
+		return true
+	}
+	_, network := errors.AsType[net.Error](err)
+	return network || pg.SQLState(err) != ""
+}
