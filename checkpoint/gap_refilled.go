@@ -9,7 +9,8 @@ import (
 )
 
 // refilled leaves a gap open to which a loss was added since the refill read it. That an operator has
-// requested it again says nothing: the refill has chosen its topics before.
+// requested it again says nothing: the refill has chosen its topics before. Likewise a gap stays open
+// if its slot was lost again, so that it has no end or ends after the rows that were read.
 //
 // A gap that was inherited from a dropped slot is closed there too, or it would keep cleanup from its rows for ever.
 const refilled = `
@@ -18,6 +19,7 @@ update walpost.gap g set closed_at = now(), closed_by = session_user, closed_bec
   from unnest($3::bigint[], $5::integer[]) as read (id, losses)
  where slot = $1 and closed_at is null and requested_at is not null and g.id = read.id
    and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)
+   and (reason not in ('slot_missing', 'slot_lost') or coalesce(to_lsn <= $4::pg_lsn, $4::pg_lsn = '0/0'))
 returning g.noted_at, g.from_lsn, g.reason)
 update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = 'filled by slot ' || $1
   from closed, walpost.checkpoint c

@@ -246,12 +246,17 @@ func (s *Store) Keep(ctx context.Context, list []Quarantined) error {
 				s.keptAgain = append(s.keptAgain, id)
 			}
 		}
+		if conn != s.keptOn { // the database may have been restored, and this write replaces the evidence
+			if err := s.checkWritten(ctx, conn); err != nil {
+				return err
+			}
+		}
 		s.references.refer(ctx, conn, fresh)
 		err := s.withSyncCommit(ctx, conn, func(ctx context.Context) error {
 			return withoutNestedLoops(ctx, conn, func() error { return s.keep(ctx, conn, fresh, again) })
 		})
 		if err == nil && len(fresh) > 0 {
-			s.kept = digestOf(&fresh[len(fresh)-1])
+			s.kept, s.keptOn = digestOf(&fresh[len(fresh)-1]), conn
 		}
 		return err
 	})

@@ -542,6 +542,14 @@ const wentBackSQL = `
 select $2::text <> '' and not exists (select from walpost.quarantine where slot = $1 and digest = nullif($2, '')::uuid)
     or $3::bigint > 0 and not exists (select from walpost.quarantine where slot = $1 and id = $3 and state = 'published')`
 
+// checkWritten sets wentBack if the database lacks what this process has written last. It stays set until the next claim.
+func (s *Store) checkWritten(ctx context.Context, conn *pgx.Conn) error {
+	if s.wentBack || s.kept == "" && s.published == 0 {
+		return nil
+	}
+	return conn.QueryRow(ctx, wentBackSQL, s.slot, s.kept, s.published).Scan(&s.wentBack)
+}
+
 // unreleasedSQL gives a new time to those that had one, and to the oldest, which the others
 // follow.
 const unreleasedSQL = `

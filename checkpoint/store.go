@@ -313,7 +313,9 @@ type Store struct {
 	// it was restored.
 	kept      string // digest
 	published int64
-	keptAgain []int64 // events of the newest release that were refused once more
+	keptOn    *pgx.Conn // the connection that wrote kept
+	wentBack  bool      // see checkWritten
+	keptAgain []int64   // events of the newest release that were refused once more
 
 	references references
 }
@@ -331,10 +333,12 @@ func (s *Store) Move(config *pgx.ConnConfig) { s.config.Store(config) }
 // Load reads the checkpoint. It is nil when there is none yet.
 func (s *Store) Load(ctx context.Context) (c *Checkpoint, err error) {
 	err = s.do(ctx, "load checkpoint", func(conn *pgx.Conn) error {
-		if c, err = s.load(ctx, conn); err != nil || c == nil || s.kept == "" && s.published == 0 {
+		if c, err = s.load(ctx, conn); err != nil || c == nil {
 			return err
 		}
-		return conn.QueryRow(ctx, wentBackSQL, s.slot, s.kept, s.published).Scan(&c.WentBack)
+		err = s.checkWritten(ctx, conn)
+		c.WentBack = s.wentBack
+		return err
 	})
 	return c, err
 }
@@ -370,7 +374,7 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (c *Chec
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return err
 		}
-		s.kept, s.published = "", 0
+		s.kept, s.published, s.wentBack = "", 0, false
 		// In a snapshot of its own, after the claim: it must see what was saved
 		// while the claim waited.
 		c, err = s.load(ctx, conn)

@@ -184,7 +184,8 @@ func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because str
 	}
 	return s.do(ctx, "close the gaps", func() error {
 		for _, row := range s.pg.among(gaps) {
-			if row.Requested && row.Losses == losses[row.ID] {
+			lostAgain := (row.Reason == checkpoint.SlotMissing || row.Reason == checkpoint.SlotLost) && (row.To > end || row.To == 0 && end > 0)
+			if row.Requested && row.Losses == losses[row.ID] && !lostAgain {
 				row.closed, row.To = true, end
 				s.pg.world.log("postgres", "gap %d closed by %s: %s", row.ID, s.who.name, because)
 			}

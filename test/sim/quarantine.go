@@ -123,9 +123,9 @@ func (d *database) forgetPositions(systemID string) {
 	}
 }
 
-// wentBack is wentBackSQL.
-func (s *store) wentBack() bool {
-	return s.kept != [16]byte{} && !slices.ContainsFunc(s.pg.quarantine, func(k *kept) bool { return k.Digest == s.kept }) ||
+// checkWritten is checkpoint.Store's.
+func (s *store) checkWritten() {
+	s.wentBack = s.wentBack || s.kept != [16]byte{} && !slices.ContainsFunc(s.pg.quarantine, func(k *kept) bool { return k.Digest == s.kept }) ||
 		s.published > 0 && s.pg.byID(s.published).State != checkpoint.StatePublished
 }
 
@@ -171,11 +171,14 @@ func (s *store) Keep(ctx context.Context, list []checkpoint.Quarantined) error {
 		return nil
 	}
 	err := s.guarded(ctx, "keep", func() {
+		if s.keptIn != s.pg.life {
+			s.checkWritten()
+		}
 		s.keep(fresh)
 		s.changed("keep %v", names)
 	})
 	if err == nil {
-		s.pg.with(func() { s.kept = fresh[len(fresh)-1].Digest })
+		s.pg.with(func() { s.kept, s.keptIn = fresh[len(fresh)-1].Digest, s.life })
 	}
 	return err
 }

@@ -29,6 +29,8 @@ type store struct {
 	// The last that it wrote to the quarantine. A database that lacks it was restored.
 	kept      [16]byte
 	published int64
+	keptIn    int  // the server's life at that time
+	wentBack  bool // see checkWritten
 	keptAgain []int64
 }
 
@@ -166,7 +168,8 @@ func (s *store) Load(ctx context.Context) (*checkpoint.Checkpoint, error) {
 	return query(ctx, s, "load checkpoint", func() *checkpoint.Checkpoint {
 		c := s.pg.load()
 		if c != nil {
-			c.WentBack = s.wentBack()
+			s.checkWritten()
+			c.WentBack = s.wentBack
 		}
 		return c
 	})
@@ -198,7 +201,7 @@ func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner strin
 		return s.pg.load()
 	})
 	if err == nil { // a claim whose answer does not arrive is not known to be ours
-		s.pg.with(func() { s.epoch, s.kept, s.published = c.Epoch, [16]byte{}, 0 })
+		s.pg.with(func() { s.epoch, s.kept, s.published, s.wentBack = c.Epoch, [16]byte{}, 0, false })
 	}
 	return c, err
 }
