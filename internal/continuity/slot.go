@@ -39,6 +39,8 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 	case b.LostQuarantine >= c.LSN:
 		// The relay confirmed these events because they were in quarantine. A standby's slot can have that position without the entries.
 		return checkpoint.SlotMissing, "the database has lost entries of the quarantine, and the slot may have passed their events", nil
+	case IsParked(found.Slot) && c.Ahead != nil && found.Slot+b.Reserve == c.LSN+pglogrepl.LSN(*c.Ahead):
+		return "", "", nil // the last relay found the slot there, claimed the checkpoint, and saved nothing
 	case IsParked(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
 		// A relay writes its last checkpoint, with Ahead zero, before it parks the slot.
 		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {

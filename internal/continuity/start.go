@@ -34,6 +34,8 @@ type Prior struct {
 	GapEnd pglogrepl.LSN
 	// BackfilledTo is the position up to which this process has proven that Kafka has every row.
 	BackfilledTo pglogrepl.LSN
+	// Reserve is how far beyond the slot's position a claim lets a relay confirm.
+	Reserve pglogrepl.LSN
 }
 
 // Claim is a process's claim of the checkpoint. The zero value is no claim.

@@ -40,9 +40,6 @@ func (pg *postgres) resetStatistics() { pg.resetAt, pg.counted, pg.used = time.N
 // found is what a session learns before it streams. The mutex is held.
 func (pg *postgres) found() slot.Found {
 	s, used := pg.server, pg.used
-	if pg.world.avoids(killedAfterClaim) && pg.world.calm() {
-		s.startedAt = time.Time{}
-	}
 	return slot.Found{
 		SystemID: s.systemID, Timeline: s.timeline, WALEnd: pg.end, Slot: pg.confirmed, Synced: pg.synced, Published: published(),
 		Unused:  func(since time.Time) (bool, error) { return !used && s.resetAt.Before(since), nil },
