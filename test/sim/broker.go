@@ -41,6 +41,7 @@ func (c *cluster) serve(b *broker, server, client *conn, who *instance) {
 		_ = server.Close()
 		c.with(func() { delete(b.open, client) })
 	}()
+	opened := c.era()
 	for {
 		var size [4]byte
 		if _, err := io.ReadFull(server, size[:]); err != nil {
@@ -59,7 +60,9 @@ func (c *cluster) serve(b *broker, server, client *conn, who *instance) {
 		}
 		if r := c.rule(key, b.id, func(r *rule) bool { return r.delay > 0 }); r != nil {
 			c.log(c.name(b), "request %d of %s delayed by %v", key, who.name, r.delay)
-			time.Sleep(r.delay)
+			if time.Sleep(r.delay); c.era() != opened {
+				return
+			}
 		}
 		if c.isDown(b) {
 			return
@@ -85,6 +88,17 @@ func (c *cluster) serve(b *broker, server, client *conn, who *instance) {
 			return
 		}
 	}
+}
+
+// era changes when delayed requests end: those to one cluster never reach the next one.
+func (c *cluster) era() (era [2]string) {
+	c.with(func() { era[0] = c.id })
+	if pg := c.world.postgres; c.world.avoids(lateAcrossUpgrade) {
+		pg.mu.Lock()
+		defer pg.mu.Unlock()
+		era[1] = pg.systemID
+	}
+	return era
 }
 
 func (c *cluster) isDown(b *broker) (down bool) {

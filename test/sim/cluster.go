@@ -233,3 +233,10 @@ func (c *cluster) has(id string) bool {
 	}
 	return false
 }
+
+// retains is has for an event that compaction has not removed, so that a relay can still read it.
+func (c *cluster) retains(id string) bool {
+	return c.has(id) && slices.ContainsFunc(c.copies[id], func(e *copyOf) bool {
+		return slices.ContainsFunc(c.find(e.topic, e.partition).log, func(b *batch) bool { return slices.Contains(b.copies, e) })
+	})
+}

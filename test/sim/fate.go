@@ -182,9 +182,9 @@ func (pg *postgres) loseDecisions() {
 		switch {
 		case f.discarded && k.State != checkpoint.StateDiscarded:
 			f.mayRepeat = true // what was released after the discard waits for the operator again
-			proven = k.refusedItself() && !k.decided && !k.releasing && k.Commit > 0 && pg.ofKey(k, func(o *kept) bool { return o.keyed() && o.ID > k.ID && c.has(o.EventID) })
+			proven = k.refusedItself() && !k.decided && !k.releasing && k.Commit > 0 && pg.ofKey(k, func(o *kept) bool { return o.keyed() && o.ID > k.ID && c.retains(o.EventID) })
 		case !f.discarded && f.replaced && !k.decided:
-			proven = c.has(id) && !f.mayRepeat
+			proven = c.retains(id) && !f.mayRepeat
 		default:
 			continue
 		}

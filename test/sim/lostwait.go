@@ -21,7 +21,6 @@ func (w *world) mustWait(topic string) bool {
 	switch {
 	case p.Continue, w.cluster.overtaken[topic]:
 	case losses > 1: // the second may fall into the backfill of the first
-	case p.has("delete-rows"): // the backfill passes quarantined events whose rows are gone
 	case p.has("restore"): // the database may forget the gap
 	case p.has("delay", "slow", "freeze", "kafka-hold", "list", "lose-request", "lose-answer"): // a batch arrives long after its check, or the check fails
 	default:

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
 )
 
 // An openFault is a known limit of the product, listed in docs/guarantees.md. The steps steer clear of it, unless
@@ -13,15 +15,17 @@ type openFault string
 const (
 	// A late backfill repeats an event and Kafka refuses it. The next backfill finds the first copy and takes the event for published.
 	repeatRefused openFault = "repeat-refused"
-	// A relay stops cleanly, the next one is killed right after its claim, and the server restarts: that makes a false gap.
-	killedAfterClaim openFault = "killed-after-claim"
+	// pg_upgrade changes the transactional id, so a killed relay's delayed request is not fenced off, and its events repeat.
+	lateAcrossUpgrade openFault = "late-across-upgrade"
+	// A backfill of lost records passes events that wait in quarantine and whose rows are deleted. They follow newer ones.
+	deletedWhileWaiting openFault = "deleted-while-waiting"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
 	// A gap for what Kafka has lost closes over rows that were deleted just before the delete counter was reset.
 	deletedBeforeCounterReset openFault = "deleted-before-counter-reset"
 )
 
-var openFaults = []openFault{repeatRefused, killedAfterClaim, deletedBeforeStreamed, deletedBeforeCounterReset}
+var openFaults = []openFault{repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, deletedBeforeCounterReset}
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
 
@@ -35,7 +39,15 @@ func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 	if w.avoids(deletedBeforeCounterReset) && w.plan.has("topic-lost", "kafka-moved") && w.plan.has("pg-crash", "restore", "upgrade") {
 		return 0
 	}
-	if pg := w.postgres; w.avoids(deletedBeforeStreamed) && pg.gone == nil {
+	pg := w.postgres
+	if w.avoids(deletedWhileWaiting) && !w.plan.Continue && w.plan.has("topic-lost", "kafka-moved") {
+		pg.events(func(t *committed, e *row) {
+			if slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.EventID == e.ID && k.State == checkpoint.StateTopic }) {
+				before = min(before, t.commit)
+			}
+		})
+	}
+	if w.avoids(deletedBeforeStreamed) && pg.gone == nil {
 		return min(before, pg.confirmed)
 	}
 	return before

@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// script is a plan with an event every 300 ms for 24 seconds, on two topics. One large event is added at each of the given times.
+func script(steps []step, large ...time.Duration) *plan {
+	p := &plan{Brokers: 1, Partitions: 1, Topics: []string{"t0", "t1"}, LimitBytes: 6 << 20, BatchBytes: 1_000_000, Quarantine: true, Incidents: true, Steps: steps}
+	for i := range 80 {
+		e := row{ID: fmt.Sprintf("e%04d", i), Topic: p.Topics[i%2], Aggregate: "k", Payload: 1}
+		p.Transactions = append(p.Transactions, transaction{At: time.Duration(i) * 300 * time.Millisecond, Events: []row{e}})
+	}
+	for i, at := range large {
+		e := row{ID: fmt.Sprint("large", i), Topic: "t0", Aggregate: fmt.Sprint("l", i), Payload: 400}
+		p.Transactions = append(p.Transactions, transaction{At: at, Events: []row{e}})
+	}
+	slices.SortStableFunc(p.Transactions, func(a, b transaction) int { return cmp.Compare(a.At, b.At) })
+	return p
+}
+
+// TestScripted plays coincidences that the drawn plans of tier 1 do not reach.
+func TestScripted(t *testing.T) {
+	t.Parallel()
+	const s, ms = time.Second, time.Millisecond
+	for name, p := range map[string]*plan{
+		"slot advanced before the backfill of one topic": script([]step{
+			{At: 10 * s, Kind: "topic-lost"},
+			{At: 18 * s, For: 3 * s, Kind: "slot-advance", N: 2},
+			{At: 19 * s, Kind: "recover"},
+		}),
+		"slot lost during a backfill": script([]step{
+			{At: 10 * s, For: s, Kind: "slot-drop", N: 2},
+			{At: 13 * s, For: 2 * s, Kind: "slot-drop", N: 2},
+		}),
+		"slot created by hand, and lost during the backfill": script([]step{
+			{At: 10210 * ms, For: 280 * ms, Kind: "slot-drop", N: 0},
+			{At: 13 * s, For: 2 * s, Kind: "slot-drop", N: 1},
+		}),
+		"restore loses a quarantine entry": script([]step{
+			{At: 9 * s, For: 9 * s, Kind: "refuse"},
+			{At: 10*s + 100*ms + latency/2, For: 50 * ms, Kind: "restore", N: diskSnapshot},
+		}, 10*s+100*ms),
+		"killed during a release, then a backfill": script([]step{
+			{At: 9 * s, For: 12 * s, Kind: "refuse"},
+			{At: 11 * s, Kind: "trap", N: slices.Index(traps, trap{"release", answered})},
+			{At: 12 * s, Kind: "retry"},
+			{At: 12*s + 600*ms, For: 100 * ms, Kind: "slot-drop", N: 2},
+		}, 11*s+600*ms),
+		"topics wait on another cluster": script([]step{
+			{At: 10 * s, Kind: "kafka-moved"},
+			{At: 20 * s, Kind: "recover"},
+		}),
+		"killed after the claim, then a restart of the server": script([]step{
+			{At: 10 * s, Kind: "stop"},
+			{At: 10*s + 315*ms, Kind: "kill"},
+			{At: 10*s + 320*ms, For: s, Kind: "pg-restart"},
+		}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := bubble(t, p)
+			if len(w.failures) > 0 {
+				t.Errorf("%v\n%s", w.failures[0], w.history(w.failures[0]))
+			} else if *flagLog {
+				t.Log(w.history(failure{}))
+			}
+		})
+	}
+}
