@@ -203,15 +203,22 @@ func (pg *postgres) mirrored() {
 	})
 }
 
-// losePartitions finds the events of topics with partitions that a restored checkpoint does not know.
+// losePartitions finds the events of topics with partitions that a restored checkpoint does not know. If it
+// does not know the newest producer, any event may repeat.
 func (pg *postgres) losePartitions() {
 	c := pg.world.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	newest := int64(-1)
+	for _, o := range c.producers.ids {
+		newest = max(newest, o.pid)
+	}
+	named := pg.checkpoint.Producers
+	stranger := len(named) > 0 && newest >= 0 && !slices.ContainsFunc(named, func(p checkpoint.Producer) bool { return p.ID == newest })
 	pg.events(func(_ *committed, e *row) {
 		last := checkpoint.Partition{Topic: e.Topic, Number: int32(max(len(c.topics[e.Topic])-1, 0))}
 		o, known := pg.checkpoint.offsets[last]
-		if recreated := o.topicID != "" && o.topicID != c.topicID(e.Topic); !known || recreated || pg.checkpoint.SystemID != pg.systemID {
+		if recreated := o.topicID != "" && o.topicID != c.topicID(e.Topic); !known || recreated || stranger || pg.checkpoint.SystemID != pg.systemID {
 			pg.fate(e.ID).mayRepeat = true
 		}
 	})
