@@ -97,7 +97,7 @@ spec:
           image: "walpost:latest"
           env:
             - {name: WALPOST_CONFIG, value: /etc/walpost/walpost.yaml}
-            - name: WALPOST_RELAY_STAY_ALIVE
+            - name: WALPOST_STAY_ALIVE
               value: "true"
             - name: WALPOST_ADMIN_TRUST_LOOPBACK
               value: "true"

@@ -55,7 +55,7 @@ spec:
       containers:
         - name: walpost
           args: [run]
-          {{- include "walpost.container" (dict "root" $ "db" $db "env" (list (dict "name" "WALPOST_RELAY_STAY_ALIVE" "value" "true") (dict "name" "WALPOST_ADMIN_TRUST_LOOPBACK" "value" "true"))) | nindent 10 }}
+          {{- include "walpost.container" (dict "root" $ "db" $db "env" (list (dict "name" "WALPOST_STAY_ALIVE" "value" "true") (dict "name" "WALPOST_ADMIN_TRUST_LOOPBACK" "value" "true"))) | nindent 10 }}
           ports:
             - {name: admin, containerPort: 8642}
           startupProbe:
