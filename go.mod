@@ -38,6 +38,7 @@ require (
 	golang.org/x/oauth2 v0.38.0
 	golang.org/x/sync v0.25.0
 	golang.org/x/sys v0.49.0
+	maragu.dev/gomponents v1.4.0
 	software.sslmate.com/src/go-pkcs12 v0.7.4
 )
 

@@ -263,6 +263,22 @@ func TestBinaryHasNoTestModules(t *testing.T) {
 	}
 }
 
+// TestBinaryExecutesNoTemplates: a template calls methods by name, so the linker has to keep every exported
+// method of every type. That adds over 4 MB to the binary, and as much to the relay's resident memory.
+func TestBinaryExecutesNoTemplates(t *testing.T) {
+	t.Parallel()
+	for _, p := range list(t, "-deps", "./cmd/walpost") {
+		if p.ImportPath == "github.com/spf13/cobra" { // only its Set...Template methods reach the package
+			continue
+		}
+		for _, imported := range p.Imports {
+			if imported == "text/template" || imported == "html/template" {
+				t.Errorf("%s imports %s, which keeps the linker from removing unused methods", p.ImportPath, imported)
+			}
+		}
+	}
+}
+
 // sqlCalls are the functions and methods that send a statement to PostgreSQL.
 var sqlCalls = []string{
 	"Exec", "ExecParams", "ExecPrepared", "ExecBatch", "Query", "QueryRow", "SendBatch", "CopyFrom", "CopyTo", "Prepare", "BeginTx", "BeginFunc",

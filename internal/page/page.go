@@ -6,10 +6,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	_ "embed" // the template, style sheet and script
+	_ "embed" // the style sheet and script
 	"encoding/base64"
 	"errors"
-	"html/template"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/singleflight"
 	"github.com/walpost/walpost/internal/status"
@@ -25,8 +23,6 @@ import (
 )
 
 var (
-	//go:embed page.html
-	markup string
 	//go:embed page.css
 	style string
 	//go:embed page.js
@@ -120,17 +116,6 @@ func (p *Page) gather() (worst *health.Facts) {
 	return worst
 }
 
-// render parses the template each time: most processes never serve the page.
 func (p *Page) render(w *bytes.Buffer, f *health.Facts) error {
-	t, err := template.New("page").Funcs(template.FuncMap{
-		"text":   func(s string) string { return cli.Cut(logging.Scrub(s)) },
-		"hint":   func(s string) string { return cli.Cut(logging.Scrub(p.complete(s))) },
-		"time":   func(t time.Time) string { return t.UTC().Format(time.DateTime) },
-		"style":  func() template.CSS { return template.CSS(style) },
-		"script": func() template.JS { return template.JS(script) },
-	}).Parse(markup)
-	if err != nil {
-		return err
-	}
-	return t.Execute(w, p.newView(f))
+	return p.newView(f).document().Render(w)
 }

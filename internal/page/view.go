@@ -14,7 +14,7 @@ import (
 // mostRows bounds the quarantine's table and the list of findings.
 const mostRows = 20
 
-// view is what the template shows.
+// view is what the page shows.
 type view struct {
 	health.Report
 	Name, Version string
@@ -29,6 +29,8 @@ type view struct {
 	Gaps                []gap
 	Instances           []instance
 	Timeline            []entry
+
+	complete func(hint string) string
 }
 
 type retained struct {
@@ -47,10 +49,10 @@ type instance struct {
 	This              bool
 }
 
-func (p *Page) newView(f *health.Facts) view {
-	v := view{
+func (p *Page) newView(f *health.Facts) *view {
+	v := &view{
 		Report: health.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
-		Retained: retainedOf(f), Instances: instancesOf(f),
+		Retained: retainedOf(f), Instances: instancesOf(f), complete: p.complete,
 	}
 	v.Findings = v.Findings[:min(len(v.Findings), mostRows)]
 	for i := range v.Parts {
@@ -85,8 +87,8 @@ func (p *Page) newView(f *health.Facts) view {
 	return v
 }
 
-// IsCommand says whether a next step can be pasted as a whole.
-func (view) IsCommand(next string) bool {
+// isCommand says whether a next step can be pasted as a whole.
+func isCommand(next string) bool {
 	return strings.HasPrefix(next, "walpost ") || strings.HasPrefix(next, "select ")
 }
 
