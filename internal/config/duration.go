@@ -2,9 +2,10 @@ package config
 
 import (
 	"math"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 const (
@@ -21,9 +22,9 @@ var (
 		"d": day, "day": day,
 		"w": 7 * day, "week": 7 * day,
 	}
-	durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([A-Za-z]+) *`)
+	durationPart = lazyregexp.New(`^(\d+(?:\.\d+)?) *([A-Za-z]+) *`)
 	// intervalClock is the end of an interval as psql prints it: 1 day 12:00:00.
-	intervalClock = regexp.MustCompile(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
+	intervalClock = lazyregexp.New(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
 )
 
 // ParseDuration reads what time.ParseDuration does, and also days, weeks and PostgreSQL's intervals.

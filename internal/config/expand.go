@@ -6,13 +6,15 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // reference matches ${NAME} and ${NAME:-default}. No other $ has a meaning, so passwords need no escapes.
-var reference = regexp.MustCompile(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}`)
+var reference = lazyregexp.New(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}`)
 
 // otherReference matches the forms of other programs, such as ${env:NAME} and ${NAME:default}.
-var otherReference = regexp.MustCompile(`\$\{[^{}]+\}`)
+var otherReference = lazyregexp.New(`\$\{[^{}]+\}`)
 
 // YAML ends a plain value at a brace inside [...] or {...}. While the file is parsed, two
 // private-use characters stand in for the braces of references, so that [${BROKER}] is valid.

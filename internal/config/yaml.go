@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // entry is an option that the file sets, with the line of its key.
@@ -107,7 +109,7 @@ func sameNode(a, b *yaml.Node) bool {
 }
 
 // flowList matches the start of a list in brackets. [::1]:9092 and [a-z]* are items.
-var flowList = regexp.MustCompile(`^\[\s*["']|^\[\s*[\w.-]+(:\d+\s*[,\]]|\s*, )`)
+var flowList = lazyregexp.New(`^\[\s*["']|^\[\s*[\w.-]+(:\d+\s*[,\]]|\s*, )`)
 
 // isFlow reports whether a flag or variable holds a list or a map as JSON or one-line YAML.
 func isFlow(kind Kind, text string) bool {

@@ -1,13 +1,14 @@
 package connectorconfig
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // blank is a place that a shell or a template fills in before Kafka Connect sees the file:
 // ${DB_HOST}, ${DB_HOST:-db}, $DB_HOST alone, $(DB_HOST) of make, $(cat file), {{ .Values.host }}.
-var blank = regexp.MustCompile(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
+var blank = lazyregexp.New(`\$\(([A-Za-z_][A-Za-z0-9_]*)\)|\$\([^()]*\s[^()]*\)|\$\{([A-Za-z_][A-Za-z0-9_]*)(:?-` + defaultText + `)?\}|^\s*\$([A-Z_][A-Z0-9_]*)\s*$|\{\{-?\s*[$.A-Za-z_][^{}]*\}\}`)
 
 // hintOfTemplate is for what no variable can fill in.
 const hintOfTemplate = "name the file that the template makes, or the connector's address in Kafka Connect"
@@ -59,7 +60,7 @@ func (r *reading) fill(s *setting) (text string, err error) {
 }
 
 // filled is a variable that another tool replaces, as walpost writes it.
-var filled = regexp.MustCompile(`\$\{(?:env|terraform):([^{}:]*)\}`)
+var filled = lazyregexp.New(`\$\{(?:env|terraform):([^{}:]*)\}`)
 
 // owns says that a transform has a name itself: a group of a regular expression, or a part of a topic. With a
 // variable in its place all events would go to one topic.
@@ -83,11 +84,11 @@ func (r *reading) hasGroup(name string) bool {
 }
 
 // remark is a comment after a value, where Java knows none.
-var remark = regexp.MustCompile(`\s#(\s|$)`)
+var remark = lazyregexp.New(`\s#(\s|$)`)
 
 // named are keys with the names of columns, tables, hosts and the like. With a comment in them Debezium starts
 // at best, and finds nothing of that name.
-var named = regexp.MustCompile(`\.table\.field\.|\.route\.by\.field$|\.include\.list$|^message\.key\.columns$|^database\.(hostname|user|dbname)$`)
+var named = lazyregexp.New(`\.table\.field\.|\.route\.by\.field$|\.include\.list$|^message\.key\.columns$|^database\.(hostname|user|dbname)$`)
 
 // explained finds the one cause of many faults: a comment that became a part of the value.
 func explained(s *setting, v verdict) verdict {

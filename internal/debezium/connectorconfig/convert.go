@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // passwordKeys hold what a DSN is written without.
@@ -202,11 +202,11 @@ const plainReference = `\$\{(env:[^{}:]*|[A-Za-z0-9_.]*|(file|dir|directory):[^{
 
 var (
 	// wholeReference is a value that is a reference and nothing else.
-	wholeReference = regexp.MustCompile(`^` + plainReference + `$`)
-	references     = regexp.MustCompile(plainReference)
-	passwordInURL  = regexp.MustCompile(`://[^/@\s:]*:[^/@\s]+@`)
+	wholeReference = lazyregexp.New(`^` + plainReference + `$`)
+	references     = lazyregexp.New(plainReference)
+	passwordInURL  = lazyregexp.New(`://[^/@\s:]*:[^/@\s]+@`)
 	// passwordInside is a parameter with a value, as in a DSN or JSON. A zero byte stands for a reference.
-	passwordInside = regexp.MustCompile(`(?i)(password|passwd|pwd)(\s*=|["']\s*:)[\s"']*[^\s"'\x00]`)
+	passwordInside = lazyregexp.New(`(?i)(password|passwd|pwd)(\s*=|["']\s*:)[\s"']*[^\s"'\x00]`)
 )
 
 // holdsSecret says that a secret stands in the text itself, which references only name.
@@ -265,7 +265,7 @@ func pairsOf(text string) []string {
 
 // plainScalar is text that YAML takes for text without quotes, if it is none of
 // yamlWords.
-var plainScalar = regexp.MustCompile(`^[a-z_][A-Za-z0-9_]*([./:-][A-Za-z0-9_]+)*$`)
+var plainScalar = lazyregexp.New(`^[a-z_][A-Za-z0-9_]*([./:-][A-Za-z0-9_]+)*$`)
 
 var yamlWords = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 

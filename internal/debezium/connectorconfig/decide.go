@@ -2,12 +2,12 @@ package connectorconfig
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/router"
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // keptKey is a key that Convert keeps.
@@ -174,7 +174,7 @@ func findRule(rules []rule, key string) *rule {
 }
 
 // comment is how people write comments where there are none.
-var comment = regexp.MustCompile(`^\s*(//|#|;)|(?i)^[_.$-]*(comments?|notes?|doc|description|readme|todo)\b|(?i)^_+[a-z]`)
+var comment = lazyregexp.New(`^\s*(//|#|;)|(?i)^[_.$-]*(comments?|notes?|doc|description|readme|todo)\b|(?i)^_+[a-z]`)
 
 // unknown skips a key that is in no table, as Debezium and Kafka Connect do.
 // One that looks misspelt is shown first: the user probably wanted another key.

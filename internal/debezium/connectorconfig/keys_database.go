@@ -4,15 +4,16 @@ import (
 	"fmt"
 	"net"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // The classes that are meant, and how Connect lets them be abbreviated.
 var (
 	connectorClasses = []string{"io.debezium.connector.postgresql.PostgresConnector", "PostgresConnector", "Postgres"}
-	topicPrefixForm  = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+	topicPrefixForm  = lazyregexp.New(`^[A-Za-z0-9._-]+$`)
 )
 
 // identityRules name the connector.
@@ -97,7 +98,7 @@ func databaseRules() []rule {
 
 // harmless is a setting of the session.
 var (
-	harmless = regexp.MustCompile(`(?i)^\s*set\s+(session\s+|local\s+)?([a-z_.]+)`)
+	harmless = lazyregexp.New(`(?i)^\s*set\s+(session\s+|local\s+)?([a-z_.]+)`)
 	roles    = []string{"role", "authorization", "session_authorization", "row_security"}
 )
 

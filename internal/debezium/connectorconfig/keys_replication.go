@@ -1,13 +1,14 @@
 package connectorconfig
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
-var slotForm = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
+var slotForm = lazyregexp.New(`^[a-z0-9_]{1,63}$`)
 
 // replicationRules are about slot, publication and confirmation.
 func replicationRules() []rule {

@@ -2,14 +2,15 @@ package connectorconfig
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 var (
-	statement = regexp.MustCompile(`(?i)\bcreate\s+source\s+connector\b`)
+	statement = lazyregexp.New(`(?i)\bcreate\s+source\s+connector\b`)
 	// head is what stands before the properties: the name, maybe in quotes.
-	head = regexp.MustCompile("(?i)^create\\s+source\\s+connector\\s+(?:if\\s+not\\s+exists\\s+)?(`[^`]+`|\"[^\"]+\"|[a-z0-9_$-]+)\\s+with\\s*\\(")
+	head = lazyregexp.New("(?i)^create\\s+source\\s+connector\\s+(?:if\\s+not\\s+exists\\s+)?(`[^`]+`|\"[^\"]+\"|[a-z0-9_$-]+)\\s+with\\s*\\(")
 )
 
 const statementHint = `write CREATE SOURCE CONNECTOR name WITH ('key' = 'value', …);`

@@ -2,18 +2,19 @@ package connectorconfig
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 var (
 	// hashtable is PowerShell's form of a map, with a connector in it: @{ "key" = "value" }.
-	hashtable = regexp.MustCompile(`@\{(?:[^@]|@[^{])*['"]connector\.class['"]\s*=`)
+	hashtable = lazyregexp.New(`@\{(?:[^@]|@[^{])*['"]connector\.class['"]\s*=`)
 	// hashtableItem is one key with its value, and what may stand in front: in single quotes nothing is replaced.
-	hashtableItem = regexp.MustCompile("^(?:[\\s;]|#[^\n]*\n)*" + `["']?([\w.-]+)["']?[ \t]*=[ \t]*(?:'((?:[^']|'')*)'|"((?:[^"` + "`]|`(?s:.)" + `)*)"|(\$?[\w:]+))`)
-	hashtableEnd  = regexp.MustCompile("^(?:[\\s;]|#[^\n]*\n)*\\}")
+	hashtableItem = lazyregexp.New("^(?:[\\s;]|#[^\n]*\n)*" + `["']?([\w.-]+)["']?[ \t]*=[ \t]*(?:'((?:[^']|'')*)'|"((?:[^"` + "`]|`(?s:.)" + `)*)"|(\$?[\w:]+))`)
+	hashtableEnd  = lazyregexp.New("^(?:[\\s;]|#[^\n]*\n)*\\}")
 	// powerVariable is what PowerShell replaces in double quotes.
-	powerVariable = regexp.MustCompile("`(?s:.)|" + `\$\(([^()]*)\)|\$\{?(?:env:)?(\w+)\}?`)
+	powerVariable = lazyregexp.New("`(?s:.)|" + `\$\(([^()]*)\)|\$\{?(?:env:)?(\w+)\}?`)
 )
 
 // readHashtable reads a connector that a script of PowerShell makes JSON of.

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // assignment is a line of a file of environment variables.
-var assignment = regexp.MustCompile(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
+var assignment = lazyregexp.New(`^(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
 
 // isVariables knows a file of environment variables for Debezium Server or for the
 // image of a Connect worker: docker run --env-file, env_file of Docker Compose, or what
@@ -62,11 +64,11 @@ func (e *environment) readFile(data []byte) {
 
 var (
 	// script is a file that a shell reads, and not Docker.
-	script = regexp.MustCompile(`^#!|(?m)^\s*export\s`)
+	script = lazyregexp.New(`^#!|(?m)^\s*export\s`)
 	// command is one whose output a shell puts into a value.
-	command = regexp.MustCompile(`\$\(|(?:^|[^\\])` + "`")
+	command = lazyregexp.New(`\$\(|(?:^|[^\\])` + "`")
 	// inQuotes is what a shell, and Docker Compose, replace in double quotes.
-	inQuotes = regexp.MustCompile(`\\[\\$"` + "`]|" + composed.String())
+	inQuotes = lazyregexp.New(`\\[\\$"` + "`]|" + composed.String())
 )
 
 // unquoted is a value as a shell and Docker Compose read it: without its quotes, and without
@@ -87,7 +89,7 @@ func unquoted(value string) (text string, replaces bool) {
 }
 
 // behindQuote is a comment after a value in quotes.
-var behindQuote = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'[^']*')\s+#`)
+var behindQuote = lazyregexp.New(`^("(?:[^"\\]|\\.)*"|'[^']*')\s+#`)
 
 func (e *environment) add(name, value string, line int) {
 	if e.byName == nil {
@@ -107,7 +109,7 @@ func (e *environment) add(name, value string, line int) {
 
 // composed is what Docker Compose replaces: a variable, maybe with a default, or with what to say where it
 // is not set.
-var composed = regexp.MustCompile(`\$\$|\$\{(\w+)(?::?-(` + defaultText + `)|:?\?[^}]*)?\}|\$(\w+)`)
+var composed = lazyregexp.New(`\$\$|\$\{(\w+)(?::?-(` + defaultText + `)|:?\?[^}]*)?\}|\$(\w+)`)
 
 // defaultText is what stands for a variable that is not set; it can have a variable in it, with a default of its own.
 const defaultText = `(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*`

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // maxDepth of nested keys; the longest of Debezium have some ten parts.
@@ -20,7 +21,7 @@ const maxDepth = 32
 const maxNodes = 100_000
 
 // parserText is what the YAML parser says of a line.
-var parserText = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
+var parserText = lazyregexp.New(`^yaml: line (\d+): (.*)$`)
 
 // readYAML reads all documents of a file.
 func readYAML(name string, data []byte) ([]*node, error) {
