@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
 )
@@ -84,7 +85,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	}
 	tables, err := cleanup.Tables(ctx, conn, translation, cfg.Retention.TimeColumn)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	ask := a.askingRelayOrKafka(ctx, conn, cfg)
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
@@ -101,7 +102,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		case errors.Is(err, retention.ErrBusy):
 			return nil, &cli.Exit{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
 		case err != nil:
-			return nil, setupExit(err)
+			return nil, ops.Exit(err)
 		}
 		return results, nil
 	}
@@ -146,7 +147,7 @@ func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	had, err := retention.HadRecords(ctx, conn, slot, f.forget, a.askingRelayOrKafka(ctx, conn, cfg)())
 	if err != nil {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if !had {
 		return cli.UsageError("cleanup keeps no rows for topic "+f.forget+": no relay has found it missing, or it had no records",
@@ -161,7 +162,7 @@ func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags
 	}
 	return a.operate(cmd, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
 		if err := retention.ForgetTopic(ctx, conn, slot, f.forget); err != nil {
-			return "", setupExit(pg.Describe(err))
+			return "", ops.Exit(pg.Describe(err))
 		}
 		return "cleanup keeps no rows for topic " + f.forget + " any more", nil
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
@@ -122,24 +123,24 @@ func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
 	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
 	if a.connector != nil {
 		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 	}
 	at, err := wire.Postgres(cfg)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	conn, err := pg.Connect(ctx, at, "walpost/validate")
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if err := setup.CheckTables(ctx, conn, opt); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if column := cfg.Postgres.MarkColumn; column != "" {
 		if err := setup.CheckMarked(ctx, conn, opt.Tables[0], column); err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 	}
 	a.warnOfMapping(ctx, conn, cfg)

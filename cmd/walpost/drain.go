@@ -45,7 +45,7 @@ func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
 	}
 	defer done()
 	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if err := r.checkOwner(cmd.Context()); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 	began := time.Now()
 	end, _, err := slot.EndedWithin(ctx, r.checkpointConn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
 	if err != nil {
-		return "", setupExit(err)
+		return "", ops.Exit(err)
 	}
 	p := cli.NewProgress(r.app.stderr, func(n int64) string { return health.Size(&n) })
 	defer p.End()
@@ -93,7 +93,7 @@ func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			err = slot.CheckSlot(info, r.conn.Config().Database)
 		}
 		if err != nil {
-			return "", setupExit(err)
+			return "", ops.Exit(err)
 		}
 		at := *info.ConfirmedFlushLSN
 		switch {
@@ -141,7 +141,7 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 		recovers := live != nil && text(live.Reason) == "recovering"
 		left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
 		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-			return setupExit(pg.Describe(err))
+			return ops.Exit(pg.Describe(err))
 		}
 		if left == nil || left.Advanced == nil && !recovers {
 			return nil
@@ -166,7 +166,7 @@ const notCompared = "no relay has found out yet whether the slot was advanced pa
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) ops.Problems {
 	if live := r.app.askRelay(ctx, r.cfg, r.info); live != nil {
-		return problemsOf(live.Findings())
+		return ops.ProblemsOf(live.Findings())
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (r *slotRun) holding(ctx context.Context) ops.Problems {
 func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	gaps, denied, err := status.OpenGaps(ctx, r.checkpointConn, r.info.Name)
 	if err != nil {
-		return "", setupExit(err)
+		return "", ops.Exit(err)
 	}
 	if denied != nil {
 		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: cli.Hint(denied)}
@@ -184,7 +184,7 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 		checkpoint.OfMessages(gaps)
 	}
 	if len(gaps) > 0 {
-		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, gapProblem(gaps[0])), HintText: gaps[0].Hint()}
+		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, ops.GapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}
 	left, err := r.inQuarantine(ctx)
 	if err != nil {
@@ -203,7 +203,7 @@ func (r *slotRun) inQuarantine(ctx context.Context) (int64, error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, setupExit(pg.Describe(err))
+		return 0, ops.Exit(pg.Describe(err))
 	}
 	return q.Events, nil
 }
@@ -233,7 +233,7 @@ func (r *slotRun) moveToEnd(ctx context.Context) (err error) {
 			err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, r.from, r.skipped, advance)
 		}
 		if err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 	}
 	return nil

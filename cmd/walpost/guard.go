@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/slot"
@@ -78,7 +79,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 			return nil
 		}
 		if r.info, err = slot.Inspect(ctx, r.conn, r.info.Name); err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 	}
 }
@@ -121,7 +122,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
 			return &cli.Exit{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
 		}
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	plan, err := guard.PlanRelease(ctx, r.conn, r.checkpointConn, r.info, rows.SlotTables(r.cfg.Postgres.Tables))
 	if err != nil {
@@ -147,7 +148,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 func (r *slotRun) stillHeld(ctx context.Context) error {
 	now, err := slot.Inspect(ctx, r.conn, r.info.Name)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {

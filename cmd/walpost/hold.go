@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/retention"
@@ -132,7 +133,7 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 				return "", err
 			}
 			if err != nil {
-				return "", setupExit(pg.Describe(err))
+				return "", ops.Exit(pg.Describe(err))
 			}
 			covers := "its rows could not be counted"
 			if rows, err := a.countHeld(ctx, conn, cfg, id); err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
@@ -141,18 +142,18 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	conn, err := wire.Postgres(cfg)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if a.connector != nil {
 		if err := a.connectorSetup(cmd.Context(), cfg, &opt); err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 	}
 	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
 		return err
 	}
 	if err := setup.CheckRoles(cmd.Context(), conn, opt); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -173,11 +174,11 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	result, err := run(cmd.Context(), conn, opt)
 	ended(err)
 	if err != nil {
-		return setupExit(a.proposeMapping(cmd, cfg, err))
+		return ops.Exit(a.proposeMapping(cmd, cfg, err))
 	}
 	granted, err := setup.Grant(cmd.Context(), conn, opt)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	status.OfSource(cfg, result.Gaps)
 	if f.copy {
@@ -200,7 +201,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
 func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
-	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return
 	}
@@ -245,7 +246,7 @@ func (a *app) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error 
 	if cfg.Origin("source") != "default" {
 		return nil
 	}
-	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return err
 	}
@@ -306,7 +307,7 @@ func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
 	sql, err := text(opt)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if a.json() {
 		return cli.WriteJSON(a.stdout, struct {
@@ -322,7 +323,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 		result.Steps[i].Note = a.withFlags(result.Steps[i].Note)
 	}
 	for _, g := range result.Gaps {
-		p := gapProblem(g)
+		p := ops.GapProblem(g)
 		a.warn(p.Error(), p.Hint())
 	}
 	if result.Marked {

@@ -33,7 +33,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 	}()
 	info, err := ops.Inspect(ctx, conn, cfg)
 	if err != nil {
-		return nil, setupExit(err)
+		return nil, ops.Exit(err)
 	}
 	if info.Database != "" && info.Database != conn.Config().Database { // a relay of that slot is the original's
 		return nil, &cli.Exit{
@@ -44,7 +44,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 	var users []slot.User
 	for range 50 { // the server notices after a moment that a relay has gone
 		if users, err = slot.Users(ctx, conn, name); err != nil {
-			return nil, setupExit(err)
+			return nil, ops.Exit(err)
 		}
 		if len(users) == 0 {
 			break
@@ -67,7 +67,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 		return func(error) {}, nil
 	}
 	if err != nil {
-		return nil, setupExit(pg.Describe(err))
+		return nil, ops.Exit(pg.Describe(err))
 	}
 	if len(gaps) == 0 && q.Events == 0 {
 		closeConn()
@@ -86,7 +86,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 		closeConn()
 		return func(error) {}, nil // an older release has left no log, which init makes now
 	} else if err != nil {
-		return nil, setupExit(pg.Describe(err))
+		return nil, ops.Exit(pg.Describe(err))
 	}
 	return func(failed error) {
 		defer closeConn()

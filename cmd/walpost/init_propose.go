@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/tablecheck"
 	"github.com/walpost/walpost/slot"
@@ -21,7 +22,7 @@ func (a *app) proposeMapping(cmd *cobra.Command, cfg *config.Config, failure err
 		return failure
 	}
 	ctx := cmd.Context()
-	conn, err := connectTo(ctx, cfg, "init", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return errors.Join(failure, err)
 	}

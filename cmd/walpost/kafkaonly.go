@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 )
@@ -66,7 +67,7 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 	}
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	sum := checkpoint.KafkaOnlySummary{}
 	for _, e := range list {
@@ -85,7 +86,7 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 		}
 		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			if err := checkpoint.CloseKafkaOnly(ctx, conn, cfg.Postgres.Slot, reason); err != nil {
-				return "", setupExit(pg.Describe(err))
+				return "", ops.Exit(pg.Describe(err))
 			}
 			return fmt.Sprintf("%d events are dealt with: %s", sum.Events, reason), nil
 		})

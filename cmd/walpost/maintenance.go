@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/status"
@@ -143,7 +144,7 @@ func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx contex
 			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 		}
 		if _, said := errors.AsType[*cli.Exit](err); err != nil && !said {
-			return "", setupExit(pg.Describe(err))
+			return "", ops.Exit(pg.Describe(err))
 		}
 		return outcome, err
 	})

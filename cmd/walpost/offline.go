@@ -32,7 +32,7 @@ func (a *app) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 	}
 	last, err := checkpoint.LastTopic(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if last == "" || last == cfg.Topic {
 		return nil
@@ -51,11 +51,11 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 	}
 	info, err := ops.Inspect(ctx, conn, cfg)
 	if err != nil {
-		return nil, setupExit(err)
+		return nil, ops.Exit(err)
 	}
 	users, err := slot.KnownUsers(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
-		return nil, setupExit(err)
+		return nil, ops.Exit(err)
 	}
 	if info.Active || len(users) > 0 {
 		return nil, nil

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/slot"
@@ -86,7 +87,7 @@ func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operat
 	switch {
 	case err == nil:
 	case !errors.Is(err, checkpoint.ErrNoStore):
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	case op.givesUp:
 		return &cli.Exit{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), HintText: hint}
 	default:
@@ -174,7 +175,7 @@ func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 
 // operatorConn connects to the newest primary, for a command that writes.
 func (a *app) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
-	return connectTo(ctx, cfg, purpose, pg.Writable)
+	return ops.Connect(ctx, cfg, purpose, pg.Writable)
 }
 
 // say prints a sentence, or the same as JSON.

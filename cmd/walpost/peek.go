@@ -99,18 +99,18 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	}
 	conn, err := pg.Connect(ctx, at, name)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	p := &peeking{app: a, cfg: cfg, conn: conn, flags: f, out: peeked{Events: []peekedEvent{}}}
 	if p.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !status.Relays(p.live, p.info) {
 		p.live = nil
 	}
 	if err := p.quarantine(ctx); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	failed := slot.CheckSlot(p.info, at.Database)
 	if failed == nil {
@@ -125,7 +125,7 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if err := p.print(); err != nil || failed == nil {
 		return err
 	}
-	return setupExit(failed)
+	return ops.Exit(failed)
 }
 
 // quarantine lists what is there.

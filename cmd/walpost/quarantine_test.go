@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -114,7 +115,7 @@ func TestQuarantinePlanOfNothing(t *testing.T) {
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
-	list := problemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+	list := ops.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
 	}}, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(cli.Hint(list[0]), `"walpost quarantine replace"`) {

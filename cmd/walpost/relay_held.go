@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -24,7 +25,7 @@ func (a *app) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn)
 	if live == nil || !slices.Contains(heldReasons, text(live.Reason)) {
 		return nil
 	}
-	if list := problemsOf(live.Findings()); len(list) > 0 {
+	if list := ops.ProblemsOf(live.Findings()); len(list) > 0 {
 		return list[0]
 	}
 	return nil

@@ -166,7 +166,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	}
 	if !f.plan { // what is counted now is to be there when its turn comes
 		if err := retention.Pause(ctx, r.conn); err != nil {
-			return setupExit(pg.Describe(err))
+			return ops.Exit(pg.Describe(err))
 		}
 	}
 	if err := r.count(ctx); err != nil {
@@ -207,7 +207,7 @@ func (r *replaying) connect(ctx context.Context) (err error) {
 	}
 	if r.source.Conn, err = pg.Connect(ctx, r.conn.Config(), "walpost/"+r.cfg.Postgres.Slot+"/replay"); err != nil {
 		r.close(ctx)
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 	r.before, err = checkpoint.LoadReplay(ctx, r.conn, r.cfg.Postgres.Slot, r.flags.resume)
 	switch {
 	case err != nil:
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	case r.before == nil:
 		return cli.UsageError(fmt.Sprintf("there is no run %q of this slot", r.flags.resume), "select run, started_at, events from walpost.replay where finished_at is null")
 	case r.before.Finished:
@@ -260,10 +260,10 @@ func (r *replaying) prepare(ctx context.Context) error {
 	r.source.Translator = translation.Translator
 	outbox, err := rows.Resolve(ctx, r.conn, slotName, translation)
 	if err != nil && outbox.Current == nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
-		return verifyExit(err, r.conn)
+		return ops.StoreExit(err, r.conn)
 	}
 	r.source.Tables, r.source.Were = outbox.All(), outbox.Were
 	r.sel.Order = cfg.Postgres.SnapshotOrder
@@ -276,15 +276,15 @@ func (r *replaying) prepare(ctx context.Context) error {
 	// Only now: what is not confirmed yet can still come into quarantine.
 	r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.conn, slotName)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	decisions := checkpoint.DecisionReader{Conn: r.conn, Slot: slotName}
 	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions); err != nil {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow
 	if r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.conn, slotName); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if bad := route.Refused(cfg.Topics.Allow, r.sel.ToTopic); r.sel.ToTopic != "" && bad != nil {
 		return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/route"
@@ -85,7 +86,7 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 	}
 	lines, err := checkpoint.CleanedOf(ctx, r.conn, r.cfg.Postgres.Slot, tables, sel.From, sel.To)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
 		return nil
@@ -209,12 +210,12 @@ func (r *replaying) count(ctx context.Context) error {
 		},
 	})
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if p.Newer != nil && !p.Behind {
 		info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
 		if err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 		if open := info.RestartPinner; open != nil {
 			p.Newer.open = health.Pinner(open) + "; to end it: " + open.End()
@@ -420,7 +421,7 @@ func (r *replaying) relayWrites(topic string) bool {
 func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
 	users, err := slot.KnownUsers(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
 	if err != nil {
-		return false, setupExit(err)
+		return false, ops.Exit(err)
 	}
 	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error has come where the published events are counted
 	return len(users) > 0 || cursor != nil && cursor.Held, nil

@@ -32,7 +32,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		resumable = false
 		r.app.warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
 	} else if err != nil {
-		return "", setupExit(pg.Describe(err))
+		return "", ops.Exit(pg.Describe(err))
 	}
 	cli.PrintNote(r.app.stderr, "run "+name)
 	progress := cli.NewProgress(r.app.stderr, nil)

@@ -133,12 +133,12 @@ func (a *app) onSlot(cmd *cobra.Command, f *slotFlags) (r *slotRun, done func(),
 		}
 	}()
 	r = &slotRun{app: a, cmd: cmd, cfg: cfg, flags: f}
-	if r.conn, err = connectTo(ctx, cfg, "slot", pg.Newest); err != nil {
+	if r.conn, err = ops.Connect(ctx, cfg, "slot", pg.Newest); err != nil {
 		return nil, nil, err
 	}
 	open = append(open, r.conn)
 	if r.info, err = slot.Inspect(ctx, r.conn, cfg.Postgres.Slot); err != nil {
-		return nil, nil, setupExit(err)
+		return nil, nil, ops.Exit(err)
 	}
 	if r.checkpointConn = r.conn; r.info.InRecovery {
 		if r.checkpointConn, err = a.operatorConn(ctx, cfg, "slot"); err != nil {
@@ -160,7 +160,7 @@ func (a *app) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) e
 		err = wire.CheckOwner(ctx, conn, cfg, tables)
 	}
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	return nil
 }
@@ -168,11 +168,11 @@ func (a *app) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) e
 // idle refuses while a relay is there.
 func (r *slotRun) idle(ctx context.Context) (err error) {
 	if r.info, err = slot.Inspect(ctx, r.conn, r.info.Name); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	users, err := slot.KnownUsers(ctx, r.conn, r.info.Name)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if len(users) == 0 && !r.info.Active {
 		return nil
@@ -202,7 +202,7 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 	}
 	end, before, err := slot.Ended(ctx, r.conn)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if r.to = end; r.flags.to != "" {
 		if r.to, err = pglogrepl.ParseLSN(r.flags.to); err != nil {
@@ -214,7 +214,7 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 	}
 	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = ops.SentBefore(r.info, left, end)
@@ -234,7 +234,7 @@ func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 	found := slot.FoundOn(ctx, r.conn, r.info, left.Timeline)
 	gap, maybe, err := continuity.PassedOver(left, found)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	switch {
 	case gap != nil:
@@ -257,7 +257,7 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 	}
 	publication, err := slot.FindPublication(ctx, r.conn, r.cfg.Postgres.Publication)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if publication == nil {
 		r.noPublication = true
@@ -280,7 +280,7 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 	since := make(map[uint32]int64) // events that the successor has not published either
 	if len(changes) > 0 && left != nil {
 		if next, err = checkpoint.SuccessorOf(ctx, r.checkpointConn, r.info.Name, r.from); err != nil {
-			return setupExit(pg.Describe(err))
+			return ops.Exit(pg.Describe(err))
 		}
 	}
 	if next.Slot != "" {
@@ -297,12 +297,12 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 	}
 	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	for _, c := range changes {
 		name, is, err := r.outbox(ctx, c.OID, tables, left)
 		if err != nil {
-			return setupExit(err)
+			return ops.Exit(err)
 		}
 		if !is {
 			continue
@@ -327,7 +327,7 @@ func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Public
 	}
 	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
-		return nil, setupExit(err)
+		return nil, ops.Exit(err)
 	}
 	now, err := slot.CheckPublication(ctx, r.conn, publication.Name, tables)
 	switch {
@@ -338,7 +338,7 @@ func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Public
 	case errors.Is(err, slot.ErrPublication), errors.Is(err, slot.ErrTable): // the WAL still has events of a table that was dropped
 		return nil, nil
 	}
-	return nil, setupExit(err)
+	return nil, ops.Exit(err)
 }
 
 // peek counts what the slot would send of the commits from a position on.
@@ -348,7 +348,7 @@ func (r *slotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Cha
 		Updates: r.app.connector != nil, Messages: r.cfg.Messages() || r.app.connector != nil && r.app.connector.Router.MessageTopics,
 	})
 	if err != nil {
-		return nil, false, setupExit(err)
+		return nil, false, ops.Exit(err)
 	}
 	return list, counted, nil
 }

@@ -104,7 +104,7 @@ func (r *slotRun) refuse(given string) error {
 
 func (r *slotRun) advance(ctx context.Context) error {
 	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if err := r.look(ctx); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, 
 		return 0, nil
 	}
 	if err != nil {
-		return 0, setupExit(pg.Describe(err))
+		return 0, ops.Exit(pg.Describe(err))
 	}
 	if events = int(q.Events); events == 0 || r.flags.skip || r.flags.gap || r.flags.plan {
 		return events, nil
@@ -156,7 +156,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 	case errors.Is(err, slot.ErrNotFound):
 		return r.dropped(ctx, err)
 	case err != nil:
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if err := r.look(ctx); err != nil {
 		return err
@@ -224,10 +224,10 @@ func (r *slotRun) dropLost(ctx context.Context) error {
 func (r *slotRun) dropped(ctx context.Context, missing error) error {
 	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if left == nil {
-		return setupExit(missing)
+		return ops.Exit(missing)
 	}
 	if left.Publication == "" { // it is noted
 		return r.app.say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
@@ -253,7 +253,7 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 	}
 	other, err := checkpoint.Elsewhere(r.cmd.Context(), r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if other != "" && !r.flags.skip {
 		return &cli.Exit{
@@ -265,7 +265,7 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
 		if err != nil {
-			return "", setupExit(err)
+			return "", ops.Exit(err)
 		}
 		return outcome, nil
 	})
@@ -309,7 +309,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 func (r *slotRun) acceptLoss(op *operation) error {
 	lost, err := r.lost(r.cmd.Context())
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if lost == "" {
 		return nil
@@ -365,7 +365,7 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 			return err
 		})
 		if err != nil {
-			return "", setupExit(err)
+			return "", ops.Exit(err)
 		}
 		return outcome, nil
 	})

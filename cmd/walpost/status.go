@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/status"
@@ -82,7 +83,7 @@ func (a *app) gatherer(cfg *config.Config) *status.Gatherer {
 func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report, error) {
 	f, err := a.gatherer(cfg).Gather(ctx)
 	if err != nil {
-		return nil, setupExit(err)
+		return nil, ops.Exit(err)
 	}
 	if f.WrongSource != nil && !f.HadSlot {
 		return nil, f.WrongSource
@@ -102,7 +103,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return nil, err
 	}
 	if f.Unreachable != nil && (!described || f.Maintenance == nil) {
-		return &r, setupExit(f.Unreachable)
+		return &r, ops.Exit(f.Unreachable)
 	}
 	for _, err := range f.Skipped {
 		a.warn(err.Error(), cli.Hint(err))
@@ -122,7 +123,7 @@ func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
 		}
 	}
 	if len(unexplained) > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: problemsOf(unexplained)}
+		return &cli.Exit{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
 	}
 	for _, x := range found {
 		cli.PrintNote(a.stderr, "as announced: "+x.Text)

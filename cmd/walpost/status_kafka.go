@@ -26,7 +26,7 @@ const kafkaPatience = 2 * time.Second
 func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	live := status.FetchLive(ctx, cfg.Admin.Listen, info)
 	if live != nil && live.Streaming {
@@ -50,7 +50,7 @@ func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return setupExit(pg.Describe(err))
+		return ops.Exit(pg.Describe(err))
 	}
 	if left == nil || left.KafkaCluster == "" {
 		return nil

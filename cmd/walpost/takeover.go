@@ -105,7 +105,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	}
 	plan, err := a.look(cmd, cfg, conn, f)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	for _, found := range plan.Findings {
 		if found.Level == takeover.LevelDecision {
@@ -120,10 +120,10 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 			release.Log.Info("stopped")
 			return nil
 		}
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if err := ops.NoteTakeover(cmd.Context(), conn, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if f.terminate {
 		guarding, stop := context.WithCancel(cmd.Context())
@@ -295,7 +295,7 @@ func planExit(p *takeover.Plan) error {
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
 	plan, err := a.look(cmd, cfg, conn, f)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if a.json() {
 		err = cli.WriteJSON(a.stdout, newPlanReport(cfg.Debezium.Config, plan))

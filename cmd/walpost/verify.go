@@ -108,7 +108,7 @@ func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
 func (f *verifyFlags) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
 	now, err := verify.ServerTime(ctx, conn)
 	if err != nil {
-		return from, to, setupExit(err)
+		return from, to, ops.Exit(err)
 	}
 	return f.window(now)
 }
@@ -164,7 +164,7 @@ func isProven(r *verify.Report, gaps []checkpoint.Gap) bool {
 
 // verifyWindow compares one window, and gives the open gaps, too.
 func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
-	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -196,7 +196,7 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
 	}
 	if err != nil {
-		return nil, nil, verifyExit(err, conn)
+		return nil, nil, ops.StoreExit(err, conn)
 	}
 	return report, gaps, nil
 }
@@ -218,7 +218,7 @@ func (a *app) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, 
 	report, err := wire.Compare(ctx, cfg, a.readFile, conn, translation, opt)
 	progress.End()
 	if err != nil {
-		return nil, verifyExit(err, conn)
+		return nil, ops.StoreExit(err, conn)
 	}
 	return report, nil
 }
@@ -233,7 +233,7 @@ func mendPending(ctx context.Context, cfg *config.Config, r *verify.Report) stri
 	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
 		return pendingMend(polls, nil)
 	}
-	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
 	if err != nil {
 		return pendingMend(false, nil) // drain looks at the slot itself
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
@@ -62,13 +63,13 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.Cons
 		return err
 	}
 	ctx := cmd.Context()
-	if opt.Conn, err = connectTo(ctx, cfg, "verify", pg.Newest); err != nil {
+	if opt.Conn, err = ops.Connect(ctx, cfg, "verify", pg.Newest); err != nil {
 		return err
 	}
 	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
 	kafka, err := wire.KafkaToCompare(ctx, cfg, a.readFile)
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	defer kafka.CloseIdle()
 	progress := cli.NewProgress(a.stderr, nil)
@@ -79,7 +80,7 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.Cons
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
 	if err != nil {
-		return setupExit(err)
+		return ops.Exit(err)
 	}
 	if report.Events == 0 && report.Records > 0 {
 		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its header id", "name topics that walpost or Debezium's event router writes")

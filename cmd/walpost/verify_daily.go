@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 )
@@ -133,7 +134,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 
 // whoseDays gives the beginning of a line.
 func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
-	conn, err := connectTo(ctx, cfg, "verify", pg.Newest)
+	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
 	if err != nil {
 		return dayLine{}, err
 	}
@@ -141,7 +142,7 @@ func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
 	line := dayLine{Database: conn.Config().Database, Slot: cfg.Postgres.Slot}
 	left, err := checkpoint.Read(ctx, conn, line.Slot)
 	if err != nil {
-		return line, verifyExit(err, conn)
+		return line, ops.StoreExit(err, conn)
 	}
 	if left != nil {
 		line.DatabaseID = left.DatabaseID + left.Installation

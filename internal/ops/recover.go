@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/status"
@@ -358,12 +359,12 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 			return pg.Describe(err)
 		}
 	}
-	check, err := wire.CheckTable(r.cfg)
+	check, err := rows.CheckTable(r.cfg)
 	if err != nil {
 		return err
 	}
 	opt := setup.Options{
-		Slot: r.cfg.Postgres.Slot, Publication: r.cfg.Postgres.Publication, Tables: wire.SlotTables(r.cfg.Postgres.Tables),
+		Slot: r.cfg.Postgres.Slot, Publication: r.cfg.Postgres.Publication, Tables: rows.SlotTables(r.cfg.Postgres.Tables),
 		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.cfg.Messages(),
 		Wait: max(r.flags.Wait, slot.DefaultWait),
 	}

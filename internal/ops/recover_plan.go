@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/verify"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
@@ -94,7 +95,7 @@ func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Defini
 	if err != nil || def == nil {
 		return nil
 	}
-	older, _, _ := wire.Renamed(ctx, r.conn, r.cfg.Postgres.Slot, []*slot.Definition{def}, idColumn)
+	older, _, _ := rows.Renamed(ctx, r.conn, r.cfg.Postgres.Slot, []*slot.Definition{def}, idColumn)
 	return older
 }
 
