@@ -46,7 +46,7 @@ func (c *connections) RoundTrip(ctx context.Context, _ net.Addr, request kafka.R
 		request = guard(request, *ours)
 	}
 	err = kafkawire.LimitRequest(ctx, func(call context.Context) (err error) {
-		response, err = t.Transport.RoundTrip(call, t.Addr, request)
+		response, err = t.RoundTrip(call, t.Addr, request)
 		return err
 	})
 	if c.now.Load() != t {

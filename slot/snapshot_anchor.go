@@ -52,7 +52,7 @@ func (s *Snapshot) hasOlder(ctx context.Context, def *Definition) (older bool, e
 func (s *Snapshot) hasRecent(ctx context.Context, def *Definition, recent []string, older bool) (there bool, err error) {
 	for _, entry := range recent {
 		xid, table, _ := strings.Cut(entry, " ")
-		if table != def.Table.String() {
+		if table != def.String() {
 			continue
 		}
 		within := 0 // without older rows, a later id may be that of a row in the gap

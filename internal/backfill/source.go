@@ -77,5 +77,5 @@ func StreamedAs(table *slot.Definition) string {
 	if table.Was.Name != "" {
 		return table.Was.String()
 	}
-	return table.Table.String()
+	return table.String()
 }

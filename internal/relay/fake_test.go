@@ -413,7 +413,7 @@ func setup(t testing.TB) *bench {
 	b.relay, err = New(Options{
 		SlotName: "walpost",
 		Source: Source{
-			Open: b.server.open,
+			Open: b.open,
 			NewMonitor: func(w Watcher) Monitor {
 				b.monitor.Watcher = w
 				return b.monitor

@@ -130,7 +130,7 @@ func findRenamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []
 	names, oids := make([]string, len(tables)), make([]int64, len(tables))
 	byName := make(map[string]slot.Table)
 	for i, def := range tables {
-		names[i], oids[i] = def.Table.String(), int64(def.OID)
+		names[i], oids[i] = def.String(), int64(def.OID)
 		byName[names[i]] = def.Table
 	}
 	rows, err := conn.Query(ctx, renamedSQL, slotName, names, oids)

@@ -141,7 +141,7 @@ func (m *missing) Narrow(ctx context.Context, def *slot.Definition, by slot.Narr
 
 // Unread implements backfill.Rows.
 func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
-	return m.Snapshot.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
+	return m.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
 
 // smallSize is the size in bytes that can be read within seconds.
