@@ -127,7 +127,11 @@ func realServer(t *testing.T, major int, set string, declare func(recordedColumn
 			}
 			var got []*string
 			for r := range texts {
-				got = append(got, texts[r][i])
+				text := texts[r][i]
+				if text != nil && *text == "0/00000000" { // PostgreSQL 19 pads an LSN; the recording is of an older server
+					text = new("0/0")
+				}
+				got = append(got, text)
 			}
 			if set == "types" {
 				if diff := cmp.Diff(in.Texts, got); diff != "" {
