@@ -242,7 +242,8 @@ func (r *relay) wantExit(code int, words, hint string) {
 
 func (o *outbox) confirmed() string {
 	o.t.Helper()
-	return query[string](o, `select confirmed_flush_lsn::text from pg_replication_slots where slot_name = $1`, o.slot)
+	// As walpost prints it: PostgreSQL 19 pads the second half with zeros.
+	return query[string](o, `select regexp_replace(confirmed_flush_lsn::text, '/0+(.)', '/\1') from pg_replication_slots where slot_name = $1`, o.slot)
 }
 
 // execAfter runs a statement when the test's context has ended.
