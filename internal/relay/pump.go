@@ -508,7 +508,6 @@ func (p *pump) submit(delivery context.Context, t *decoder.Transaction, at place
 	if at&ofEvent == ofEvent {
 		p.last.events++
 	}
-	failpoint.Hit("relay.in-transaction")
 	return nil
 }
 
@@ -522,6 +521,7 @@ func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, or
 	}
 	p.status.received.Add(1)
 	p.opt.Metrics.EventReceived(1)
+	failpoint.Hit("relay.in-transaction")
 	return nil
 }
 

@@ -54,6 +54,7 @@ func TestI9DeletedByAnIdleSession(t *testing.T) {
 	onMajors(t, func(t *testing.T, major int) {
 		o := deleting(t, major)
 		r := o.start()
+		r.awaitReady()
 		testkit.Await(t, "the relay to keep the server's count", func() bool {
 			return query[bool](o, `select coalesce(deleted = 1, false) from walpost.checkpoint where slot = $1`, o.slot)
 		})
