@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -61,6 +62,7 @@ func outbox() *tables {
 }
 
 func (s *tables) Tables() []*slot.Definition                 { return s.defs }
+func (*tables) Start() pglogrepl.LSN                         { return 100 }
 func (*tables) Emptied() *slot.Error                         { return nil }
 func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
 
@@ -109,6 +111,34 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 		}
 		if !slices.Equal(rows.anchoredBy, older.Recent) || !slices.Equal(rows.narrowedBy, older.Recent) {
 			t.Errorf("%+v: anchored by %q and narrowed by %q, want %q", tt, rows.anchoredBy, rows.narrowedBy, older.Recent)
+		}
+	}
+}
+
+// TestI9RowsFoundInKafka checks when rows that Kafka has already count as rows from before the gap.
+func TestI9RowsFoundInKafka(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		reason        string
+		to            pglogrepl.LSN
+		read          int64
+		found, proven bool
+	}{
+		"published before the gap":  {checkpoint.SlotMissing, 100, 0, true, true},
+		"none found":                {checkpoint.SlotMissing, 100, 0, false, false},
+		"by an earlier backfill":    {checkpoint.SlotMissing, 100, 1, true, false},
+		"by the stream since":       {checkpoint.SlotMissing, 99, 0, true, false},
+		"mirrored to a new cluster": {checkpoint.AnotherKafka, 100, 0, true, false},
+	} {
+		rows := outbox()
+		rows.anchors["outbox_events"] = slot.Anchor{NeverTruncated: true}
+		plan, _ := Next([]checkpoint.Gap{{Reason: tt.reason, To: tt.to, Read: tt.read, PublishedBefore: "700", CountedIn: "before a failover"}})
+		job, err := Prepare(t.Context(), plan, rows, Options{Store: &store{}, Log: zap.NewNop(), Now: time.Now})
+		must.OK(t, err)
+		v, err := job.Conclude(t.Context(), Result{Found: tt.found})
+		must.OK(t, err)
+		if (v.Doubt == nil) != tt.proven {
+			t.Errorf("%s: verdict %+v", name, v)
 		}
 	}
 }

@@ -152,6 +152,10 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan)
 
 // publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
 func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Rows, job *backfill.Job) (backfill.Result, error) {
+	unnoted := t.noteProgress(intake)
+	if unnoted != nil && !errors.Is(unnoted, checkpoint.ErrNoStore) { // the tables of an older release lack the column
+		return backfill.Result{}, unnoted
+	}
 	before := t.status.published.Load()
 	stop := t.reportProgress(intake)
 	result, err := t.pump.snapshot(intake, delivery, rows, job.Selection, job.Scan)
@@ -161,11 +165,16 @@ func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Ro
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled
 	}
-	result.Published = t.status.published.Load() - before
+	result.Published, result.Found = t.status.published.Load()-before, t.found.Load() && unnoted == nil
 	return result, err
 }
 
-// reportProgress stores every second how many rows were read, for the operator who waits.
+// noteProgress stores how many rows were read, at least one: a later backfill must know that this one has begun.
+func (t *term) noteProgress(ctx context.Context) error {
+	return callStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, max(1, int64(t.pump.turns.Load()))) })
+}
+
+// reportProgress does that every second, for the operator who waits.
 func (t *term) reportProgress(ctx context.Context) (stop func()) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -178,7 +187,7 @@ func (t *term) reportProgress(ctx context.Context) (stop func()) {
 			case <-quit:
 				return
 			}
-			if err := callStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, int64(t.pump.turns.Load())) }); err != nil {
+			if err := t.noteProgress(ctx); err != nil {
 				t.log.Debug("progress not noted", zap.Error(err))
 			}
 		}

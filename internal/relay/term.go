@@ -34,6 +34,7 @@ type term struct {
 	// written before started, and read after it.
 	replayEnd        pglogrepl.LSN
 	replayed         atomic.Bool   // the stream has passed replayEnd
+	found            atomic.Bool   // Kafka had an event already
 	taken            atomic.Uint64 // the stream has brought everything below
 	releasesEnded    atomic.Bool   // see endReleases
 	readsReplacement atomic.Bool   // the next rows are of a table that replaced another
