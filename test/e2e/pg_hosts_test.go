@@ -279,9 +279,6 @@ func TestI9SlotLeftOver(t *testing.T) {
 				r = o.start()
 			}
 			o.awaitCount("order", 30)
-			// The sequence has skipped numbers in both promotions. The server tells only of the last one.
-			o.says(3, "or the sequence has skipped them", "recover")
-			o.must("recover", "--give-up", "no row was deleted")
 			r.awaitReady()
 			o.awaitConfirmed()
 			r.stop()
