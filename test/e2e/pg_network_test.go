@@ -138,7 +138,11 @@ func TestWrongPassword(t *testing.T) {
 		stdout, stderr, code := bad.run(args...)
 		_, failure, _ := strings.Cut("\n"+stderr, "\nerror: ") // after the warning that a password is in --dsn
 		lines := strings.Split(strings.TrimSuffix("error: "+failure, "\n"), "\n")
-		if code != 2 || stdout != "" || len(lines) != 2 || !strings.HasPrefix(lines[0], "error: connect to PostgreSQL at ") ||
+		verdict, _, _ := strings.Cut(stdout, "\n")
+		if (args[0] == "status") != strings.Contains(verdict, "PostgreSQL refuses the password") || args[0] == "init" && stdout != "" {
+			t.Errorf("%s prints:\n%s", args[0], stdout)
+		}
+		if code != 2 || len(lines) != 2 || !strings.HasPrefix(lines[0], "error: connect to PostgreSQL at ") ||
 			!strings.Contains(lines[0], "(SQLSTATE 28P01)") || !strings.HasPrefix(lines[1], "hint: check the password of role ") {
 			t.Errorf("%s: exit %d\n%s%s", args[0], code, stdout, stderr)
 		}
