@@ -224,7 +224,7 @@ func rated(s PartState, found []Finding) PartState {
 
 func (f *Facts) postgresState(found []Finding) PartState {
 	if f.Unreachable != nil {
-		return PartState{Postgres, Fail, "failing", "does not answer"}
+		return PartState{Postgres, Fail, "failing", "no connection"}
 	}
 	s := PartState{Postgres, Pass, "ok", "answers"}
 	if i := f.Slot; i != nil {
