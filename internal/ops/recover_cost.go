@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -155,21 +154,15 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 		if !selected.HasTable(def) {
 			continue
 		}
-		change := decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{CommitTime: time.Now()}}
-		plan, err := rows.Compile(ctx, translator, change.Relation)
+		maker, err := rows.NewMaker(ctx, translator, def)
 		if err != nil {
 			return err
 		}
-		makeRecord := plan.Record
-		if s, ok := plan.(route.SnapshotPlan); ok {
-			makeRecord = s.SnapshotRecord
-		}
+		change := &maker.Change
+		maker.Snapshot, change.Transaction.CommitTime = true, time.Now()
 		var record sink.Record
 		if err := tables.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
-			if relay.Fill(&change, row, long); long != nil {
-				return nil
-			}
-			publish, err := makeRecord(&change, &record)
+			publish, err := maker.Record(row, long, &record)
 			if relay.IsRegistryAway(err) {
 				return err
 			}
@@ -182,7 +175,7 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 				if i, ok := translator.Lookup(change.Relation.Namespace, change.Relation.Name); ok {
 					name.Table = translator.Tables()[i]
 				}
-				decision, err := decisions.LookupOrDrop(ctx, store, decisions.Row(name, &change, r))
+				decision, err := decisions.LookupOrDrop(ctx, store, decisions.Row(name, change, r))
 				if err != nil || decision.Dropped {
 					return err
 				}

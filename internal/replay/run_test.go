@@ -15,10 +15,10 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// rows is a source of so many events, in one table.
-type rows struct{ n int }
+// counted is a source of so many events, in one table.
+type counted struct{ n int }
 
-func (s rows) Read(_ context.Context, from Place, r Reader) error {
+func (s counted) Read(_ context.Context, from Place, r Reader) error {
 	first := 0
 	_, _ = fmt.Sscan(from.Row, &first)
 	for n := first + 1; n <= s.n; n++ {
@@ -66,7 +66,7 @@ func (s *slow) Status() sink.Status { return sink.Status{Holds: s.holds} }
 func start(t *testing.T, s *slow, change func(*Run)) (r *Run, saved *[]string) {
 	saved = &[]string{}
 	r = &Run{
-		Name: "abc", Source: rows{100}, Sink: s, Rate: 10, Show: func(int64, string) {},
+		Name: "abc", Source: counted{100}, Sink: s, Rate: 10, Show: func(int64, string) {},
 		Save: func(_ context.Context, at Place, events int64, finished bool) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()

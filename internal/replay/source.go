@@ -3,7 +3,6 @@ package replay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,8 +11,8 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -112,20 +111,11 @@ func group(topic string, key []byte, all bool) string {
 }
 
 func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r *Reader) error {
-	change := decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns))}
-	name := def.Table
-	if was, renamed := s.Were[def.OID]; renamed {
-		name = was
-	}
-	index, ok := s.Translator.Lookup(name.Schema, name.Name)
-	if !ok {
-		return fmt.Errorf("%s is not a configured table", def)
-	}
-	plan, err := s.Translator.Compile(ctx, change.Relation, index)
+	maker, _, err := rows.ConfiguredMaker(ctx, s.Translator, def, s.Were)
 	if err != nil {
 		return err
 	}
-	sel, err := s.Selection.rows(plan)
+	sel, err := s.Selection.rows(maker.Plan)
 	if err != nil {
 		return &slot.Error{Kind: slot.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
 	}
@@ -134,7 +124,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 	if err != nil {
 		return err
 	}
-	if err := cursor.RefuseEmptied(ctx, sel, route.PayloadColumn(plan)); err != nil {
+	if err := cursor.RefuseEmptied(ctx, sel, route.PayloadColumn(maker.Plan)); err != nil {
 		return err
 	}
 	if r.Begin != nil {
@@ -163,10 +153,9 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 	}
 	for {
 		passed, err := cursor.Next(ctx, r.AtOnce, func(row [][]byte, long *slot.Long) error {
-			change.Ordinal++
-			change.Transaction = &decoder.Transaction{CommitTime: time.Now()}
-			relay.Fill(&change, row, long)
-			return s.row(ctx, &change, plan, r)
+			maker.Change.Ordinal++
+			maker.Change.Transaction.CommitTime = time.Now()
+			return s.row(ctx, maker, row, long, r)
 		})
 		if err != nil || passed == 0 {
 			return err
@@ -180,14 +169,11 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 }
 
 // row makes the record as the stream would: a snapshot can have another form.
-func (s *Source) row(ctx context.Context, c *decoder.Change, plan route.Plan, r *Reader) error {
-	rec := &s.record
-	if c.Long > 0 {
-		return s.rejected(ctx, c, plan, relay.TooLarge(c, plan), r)
-	}
-	publish, err := plan.Record(c, rec)
+func (s *Source) row(ctx context.Context, maker *rows.Maker, row [][]byte, long *slot.Long, r *Reader) error {
+	c, rec := &maker.Change, &s.record
+	publish, err := maker.Record(row, long, rec)
 	if err != nil {
-		return s.rejected(ctx, c, plan, err, r)
+		return s.rejected(ctx, c, maker.Plan, err, r)
 	}
 	if !publish {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -28,7 +29,7 @@ func TestRowWithoutARegistry(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := Source{topics: topics}
-	if err := s.row(t.Context(), &decoder.Change{}, away{}, &Reader{}); err == nil {
+	if err := s.row(t.Context(), &rows.Maker{Plan: away{}}, nil, nil, &Reader{}); err == nil {
 		t.Error("the event is left out")
 	}
 }

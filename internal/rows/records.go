@@ -35,8 +35,7 @@ func Compile(ctx context.Context, translator route.Translator, rel *decoder.Rela
 // eachRecord calls each with the record of every row that has one of the ids, skipping rows that make none. It
 // needs an open transaction.
 func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, def *slot.Definition, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
-	change := decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
-	plan, err := Compile(ctx, translator, change.Relation)
+	maker, err := NewMaker(ctx, translator, def)
 	if err != nil {
 		return err
 	}
@@ -51,12 +50,11 @@ func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator
 	where = strings.Replace(where, "$1", "array["+strings.Join(usable, ", ")+"]", 1)
 	var away error // the callback does not return it: that would close the connection
 	err = slot.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(id.Name)+")"), where, func(row [][]byte, long *slot.Long) error {
-		var rec sink.Record
-		relay.Fill(&change, row[:len(def.Columns)], long)
-		if change.Long > 0 || away != nil {
+		if away != nil {
 			return nil
 		}
-		if publish, err := plan.Record(&change, &rec); err == nil && publish {
+		var rec sink.Record
+		if publish, err := maker.Record(row[:len(def.Columns)], long, &rec); err == nil && publish {
 			each(string(row[len(def.Columns)]), &rec)
 		} else if relay.IsRegistryAway(err) {
 			away = err

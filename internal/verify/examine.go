@@ -113,7 +113,7 @@ func (r *comparison) examineRows(ctx context.Context) error {
 			if !f.odd {
 				of.topic, of.key, of.stamp, of.valueless = f.Topic, string(f.Key), f.Record.Time, f.Value == nil
 				if name := (checkpoint.EventName{Table: sources[h.source], ID: of.ID}); decisions.Knows(name) {
-					of.subject = new(decisions.Row(name, &t.change, f.Record).Clone())
+					of.subject = new(decisions.Row(name, &t.maker.Change, f.Record).Clone())
 				}
 			}
 			if d.kind == Missing {

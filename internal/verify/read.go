@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,12 +14,10 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/socket"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -47,8 +44,7 @@ const maxClockSkew = 5 * time.Second
 type table struct {
 	def     *slot.Definition
 	source  uint32
-	change  decoder.Change
-	plan    route.Plan
+	maker   *rows.Maker
 	written string // empty: nothing tells
 	columns []string
 	record  sink.Record
@@ -72,20 +68,11 @@ const settings = `set statement_timeout = 0; set row_security = off; set idle_in
 
 func (r *comparison) open(ctx context.Context, i int) (*table, error) {
 	def := r.Tables[i]
-	t := &table{def: def, change: decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}}
-	name := def.Table
-	if was, renamed := r.Were[def.OID]; renamed {
-		name = was
-	}
-	index, ok := r.Translator.Lookup(name.Schema, name.Name)
-	if !ok {
-		return nil, fmt.Errorf("%s is not a configured table", def)
-	}
-	t.source = uint32(index)
-	var err error
-	if t.plan, err = r.Translator.Compile(ctx, t.change.Relation, index); err != nil {
+	maker, index, err := rows.ConfiguredMaker(ctx, r.Translator, def, r.Were)
+	if err != nil {
 		return nil, err
 	}
+	t := &table{def: def, source: uint32(index), maker: maker}
 	written, err := slot.WrittenAt(ctx, r.Conn, def, r.TimeColumn)
 	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable && (r.Whole || r.Since != "" || r.deletions[i].emptied()) {
 		written, err = "null::timestamptz", nil
@@ -128,7 +115,6 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 		if len(row) < len(t.columns) || len(row[n+4]) == 0 {
 			return pg.WrongAnswer()
 		}
-		relay.Fill(&t.change, row[:n], long)
 		f = found{Record: &t.record, heap: row[n+2], place: row[n+3], behind: row[n+4][0] == 't'}
 		if micros, err := parseInt(row[n]); err == nil {
 			f.written = time.UnixMicro(micros)
@@ -138,7 +124,7 @@ func (r *comparison) read(ctx context.Context, t *table, where string, each func
 			f.ordered = true
 		}
 		if failed == nil {
-			if failed = r.make(t, &f); failed == nil {
+			if failed = r.make(t, row[:n], long, &f); failed == nil {
 				failed = each(&f)
 			}
 		}
@@ -187,15 +173,9 @@ func parseInt(text []byte) (n int64, err error) {
 }
 
 // make does what the relay does.
-func (r *comparison) make(t *table, f *found) error {
-	t.change.Transaction.CommitTime = f.written
-	var publish bool
-	var err error
-	if t.change.Long > 0 {
-		err = relay.TooLarge(&t.change, t.plan)
-	} else {
-		publish, err = t.plan.Record(&t.change, &t.record)
-	}
+func (r *comparison) make(t *table, row [][]byte, long *slot.Long, f *found) error {
+	t.maker.Change.Transaction.CommitTime = f.written
+	publish, err := t.maker.Record(row, long, &t.record)
 	if reject, ok := errors.AsType[*event.Reject](err); ok && !reject.Passing {
 		f.odd, f.id = true, []byte(reject.EventID)
 		return nil

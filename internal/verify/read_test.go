@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -18,8 +19,8 @@ func TestRowWithoutARegistry(t *testing.T) {
 	t.Parallel()
 	for _, away := range []bool{false, true} {
 		var f found
-		row := table{plan: rejecting{event.Reject{Passing: away}}, change: decoder.Change{Transaction: &decoder.Transaction{}}}
-		if err := new(comparison).make(&row, &f); (err != nil) != away || f.odd == away {
+		row := table{maker: &rows.Maker{Plan: rejecting{event.Reject{Passing: away}}, Change: decoder.Change{Transaction: &decoder.Transaction{}}}}
+		if err := new(comparison).make(&row, nil, nil, &f); (err != nil) != away || f.odd == away {
 			t.Errorf("registry away: %t; make() = %v, and the row makes no event: %t", away, err, f.odd)
 		}
 	}
