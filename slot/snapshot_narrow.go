@@ -113,7 +113,7 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 	}
 	for _, entry := range by.Rows {
 		var last Numbered
-		if json.Unmarshal([]byte(entry), &last) != nil || last.Table != def.published().String() {
+		if json.Unmarshal([]byte(entry), &last) != nil || last.Table != def.PublishedAs().String() {
 			continue
 		}
 		rows := newRowReader(s.conn, def)

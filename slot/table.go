@@ -82,8 +82,8 @@ type Definition struct {
 	uncopied []string // conditions, see PassCopies and PassEmptied
 }
 
-// published is the name under which the rows of the table were published.
-func (d *Definition) published() Table {
+// PublishedAs returns the name under which the table's rows were published: Was if it is set, else the current name.
+func (d *Definition) PublishedAs() Table {
 	if d.Was.Name != "" {
 		return d.Was
 	}

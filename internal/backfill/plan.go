@@ -21,13 +21,13 @@ type Plan struct {
 
 // Selection limits which rows are published. The zero value selects all.
 type Selection struct {
-	Tables map[string]bool // by StreamedAs
+	Tables map[string]bool // by slot.Definition.PublishedAs
 	Topics map[string]bool
 }
 
 // HasTable reports whether the table's rows are selected.
 func (s Selection) HasTable(table *slot.Definition) bool {
-	return s.Tables == nil || s.Tables[StreamedAs(table)]
+	return s.Tables == nil || s.Tables[table.PublishedAs().String()]
 }
 
 // HasTopic reports whether records of the topic are selected.

@@ -168,7 +168,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
 func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
 	read := make(map[string]bool)
 	for _, def := range j.rows.Tables() {
-		read[strconv.FormatUint(uint64(def.OID), 10)], read[def.String()], read[StreamedAs(def)] = true, true, true
+		read[strconv.FormatUint(uint64(def.OID), 10)], read[def.String()], read[def.PublishedAs().String()] = true, true, true
 	}
 	for _, gap := range j.Gaps {
 		for _, entry := range gap.Entries {

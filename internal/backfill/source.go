@@ -71,11 +71,3 @@ type Kafka interface {
 
 // storeTimeout bounds a call of the store.
 const storeTimeout = 10 * time.Second
-
-// StreamedAs returns the name under which the stream would bring a table's rows.
-func StreamedAs(table *slot.Definition) string {
-	if table.Was.Name != "" {
-		return table.Was.String()
-	}
-	return table.String()
-}

@@ -171,7 +171,7 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 			}
 			r := &record
 			if !decisions.Empty() {
-				name := checkpoint.EventName{Table: backfill.StreamedAs(def), ID: route.EventID(translator, r.Headers)}
+				name := checkpoint.EventName{Table: def.PublishedAs().String(), ID: route.EventID(translator, r.Headers)}
 				if i, ok := translator.Lookup(change.Relation.Namespace, change.Relation.Name); ok {
 					name.Table = translator.Tables()[i]
 				}

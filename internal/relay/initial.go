@@ -206,10 +206,8 @@ func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {
 
 // RelationOf describes a table as the stream would.
 func RelationOf(table *slot.Definition) *decoder.Relation {
-	rel := &decoder.Relation{OID: table.OID, Namespace: table.Schema, Name: table.Name}
-	if table.Was.Name != "" {
-		rel.Namespace, rel.Name = table.Was.Schema, table.Was.Name
-	}
+	name := table.PublishedAs()
+	rel := &decoder.Relation{OID: table.OID, Namespace: name.Schema, Name: name.Name}
 	for _, c := range table.Columns {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod, BaseOID: c.BaseOID})
 	}
