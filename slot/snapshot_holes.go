@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
 )
 
 // numbers are those that a sequence gives to the rows of a table, one by one.
@@ -65,29 +62,6 @@ func (s *Snapshot) lookNumbers(ctx context.Context) (err error) {
 		return err
 	}
 	return s.replayed(ctx, end)
-}
-
-// replayed returns when the standby has come to that position of the primary.
-func (s *Snapshot) replayed(ctx context.Context, end pglogrepl.LSN) error {
-	for deadline := time.Now().Add(s.opt.Wait); ; {
-		var there bool
-		if err := s.conn.QueryRow(ctx, "select pg_last_wal_replay_lsn() >= $1::pg_lsn", end.String()).Scan(&there); err != nil {
-			return describe("wait for the standby", err)
-		}
-		if there {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return &pg.Error{
-				Err:      context.DeadlineExceeded,
-				Text:     fmt.Sprintf("the standby has not come to %s in %s, where its primary was", end, s.opt.Wait),
-				HintText: "it is tried again; the log of the standby says why it does not go on",
-			}
-		}
-		if err := retry.Wait(ctx, 20*time.Millisecond); err != nil {
-			return err
-		}
-	}
 }
 
 // holesSQL gives the holes between numbers, and after the last one. After a crash or a promotion the

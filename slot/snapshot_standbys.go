@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -47,6 +48,29 @@ func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
 			}
 		}
 		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// replayed returns when the standby has come to that position of the primary.
+func (s *Snapshot) replayed(ctx context.Context, end pglogrepl.LSN) error {
+	for deadline := time.Now().Add(s.opt.Wait); ; {
+		var there bool
+		if err := s.conn.QueryRow(ctx, "select pg_last_wal_replay_lsn() >= $1::pg_lsn", end.String()).Scan(&there); err != nil {
+			return describe("wait for the standby", err)
+		}
+		if there {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return &pg.Error{
+				Err:      context.DeadlineExceeded,
+				Text:     fmt.Sprintf("the standby has not come to %s in %s, where its primary was", end, s.opt.Wait),
+				HintText: "it is tried again; the log of the standby says why it does not go on",
+			}
+		}
+		if err := retry.Wait(ctx, 20*time.Millisecond); err != nil {
 			return err
 		}
 	}
