@@ -32,6 +32,8 @@ type SnapshotOptions struct {
 	Existing bool
 	// NoSlot says that MakeSlot is not going to be called.
 	NoSlot bool
+	// NoHoles says that Holes is not going to be called, so the tables' sequences are not queried.
+	NoHoles bool
 	// Tables are those that Rows will be asked for.
 	Tables []*Definition
 	// Order is the column, or the expression, by which rows are sorted; empty: see
@@ -129,7 +131,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.lookNumbers(ctx); err != nil {
+	if err := s.syncWithPrimary(ctx); err != nil {
 		return err
 	}
 	conf := pg.ReplicationConfig(s.opt.Config, s.opt.Application)
@@ -192,6 +194,23 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return describe("take a snapshot", err)
 	}
 	return nil
+}
+
+// syncWithPrimary reads the sequences on the primary, and then waits until a standby has caught up with it. If the
+// primary is unknown, the standby's own sequences are read.
+func (s *Snapshot) syncWithPrimary(ctx context.Context) error {
+	if !s.standby || s.opt.Primary == nil {
+		return s.readSequences(ctx, s.conn)
+	}
+	primary, err := pg.Connect(ctx, s.opt.Primary, s.opt.Application)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = primary.Close(context.WithoutCancel(ctx)) }()
+	if err := s.readSequences(ctx, primary); err != nil {
+		return err
+	}
+	return s.awaitReplay(ctx, primary)
 }
 
 // snapshotLock is the number of the advisory lock that an instance has while it publishes rows.

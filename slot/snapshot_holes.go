@@ -27,15 +27,11 @@ select f.attname, name, q.seqstart, case when has_sequence_privilege(name, 'usag
 // restartedSQL is when a server has crashed or was promoted. A standby says something else.
 const restartedSQL = `select coalesce(pg_last_xact_replay_timestamp(), stats_reset) from pg_stat_archiver`
 
-// lookNumbers is called before the snapshot is taken, which waits for the transactions that have
-// these numbers. What a standby has of a sequence is up to 32 numbers too high, so the primary is asked.
-func (s *Snapshot) lookNumbers(ctx context.Context) (err error) {
-	conn := s.conn
-	if s.standby && s.opt.Primary != nil {
-		if conn, err = pg.Connect(ctx, s.opt.Primary, s.opt.Application); err != nil {
-			return err
-		}
-		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+// readSequences queries what Holes needs, unless NoHoles is set. It must run before the snapshot is taken, which waits
+// for the transactions that have these numbers. conn should lead to the primary: on a standby, a sequence is up to 32 too high.
+func (s *Snapshot) readSequences(ctx context.Context, conn *pgx.Conn) error {
+	if s.opt.NoHoles {
+		return nil
 	}
 	s.numbers = make(map[uint32]numbers)
 	for _, def := range s.opt.Tables {
@@ -54,14 +50,7 @@ func (s *Snapshot) lookNumbers(ctx context.Context) (err error) {
 	if err := pg.InquireRow(ctx, conn, restartedSQL).Scan(&s.restarted); err != nil {
 		return describe("ask when the server was started", err)
 	}
-	if conn == s.conn {
-		return nil
-	}
-	end, _, err := Ended(ctx, conn)
-	if err != nil {
-		return err
-	}
-	return s.replayed(ctx, end)
+	return nil
 }
 
 // holesSQL gives the holes between numbers, and after the last one. After a crash or a promotion the
@@ -84,6 +73,9 @@ select before + 1, n - 1 from (
 //
 // Deprecated: rollbacks and crashes leave holes too, so holes prove nothing. Use Anchor.
 func (s *Snapshot) Holes(ctx context.Context, def *Definition, recent []string, all bool) error {
+	if s.opt.NoHoles {
+		return errors.New("the snapshot has not read the sequences: take it with OpenSnapshot, without NoHoles")
+	}
 	n, ok := s.numbers[def.OID]
 	none := withWay(&Error{
 		Kind: ErrTable, Text: "rows of " + def.String() + " may have been deleted before they were published: the server's count of deleted rows does not tell, as after a crash or a promotion, and the table has no column with numbers from a sequence, which would tell",

@@ -158,3 +158,29 @@ func TestRollbacksAreUsual(t *testing.T) {
 		s.Close(t.Context())
 	}
 }
+
+// TestSnapshotWithNoHoles: a snapshot with NoHoles, or a preview, reads a table whose sequence the role cannot look up.
+func TestSnapshotWithNoHoles(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t, 0, nil)
+	exec(t, connect(t, srv.DSN("postgres")), "create schema private", "create sequence private.numbers",
+		"create table events (n bigint default nextval('private.numbers'))", "insert into events select",
+		"create role reader login replication", "grant select on events to reader")
+	dsn := srv.DSNAs("postgres", "reader", "")
+	if _, err := snapshotOf(t, dsn, nil, "events"); !strings.Contains(twoLines(err), "sequence of public.events") {
+		t.Fatalf("without NoHoles: %v; want a denied query", err)
+	}
+	s, err := snapshotOf(t, dsn, func(o *SnapshotOptions) { o.Slot, o.Order, o.NoHoles = "other", "n", true }, "events")
+	must.OK(t, err)
+	preview, err := PreviewSnapshot(t.Context(), SnapshotOptions{Config: s.opt.Config, Tables: s.opt.Tables, Order: "n"})
+	must.OK(t, err)
+	defer preview.Close(t.Context())
+	for _, s := range []*Snapshot{s, preview} {
+		if rows := s.rows(t, 0); len(rows) != 1 {
+			t.Errorf("rows: %q", rows)
+		}
+		if err := s.Holes(t.Context(), s.opt.Tables[0], nil, true); !strings.Contains(twoLines(err), "NoHoles") {
+			t.Errorf("Holes() = %v", err)
+		}
+	}
+}

@@ -7,16 +7,14 @@ import (
 )
 
 // PreviewSnapshot reads the tables as OpenSnapshot would, for an estimate. It takes no slot and no advisory lock, and
-// waits for no transaction, so it has no position in the WAL and must not be published from.
+// waits for no transaction, so it has no position in the WAL and must not be published from. It implies NoHoles.
 func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err error) {
+	opt.NoHoles = true
 	s := &Snapshot{opt: opt}
 	if s.conn, err = pg.Connect(ctx, opt.Config, opt.Application); err != nil {
 		return nil, err
 	}
 	if _, err = s.conn.Exec(ctx, readingSettings); err == nil {
-		err = s.lookNumbers(ctx)
-	}
-	if err == nil {
 		_, err = s.conn.Exec(ctx, "begin isolation level repeatable read read only")
 	}
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
@@ -53,8 +52,13 @@ func (s *Snapshot) AwaitStandbys(ctx context.Context) error {
 	}
 }
 
-// replayed returns when the standby has come to that position of the primary.
-func (s *Snapshot) replayed(ctx context.Context, end pglogrepl.LSN) error {
+// awaitReplay waits until the standby that is read has replayed the WAL that its primary has at this moment, so that
+// the snapshot sees every transaction committed before.
+func (s *Snapshot) awaitReplay(ctx context.Context, primary *pgx.Conn) error {
+	end, _, err := Ended(ctx, primary)
+	if err != nil {
+		return err
+	}
 	for deadline := time.Now().Add(s.opt.Wait); ; {
 		var there bool
 		if err := s.conn.QueryRow(ctx, "select pg_last_wal_replay_lsn() >= $1::pg_lsn", end.String()).Scan(&there); err != nil {

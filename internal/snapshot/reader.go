@@ -41,6 +41,7 @@ func (r *Reader) Predecessor() *sink.Since { return r.delivered }
 // openSnapshot is slot.OpenSnapshot on the server of the session.
 func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
 	defer r.tellRunning(ctx)()
+	opt.NoHoles = true
 	if primary := r.Hosts.Writable(); primary != r.Hosts.Config() {
 		opt.Primary = primary
 	}
