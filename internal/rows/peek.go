@@ -24,7 +24,6 @@ type Coming struct {
 	Commit    pglogrepl.LSN
 	Ordinal   uint32
 	Committed time.Time
-	Table     string
 	Record    sink.Record // good until the next one comes
 	EventID   string
 	// Err says why the row makes no record. Record has its place then, if it has one.
@@ -126,7 +125,7 @@ func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error)
 				return n, nil
 			}
 		}
-		n.Table, n.Err = slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}.String(), made.err
+		n.Err = made.err
 		if made.plan == nil {
 			break
 		}
