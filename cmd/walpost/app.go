@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
@@ -22,27 +24,52 @@ const (
 	outputJSON  = "json"
 )
 
-// app is what the commands share: the outside world, and the global flags.
-type app struct {
-	stdin    io.Reader
-	stdout   io.Writer // results
-	stderr   io.Writer // everything else
+// App is what the commands share during one run of the program. Flags stay with the caller, which
+// supplies the two functions that need them.
+type App struct {
+	stdout io.Writer // results
+	stderr io.Writer // everything else
+	format string    // outputTable or outputJSON
+	// completeHint adds the flags that select this relay to the commands in a hint. It is nil before Load.
+	completeHint func(hint string) string
+
 	environ  []string
 	readFile func(path string) ([]byte, error)
 
-	output string // outputTable or outputJSON
-	warned bool   // load has said the warnings
-	waits  *waits
+	command   string   // such as "walpost slot drop"
+	arguments []string // for the operator log
 
-	page    admin.Page     // of the relay that this process runs; nil: none
-	given   *given         // nil before load
-	running *wire.Instance // the relay that a command runs itself; nil: none
+	// Load reads the configuration, of the current share if there is one.
+	Load func(config.Need) (*config.Config, error)
+	// RunRelay relays in this process until a signal comes or beside, which may be nil, returns.
+	RunRelay func(ctx context.Context, cfg *config.Config, beside func(context.Context)) error
+	running  *wire.Instance // the relay that a command runs itself; nil: none
 
 	share string // the one for which the command works now; empty: all, or there are none
 
-	connector      *connectorconfig.Spec // what load has read of a connector's file; nil: none
+	connector      *connectorconfig.Spec // what Load has read of a connector's file; nil: none
 	connectorState string                // what a running Kafka Connect says of the connector; empty: nothing
 	storage        takeover.Storage      // of the connector's position
+}
+
+// commandName is the last word of the command.
+func (a *App) commandName() string { return a.command[strings.LastIndexByte(a.command, ' ')+1:] }
+
+// app adds the command line and the relay's process to what the commands share.
+type app struct {
+	App
+	stdin io.Reader
+
+	warned bool // load has said the warnings
+	waits  *waits
+
+	page admin.Page // of the relay that this process runs; nil: none
+}
+
+// bind names the command that runs.
+func (a *app) bind(cmd *cobra.Command, _ []string) {
+	a.command, a.RunRelay = cmd.CommandPath(), a.relay
+	a.Load = func(need config.Need) (*config.Config, error) { return a.load(cmd, need) }
 }
 
 // load reads the configuration with the command's flags, says the warnings and
@@ -55,7 +82,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 	if err != nil {
 		return nil, err
 	}
-	a.given = givenTo(cmd, cfg)
+	a.completeHint, a.arguments = givenTo(cmd, cfg).withFlags, arguments(cmd)
 	if cfg.Source == config.SourcePoll {
 		if err := onlySlots(cmd, cfg); err != nil {
 			return nil, err
@@ -79,7 +106,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 // logger writes to stderr, in the form that the configuration asks for.
 func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
 	log, err := logging.New(logging.Options{
-		Writer: a.stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.stderr), CompleteHint: a.given.withFlags,
+		Writer: a.stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.stderr), CompleteHint: a.completeHint,
 	})
 	if err == nil {
 		a.waits.logTo(log)
@@ -88,4 +115,4 @@ func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
 }
 
 // json says whether the result is for a program.
-func (a *app) json() bool { return a.output == outputJSON }
+func (a *App) json() bool { return a.format == outputJSON }

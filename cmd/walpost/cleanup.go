@@ -13,11 +13,13 @@ import (
 	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retention"
 )
 
+// cleanupFlags are the options of cleanup.
 type cleanupFlags struct {
 	plan, yes bool
 	wait      time.Duration
@@ -40,7 +42,7 @@ at once unless you pass --plan.`,
   walpost cleanup --retention-published 72h --yes
   walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.cleanup(cmd, f) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.cleanup(cmd.Context(), f, a.printCleanup) },
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
@@ -54,8 +56,9 @@ at once unless you pass --plan.`,
 	return cmd
 }
 
-func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+// cleanup deletes the rows that are old enough, or shows the plan.
+func (a *App) cleanup(ctx context.Context, f cleanupFlags, show func(steps []string, planned []*retention.Result) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
@@ -63,12 +66,11 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		return err
 	}
 	if f.forget != "" {
-		return a.forgetTopic(cmd, cfg, f)
+		return a.forgetTopic(ctx, cfg, f)
 	}
 	if cfg.Retention.Published == 0 {
 		return cli.UsageError("nothing says how long published rows stay", "set retention.published, or --retention-published 72h")
 	}
-	ctx := cmd.Context()
 	conn, err := a.operatorConn(ctx, cfg, "cleanup")
 	if err != nil {
 		return err
@@ -113,7 +115,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 	steps := cleanupSteps(planned, cfg.Retention.Published)
 	look := f.plan || !f.yes && cli.IsTerminal(a.stdout)
 	if look {
-		if err := a.printCleanup(steps, planned); err != nil {
+		if err := show(steps, planned); err != nil {
 			return err
 		}
 		if !f.plan {
@@ -122,7 +124,7 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 		return blocked(planned)
 	}
 	done := planned
-	err = a.operate(cmd, conn, cfg.Postgres.Slot, operation{plan: steps}, func(ctx context.Context, _ string) (string, error) {
+	err = a.operate(ctx, conn, cfg.Postgres.Slot, operation{plan: steps}, func(ctx context.Context, _ string) (string, error) {
 		if done, err = sweep(ctx, false); err != nil {
 			return "", err
 		}
@@ -135,11 +137,11 @@ func (a *app) cleanup(cmd *cobra.Command, f cleanupFlags) error {
 }
 
 // forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
-func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags) error {
+func (a *App) forgetTopic(ctx context.Context, cfg *config.Config, f cleanupFlags) error {
 	if err := needReason(f.reason, f.plan); err != nil {
 		return err
 	}
-	ctx, slot := cmd.Context(), cfg.Postgres.Slot
+	slot := cfg.Postgres.Slot
 	conn, err := a.operatorConn(ctx, cfg, "cleanup")
 	if err != nil {
 		return err
@@ -158,9 +160,9 @@ func (a *app) forgetTopic(cmd *cobra.Command, cfg *config.Config, f cleanupFlags
 		`keep the events that wait for the topic in quarantine: "walpost quarantine discard" gives them up`,
 	}}
 	if f.plan {
-		return op.print(a)
+		return a.printSteps(op.plan)
 	}
-	return a.operate(cmd, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.operate(ctx, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
 		if err := retention.ForgetTopic(ctx, conn, slot, f.forget); err != nil {
 			return "", ops.Exit(pg.Describe(err))
 		}
@@ -186,7 +188,7 @@ func cleanupOutcome(results []*retention.Result) string {
 	}
 	text := fmt.Sprintf("%d rows are deleted", rows)
 	if dropped > 0 {
-		text += fmt.Sprintf(", with %s", plural(dropped, "partition"))
+		text += fmt.Sprintf(", with %s", health.Plural(int64(dropped), "partition"))
 	}
 	if locked > 0 {
 		text += "; others are locked by somebody, and go the next time"
@@ -264,8 +266,7 @@ type reportCleanup struct {
 
 func (a *app) printCleanup(steps []string, results []*retention.Result) error {
 	if !a.json() {
-		op := operation{plan: steps}
-		return op.print(a)
+		return a.printSteps(steps)
 	}
 	tables := make([]reportCleanup, len(results))
 	for i, r := range results {

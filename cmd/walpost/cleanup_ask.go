@@ -20,7 +20,7 @@ import (
 
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
 // Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
-func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
+func (a *App) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
 	var ofKafka retention.Live
 	relay, at := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
 	if relay == nil || !ops.HasSession(ctx, conn, relay) { // what another relay says can only keep more rows
@@ -40,7 +40,7 @@ func (a *app) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 }
 
 // lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.
-func (a *app) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (found retention.Live, err error) {
+func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (found retention.Live, err error) {
 	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) { // the sweep says that
 		return found, nil

@@ -115,7 +115,7 @@ you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`
 }
 
 // checkTables looks at the outbox tables with the eyes of run.
-func (a *app) checkTables(ctx context.Context, cfg *config.Config) error {
+func (a *App) checkTables(ctx context.Context, cfg *config.Config) error {
 	check, err := rows.CheckTable(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}

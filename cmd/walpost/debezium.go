@@ -92,7 +92,7 @@ func (a *app) readConnector(cmd *cobra.Command, file string) (*connectorconfig.S
 
 // readOptions says how the configuration is read, from a file or from a running
 // Kafka Connect.
-func (a *app) readOptions(ctx context.Context, d config.Debezium) (connectorconfig.Options, error) {
+func (a *App) readOptions(ctx context.Context, d config.Debezium) (connectorconfig.Options, error) {
 	opt := connectorconfig.Options{
 		Config: d.Config, Worker: d.Worker, Version: d.Version, Properties: d.Properties, PropertiesName: d.PropertiesOrigin,
 		NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.readFile, Environ: a.environ,
@@ -132,11 +132,4 @@ func (a *app) convert(cmd *cobra.Command, file string) error {
 		}
 	}
 	return nil
-}
-
-func plural(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }

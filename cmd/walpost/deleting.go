@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/verify"
 )
@@ -16,7 +17,7 @@ import (
 
 // deletingTables names the outbox tables whose rows the application deletes. The answer is only advice, so a failed
 // query yields none.
-func (a *app) deletingTables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) []string {
+func (a *App) deletingTables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) []string {
 	tables, err := a.tables(ctx, conn, cfg)
 	if err != nil || len(tables) == 0 {
 		return nil
@@ -26,7 +27,7 @@ func (a *app) deletingTables(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 }
 
 func deletesRows(tables []string) string {
-	return "the application deletes the rows of " + oneLine(strings.Join(tables, ", "))
+	return "the application deletes the rows of " + cli.SingleSpaced(strings.Join(tables, ", "))
 }
 
 func lostSlotText(tables []string) string {
@@ -47,7 +48,7 @@ func uncomparableText(r *verify.Report) string {
 	return text
 }
 
-func (a *app) warnOfDeleting(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+func (a *App) warnOfDeleting(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	if tables := a.deletingTables(ctx, conn, cfg); len(tables) > 0 {
 		a.warn(lostSlotText(tables), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
 	}

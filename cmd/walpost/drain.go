@@ -30,7 +30,7 @@ an upgrade, a move to another server or "walpost slot drop".`,
 		Example: `  walpost drain
   walpost drain --wait 1h && pg_ctl stop`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.drain(cmd, wait, plan) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.drain(cmd.Context(), wait, plan) },
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the events to be published")
 	cmd.Flags().BoolVar(&plan, "plan", false, "show what would happen without changing anything")
@@ -38,8 +38,8 @@ an upgrade, a move to another server or "walpost slot drop".`,
 	return cmd
 }
 
-func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
-	r, done, err := a.onSlot(cmd, &slotFlags{wait: 30 * time.Second})
+func (a *App) drain(ctx context.Context, wait time.Duration, plan bool) error {
+	r, done, err := a.onSlot(ctx, &slotFlags{wait: 30 * time.Second})
 	if err != nil {
 		return err
 	}
@@ -47,33 +47,33 @@ func (a *app) drain(cmd *cobra.Command, wait time.Duration, plan bool) error {
 	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
 		return ops.Exit(err)
 	}
-	if err := r.checkOwner(cmd.Context()); err != nil {
+	if err := r.checkOwner(ctx); err != nil {
 		return err
 	}
 	op := operation{plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, health.Size(r.info.LagBytes))}}
 	if !r.info.Active {
 		op.plan = append(op.plan, "take the slot for that, with a relay in this process, unless another one starts first")
 	}
-	left, err := r.inQuarantine(cmd.Context())
+	left, err := r.inQuarantine(ctx)
 	if err != nil {
 		return err
 	}
 	if left > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("do not wait for %s in quarantine", plural(int(left), "event")))
+		op.plan = append(op.plan, fmt.Sprintf("do not wait for %s in quarantine", health.Plural(left, "event")))
 	}
 	if plan {
-		return op.print(a)
+		return a.printSteps(op.plan)
 	}
-	if err := a.refuseOtherKafka(cmd.Context(), r.conn, r.cfg, r.info); err != nil {
+	if err := a.refuseOtherKafka(ctx, r.conn, r.cfg, r.info); err != nil {
 		return err
 	}
 	alone := false
-	err = a.operate(cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
-		outcome, alone, err = a.withRelay(ctx, cmd, r.conn, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
+	err = a.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		outcome, alone, err = a.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
 		return outcome, err
 	})
 	if err == nil && alone {
-		err = r.moveToEnd(cmd.Context())
+		err = r.moveToEnd(ctx)
 	}
 	return err
 }

@@ -280,7 +280,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	case drill.RoleRelay:
 		return a.drillRelay(intake, ctx, drillConfig(&cfg, spec), spec)
 	case drill.RoleReplay:
-		return a.drillReplay(ctx, drillConfig(&cfg, spec))
+		return a.replayTopic(ctx, drillConfig(&cfg, spec))
 	default:
 		return cli.UsageError(fmt.Sprintf("unknown role %q", role), `see "walpost drill --help"`)
 	}
@@ -297,8 +297,8 @@ func drillConfig(cfg *config.Config, spec drill.Spec) *config.Config {
 	return cfg
 }
 
-// drillReplay publishes everything again.
-func (a *app) drillReplay(ctx context.Context, cfg *config.Config) error {
+// replayTopic publishes all events of the configured topic again, for a drill.
+func (a *App) replayTopic(ctx context.Context, cfg *config.Config) error {
 	r := &replaying{
 		app: a, cfg: cfg, flags: &replayFlags{wait: 10 * time.Second},
 		sel: &replay.Selection{Topics: []string{cfg.Topic}},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
+	"github.com/walpost/walpost/internal/health"
 )
 
 func newExplainCommand(a *app) *cobra.Command {
@@ -53,9 +54,9 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 	entries := report.Sorted()
 	verdict, result, code := "Runs as it is.", "runs as it is", cli.OK
 	if n := report.Count(connectorconfig.SeverityRefused); n > 0 {
-		verdict, result, code = "Cannot run yet: "+plural(n, "setting")+".", "refused", cli.Usage
+		verdict, result, code = "Cannot run yet: "+health.Plural(int64(n), "setting")+".", "refused", cli.Usage
 	} else if n := report.Differences(); n > 0 {
-		verdict, result, code = "Runs, with "+plural(n, "difference")+".", "runs with differences", cli.Findings
+		verdict, result, code = "Runs, with "+health.Plural(int64(n), "difference")+".", "runs with differences", cli.Findings
 	}
 	if a.json() {
 		err = cli.WriteJSON(a.stdout, explanation{file, d.Worker, report.Version, result, verdict, a.connectorState, entries})
@@ -103,7 +104,7 @@ func printExplanation(w io.Writer, verdict, file string, entries []connectorconf
 		if others == 1 {
 			mean = " means"
 		}
-		b.WriteString("\n" + plural(others, "further setting") + mean + " the same (--all lists them).\n")
+		b.WriteString("\n" + health.Plural(int64(others), "further setting") + mean + " the same (--all lists them).\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

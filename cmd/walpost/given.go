@@ -76,16 +76,19 @@ var (
 var itself = []string{"config", "debezium", "drill", "help", "version"}
 
 // warn prints a warning with its hint.
-func (a *app) warn(text, hint string) { cli.PrintWarning(a.stderr, text, a.withFlags(hint)) }
+func (a *App) warn(text, hint string) { cli.PrintWarning(a.stderr, text, a.withFlags(hint)) }
 
-func (a *app) withFlags(hint string) string { return a.given.withFlags(hint) }
+// withFlags is completeHint, also before the configuration is loaded.
+func (a *App) withFlags(hint string) string {
+	if a.completeHint == nil {
+		return hint
+	}
+	return a.completeHint(hint)
+}
 
 // withFlags gives a hint whose commands have the flags. They come first: a command may end with a flag whose value the reader adds.
 // A hint that has passed it stays as it is: "walpost status" shows those of the relay.
 func (g *given) withFlags(hint string) string {
-	if g == nil {
-		return hint
-	}
 	g.finding.Lock()
 	defer g.finding.Unlock()
 	return printedCommand.ReplaceAllStringFunc(hint, func(text string) string {

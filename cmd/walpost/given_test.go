@@ -40,7 +40,7 @@ func TestPrintedCommands(t *testing.T) {
 		{[]string{"--slot=orders"}, `"walpost status"`, `"walpost status --source poll --slot orders"`},
 	} {
 		var log strings.Builder
-		a := &app{stderr: &log, readFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}
+		a := &app{App: App{stderr: &log, readFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}}
 		cmd, _, err := newRootCommand(a).Find([]string{"status"})
 		must.OK(t, err)
 		if strings.Contains(test.want, "--source poll") && !strings.Contains(test.hint, "--source poll") {

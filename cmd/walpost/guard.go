@@ -31,21 +31,20 @@ now.`,
 		Example: `  walpost guard --once --guard-wal-budget 50GiB
   walpost guard --once --guard-on-critical release`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.guard(cmd, once) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.guard(cmd.Context(), once, a.printVerdict) },
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "check once and exit, for example from cron")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "guard.wal_budget" || o.Name == "guard.on_critical" })
 	return cmd
 }
 
-// guard looks again and again, and prints what has changed.
-func (a *app) guard(cmd *cobra.Command, once bool) error {
-	r, done, err := a.onSlot(cmd, &slotFlags{})
+// guard looks again and again, and shows what has changed.
+func (a *App) guard(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+	r, done, err := a.onSlot(ctx, &slotFlags{})
 	if err != nil {
 		return err
 	}
 	defer done()
-	ctx := cmd.Context()
 	tick := time.NewTicker(r.cfg.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
@@ -55,7 +54,7 @@ func (a *app) guard(cmd *cobra.Command, once bool) error {
 	for {
 		v := guard.Judge(status.GuardInput(ctx, r.checkpointConn, r.cfg, r.info))
 		if v.Stage != said {
-			if err := a.printVerdict(&v, r.info); err != nil {
+			if err := show(&v, r.info); err != nil {
 				return err
 			}
 			said = v.Stage
@@ -132,7 +131,8 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", plan.From, plan.To),
 		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + health.Size(r.info.RetainedBytes) + " of WAL go",
 	}}
-	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	// A relay that begins to stop does not interrupt its release.
+	return r.app.operate(context.WithoutCancel(ctx), r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		if err := plan.Release(ctx, v); err != nil {
 			return "", exit(err)
 		}

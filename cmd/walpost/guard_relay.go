@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/config"
@@ -23,7 +22,7 @@ const afterRefusal = time.Minute
 
 // relayReleasing relays with guard.on_critical: release. In the guard's last stage it ends the instance as a kill would, does what
 // "walpost guard" does, and starts another instance. So an instance never confirms what Kafka lacks (I1).
-func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, cfg *config.Config, log *zap.Logger) error {
+func (a *app) relayReleasing(intake, hard context.Context, cfg *config.Config, log *zap.Logger) error {
 	var notBefore time.Time
 	pauses := retry.Backoff{Min: afterRefusal, Max: 16 * afterRefusal, Jitter: -1}
 	for {
@@ -37,7 +36,7 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 		if !errors.Is(err, errOutOfRoom) {
 			return err
 		}
-		if err := a.releaseForRelay(intake, cmd, log); err != nil {
+		if err := a.releaseForRelay(intake, log); err != nil {
 			pause := pauses.Next()
 			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", "mend what holds the relay; or raise max_slot_wal_keep_size, if the disk has room"), zap.Duration("retry_in", pause))
 			notBefore = time.Now().Add(pause)
@@ -48,8 +47,8 @@ func (a *app) relayReleasing(intake, hard context.Context, cmd *cobra.Command, c
 }
 
 // releaseForRelay releases the slot, unless another instance has just done that.
-func (a *app) releaseForRelay(ctx context.Context, cmd *cobra.Command, log *zap.Logger) error {
-	r, done, err := a.onSlot(cmd, &slotFlags{})
+func (a *App) releaseForRelay(ctx context.Context, log *zap.Logger) error {
+	r, done, err := a.onSlot(context.WithoutCancel(ctx), &slotFlags{})
 	if err != nil {
 		return err
 	}

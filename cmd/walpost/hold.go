@@ -15,12 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/cleanup"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/retention"
 )
 
+// holdFlags are the options of add and remove.
 type holdFlags struct {
 	tenant, aggregate, until, reason string
 	plan                             bool
@@ -42,7 +44,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Example: `  walpost hold add --aggregate order/4711 --reason "litigation"
   walpost hold add --tenant acme --until 2027-06-30 --reason "audit"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.addHold(cmd, f) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.addHold(cmd.Context(), f) },
 	}
 	flags := add.Flags()
 	flags.StringVar(&f.aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
@@ -56,7 +58,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Example: `  walpost hold list`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, _ *config.Config) error { return a.listHolds(ctx, conn) })
+			return a.onHolds(cmd.Context(), func(ctx context.Context, conn *pgx.Conn, _ *config.Config) error { return a.listHolds(ctx, conn) })
 		},
 	}
 	remove := &cobra.Command{
@@ -64,7 +66,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Short:   "Lift a legal hold",
 		Example: `  walpost hold remove 3 --reason "case closed"`,
 		Args:    cobra.ExactArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.removeHold(cmd, f, args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.removeHold(cmd.Context(), f, args[0]) },
 	}
 	remove.Flags().StringVar(&f.reason, "reason", "", "why the hold is lifted")
 	remove.Flags().BoolVar(&f.plan, "plan", false, "show what would happen without changing anything")
@@ -73,17 +75,17 @@ however old they are. It applies to every relay and cleanup of the database.`,
 }
 
 // onHolds connects, and says what is missing where there is no table.
-func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+func (a *App) onHolds(ctx context.Context, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	conn, err := a.operatorConn(cmd.Context(), cfg, "hold")
+	conn, err := a.operatorConn(ctx, cfg, "hold")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
-	if err = do(cmd.Context(), conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if err = do(ctx, conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
 		hint := `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
@@ -94,7 +96,7 @@ func (a *app) onHolds(cmd *cobra.Command, do func(ctx context.Context, conn *pgx
 	return err
 }
 
-func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
+func (a *App) addHold(ctx context.Context, f *holdFlags) error {
 	h := checkpoint.RetentionHold{Tenant: f.tenant, Reason: f.reason, By: operator()}
 	if f.aggregate != "" {
 		of, err := replay.ParseAggregate(f.aggregate)
@@ -124,10 +126,10 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 	}
 	op := operation{reason: f.reason, plan: []string{"keep the rows of " + holdText(&h)}}
 	if f.plan {
-		return op.print(a)
+		return a.printSteps(op.plan)
 	}
-	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.onHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			id, err := checkpoint.AddRetentionHold(ctx, conn, h)
 			if errors.Is(err, checkpoint.ErrNoStore) {
 				return "", err
@@ -137,7 +139,7 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 			}
 			covers := "its rows could not be counted"
 			if rows, err := a.countHeld(ctx, conn, cfg, id); err == nil {
-				if covers = "it covers " + plural(rows, "row") + " now"; rows > mostHeld {
+				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
 					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
 				}
 				if rows == 0 {
@@ -154,7 +156,7 @@ func (a *app) addHold(cmd *cobra.Command, f *holdFlags) error {
 const mostHeld = 1000
 
 // countHeld counts them, and one more.
-func (a *app) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config, id int64) (int, error) {
+func (a *App) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config, id int64) (int, error) {
 	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
 	if err != nil {
 		return 0, err
@@ -170,15 +172,15 @@ func holdText(h *checkpoint.RetentionHold) string {
 	text := ""
 	switch {
 	case h.Aggregate != "":
-		text = "aggregate " + printable([]byte(h.AggregateType+"/"+h.Aggregate))
+		text = "aggregate " + cli.Printable([]byte(h.AggregateType+"/"+h.Aggregate))
 	case h.AggregateType != "":
-		text = "aggregate type " + printable([]byte(h.AggregateType))
+		text = "aggregate type " + cli.Printable([]byte(h.AggregateType))
 	}
 	if h.Tenant != "" {
 		if text != "" {
 			text += " of "
 		}
-		text += "tenant " + printable([]byte(h.Tenant))
+		text += "tenant " + cli.Printable([]byte(h.Tenant))
 	}
 	if !h.Until.IsZero() {
 		text += " until " + h.Until.UTC().Format(time.RFC3339)
@@ -186,7 +188,7 @@ func holdText(h *checkpoint.RetentionHold) string {
 	return text
 }
 
-func (a *app) removeHold(cmd *cobra.Command, f *holdFlags, number string) error {
+func (a *App) removeHold(ctx context.Context, f *holdFlags, number string) error {
 	id, err := strconv.ParseInt(number, 10, 64)
 	if err != nil {
 		return cli.UsageError(fmt.Sprintf("%q is not the number of a hold", number), `"walpost hold list" shows them`)
@@ -196,10 +198,10 @@ func (a *app) removeHold(cmd *cobra.Command, f *holdFlags, number string) error 
 	}
 	op := operation{reason: f.reason, plan: []string{fmt.Sprintf("end hold %d: its rows are deleted when they are old enough", id)}}
 	if f.plan {
-		return op.print(a)
+		return a.printSteps(op.plan)
 	}
-	return a.onHolds(cmd, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.onHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
 			if err == nil && !removed {
 				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}

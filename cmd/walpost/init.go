@@ -133,27 +133,35 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Polls:     cfg.Source == config.SourcePoll,
 		Deletes:   cfg.Retention.Published > 0,
 	}
-	run, print := setup.Run, setup.SQL
-	if cfg.Source == config.SourcePoll {
-		run, print = setup.Poll, setup.PollSQL
+	if f.print && opt.Polls {
+		return a.printSQL(opt, setup.PollSQL)
 	}
 	if f.print {
-		return a.printSQL(opt, print)
+		return a.printSQL(opt, setup.SQL)
 	}
-	conn, err := wire.Postgres(cfg)
+	result, granted, err := a.initialize(cmd.Context(), cfg, opt, f.reason)
 	if err != nil {
-		return ops.Exit(err)
-	}
-	if a.connector != nil {
-		if err := a.connectorSetup(cmd.Context(), cfg, &opt); err != nil {
-			return ops.Exit(err)
-		}
-	}
-	if err := a.refuseNeedlessSlot(cmd.Context(), cfg); err != nil {
 		return err
 	}
-	if err := setup.CheckRoles(cmd.Context(), conn, opt); err != nil {
-		return ops.Exit(err)
+	return a.printSetup(result, granted, followUp(cmd, cfg))
+}
+
+// initialize creates what opt names, and grants the privileges. reason is that of --copy.
+func (a *App) initialize(ctx context.Context, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+	conn, err := wire.Postgres(cfg)
+	if err != nil {
+		return nil, nil, ops.Exit(err)
+	}
+	if a.connector != nil {
+		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
+			return nil, nil, ops.Exit(err)
+		}
+	}
+	if err := a.refuseNeedlessSlot(ctx, cfg); err != nil {
+		return nil, nil, err
+	}
+	if err := setup.CheckRoles(ctx, conn, opt); err != nil {
+		return nil, nil, ops.Exit(err)
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -161,46 +169,50 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 			end(err)
 		}
 	}
-	if f.copy {
+	if opt.Copy {
 		for _, share := range sharesOf(cfg) {
-			end, err := a.leaveToOriginal(cmd, wire.OfShare(cfg, share), f.reason)
+			end, err := a.leaveToOriginal(ctx, wire.OfShare(cfg, share), reason)
 			if err != nil {
 				ended(err)
-				return err
+				return nil, nil, err
 			}
 			ends = append(ends, end)
 		}
 	}
-	result, err := run(cmd.Context(), conn, opt)
+	run := setup.Run
+	if opt.Polls {
+		run = setup.Poll
+	}
+	result, err := run(ctx, conn, opt)
 	ended(err)
 	if err != nil {
-		return ops.Exit(a.proposeMapping(cmd, cfg, err))
+		return nil, nil, ops.Exit(a.proposeMapping(ctx, cfg, err))
 	}
-	granted, err := setup.Grant(cmd.Context(), conn, opt)
+	granted, err := setup.Grant(ctx, conn, opt)
 	if err != nil {
-		return ops.Exit(err)
+		return nil, nil, ops.Exit(err)
 	}
 	status.OfSource(cfg, result.Gaps)
-	if f.copy {
+	if opt.Copy {
 		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
 			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")
 	}
-	if f.original {
+	if opt.Original {
 		a.warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
 			`"walpost verify" names them: it finds no row for them (unknown)`)
 	}
-	a.warnAfterSetup(cmd.Context(), cfg, opt, result)
+	a.warnAfterSetup(ctx, cfg, opt, result)
 	if a.connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
 	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
 		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
-	return a.printSetup(result, granted, followUp(cmd, cfg))
+	return result, granted, nil
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
-func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
+func (a *App) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
 	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return
@@ -223,7 +235,7 @@ func (a *app) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.
 }
 
 // warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
-func (a *app) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+func (a *App) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	for _, share := range sharesOf(cfg) {
 		err := wire.CheckCursor(ctx, conn, wire.OfShare(cfg, share))
 		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
@@ -234,7 +246,7 @@ func (a *app) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 
 // tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
 // these events, so an operator must not pass over more of them than the server cannot read.
-func (a *app) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
+func (a *App) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
 	if end, _, err := slot.Ended(ctx, conn); err == nil {
 		a.warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
 			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
@@ -242,7 +254,7 @@ func (a *app) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
 }
 
 // refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.
-func (a *app) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error {
+func (a *App) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error {
 	if cfg.Origin("source") != "default" {
 		return nil
 	}
@@ -265,7 +277,7 @@ func (a *app) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error 
 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
-func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
+func (a *App) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
 	idColumn, err := a.idColumn(cfg)
 	if err != nil {
 		return
@@ -285,7 +297,7 @@ func (a *app) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 }
 
 // warnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
-func (a *app) warnOfServer(cfg *config.Config, info *slot.Info) {
+func (a *App) warnOfServer(cfg *config.Config, info *slot.Info) {
 	if info.PassesOver() && !cfg.Messages() {
 		a.warn(info.PassesOverText(), info.PassesOverHint())
 	}
@@ -295,7 +307,7 @@ func (a *app) warnOfServer(cfg *config.Config, info *slot.Info) {
 }
 
 // warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
-func (a *app) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+func (a *App) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	if a.connector != nil {
 		return
 	}

@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -19,8 +18,8 @@ import (
 // leaveToOriginal is for "init --copy", after which nothing is published any more that waits here in quarantine or
 // in a gap. On the wrong database that would be lost. So it refuses while a relay publishes from this one, and wants
 // a reason where something waits, which it logs. ended is to be called with the outcome.
-func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason string) (ended func(error), err error) {
-	ctx, name := cmd.Context(), cfg.Postgres.Slot
+func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason string) (ended func(error), err error) {
+	name := cfg.Postgres.Slot
 	conn, err := a.operatorConn(ctx, cfg, "init")
 	if err != nil {
 		return nil, err
@@ -73,7 +72,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 		closeConn()
 		return func(error) {}, nil
 	}
-	given := fmt.Sprintf("%s in quarantine and %s", plural(int(q.Events), "event"), plural(len(gaps), "open gap"))
+	given := fmt.Sprintf("%s in quarantine and %s", health.Plural(q.Events, "event"), health.Plural(int64(len(gaps)), "open gap"))
 	if reason == "" {
 		return nil, &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),
@@ -81,7 +80,7 @@ func (a *app) leaveToOriginal(cmd *cobra.Command, cfg *config.Config, reason str
 		}
 	}
 	op := operation{reason: reason, plan: []string{"leave to the original, and never publish from here: " + given}}
-	entry := op.entry(cmd, name)
+	entry := op.entry(a, name)
 	if err := entry.Log(ctx, conn, ""); errors.Is(err, checkpoint.ErrNoStore) {
 		closeConn()
 		return func(error) {}, nil // an older release has left no log, which init makes now

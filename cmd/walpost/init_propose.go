@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/spf13/cobra"
-
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/event"
@@ -17,11 +15,10 @@ import (
 )
 
 // proposeMapping prints a configuration to stdout if init has failed for want of a mapping. It returns the error to report.
-func (a *app) proposeMapping(cmd *cobra.Command, cfg *config.Config, failure error) error {
+func (a *App) proposeMapping(ctx context.Context, cfg *config.Config, failure error) error {
 	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.connector != nil {
 		return failure
 	}
-	ctx := cmd.Context()
 	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
 	if err != nil {
 		return errors.Join(failure, err)

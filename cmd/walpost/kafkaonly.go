@@ -34,29 +34,31 @@ must have.`,
   walpost kafka-only -o json | jq -r '.list[].event_id'
   walpost kafka-only --close "refunded, ticket 4711"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.kafkaOnly(cmd, reason, plan) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.kafkaOnly(cmd.Context(), reason, plan, a.printKafkaOnly)
+		},
 	}
 	cmd.Flags().StringVar(&reason, "close", "", "mark the events as resolved, for this `reason`")
 	cmd.Flags().BoolVar(&plan, "plan", false, "with --close: show what would happen without changing anything")
 	return cmd
 }
 
-func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+// kafkaOnly shows the events, or closes them if there is a reason.
+func (a *App) kafkaOnly(ctx context.Context, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
 	if cfg.Postgres.Shares > 1 {
-		shares, err := a.concerned(cmd.Context(), cfg, func(conn *pgx.Conn, share string) (bool, error) {
-			sum, err := checkpoint.SumKafkaOnly(cmd.Context(), conn, share)
+		shares, err := a.concerned(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+			sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
 			return sum.Events > 0, err
 		})
 		if err != nil {
 			return err
 		}
-		return a.inShares(shares, func() error { return a.kafkaOnly(cmd, reason, plan) })
+		return a.inShares(shares, func() error { return a.kafkaOnly(ctx, reason, plan, show) })
 	}
-	ctx := cmd.Context()
 	conn, err := a.operatorConn(ctx, cfg, "kafka-only")
 	if err != nil {
 		return err
@@ -82,20 +84,20 @@ func (a *app) kafkaOnly(cmd *cobra.Command, reason string, plan bool) error {
 	case reason != "":
 		op := operation{reason: reason, plan: []string{fmt.Sprintf("note that %d events which only Kafka has are dealt with", sum.Events)}}
 		if plan {
-			return op.print(a)
+			return a.printSteps(op.plan)
 		}
-		return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			if err := checkpoint.CloseKafkaOnly(ctx, conn, cfg.Postgres.Slot, reason); err != nil {
 				return "", ops.Exit(pg.Describe(err))
 			}
 			return fmt.Sprintf("%d events are dealt with: %s", sum.Events, reason), nil
 		})
 	}
-	return a.printKafkaOnly(sum, list)
+	return show(sum, list)
 }
 
 // compareKafkaOnly takes out what the database has after all, if this role may look.
-func (a *app) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]checkpoint.KafkaOnly, error) {
+func (a *App) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]checkpoint.KafkaOnly, error) {
 	list, err := checkpoint.ListKafkaOnly(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
 		return nil, err
@@ -136,7 +138,7 @@ func (a *app) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.
 }
 
 // idColumn finds the column of the event's id.
-func (a *app) idColumn(cfg *config.Config) (func(*decoder.Relation) string, error) {
+func (a *App) idColumn(cfg *config.Config) (func(*decoder.Relation) string, error) {
 	if a.connector != nil {
 		return a.connector.Router.IDColumn, nil
 	}
@@ -204,14 +206,14 @@ func (a *app) printKafkaOnly(sum checkpoint.KafkaOnlySummary, list []checkpoint.
 	table := cli.NewTable(a.stdout)
 	table.Row("TIME", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT")
 	for _, e := range list {
-		id := printable([]byte(e.EventID))
+		id := cli.Printable([]byte(e.EventID))
 		if e.EventID == "" {
 			id = fmt.Sprintf("%d events from here on", e.Events)
 		}
 		if e.Uncertain {
 			id += " (not compared with the table)"
 		}
-		table.Row(e.Time.UTC().Format(time.RFC3339), e.Topic, strconv.Itoa(int(e.Partition)), strconv.FormatInt(e.Offset, 10), printable([]byte(e.Key)), id)
+		table.Row(e.Time.UTC().Format(time.RFC3339), e.Topic, strconv.Itoa(int(e.Partition)), strconv.FormatInt(e.Offset, 10), cli.Printable([]byte(e.Key)), id)
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -223,7 +225,7 @@ func (a *app) printKafkaOnly(sum checkpoint.KafkaOnlySummary, list []checkpoint.
 	table = cli.NewTable(a.stdout)
 	table.Row("TOPIC", "KEY", "NEXT VERSION")
 	for _, v := range versions {
-		table.Row(v.Topic, printable([]byte(v.Key)), strconv.FormatInt(v.Next, 10))
+		table.Row(v.Topic, cli.Printable([]byte(v.Key)), strconv.FormatInt(v.Next, 10))
 	}
 	return table.Flush()
 }

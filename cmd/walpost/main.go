@@ -29,7 +29,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, logging.Scrub, nil)
 		return cli.Usage
 	}
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile, waits: &waits{}}
+	a := &app{App: App{stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))

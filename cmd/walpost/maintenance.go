@@ -39,7 +39,9 @@ events are still reported.`,
 		Short:   "Start a maintenance window, or change its end",
 		Example: `  walpost maintenance start --for 30m --reason "broker upgrade"`,
 		Args:    noArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.startMaintenance(cmd, last, reason, plan) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.startMaintenance(cmd.Context(), last, reason, plan)
+		},
 	}
 	start.Flags().DurationVar(&last, "for", time.Hour, "length of the window, at most 4h")
 	start.Flags().StringVar(&reason, "reason", "", "description of the work, shown by \"walpost status\"")
@@ -50,14 +52,14 @@ events are still reported.`,
 		Long:    `Close the maintenance window and wait until the relay has noticed.`,
 		Example: `  walpost maintenance stop`,
 		Args:    noArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.stopMaintenance(cmd) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.stopMaintenance(cmd.Context()) },
 	}
 	config.AddFlags(stop.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	cmd.AddCommand(start, stop)
 	return cmd
 }
 
-func (a *app) startMaintenance(cmd *cobra.Command, last time.Duration, reason string, plan bool) error {
+func (a *App) startMaintenance(ctx context.Context, last time.Duration, reason string, plan bool) error {
 	if last <= 0 || last > longestMaintenance {
 		return cli.UsageError(fmt.Sprintf("--for %s: an alarm that is silent for long is forgotten", last), "give it up to 4h, and start it again when the work takes longer")
 	}
@@ -66,9 +68,9 @@ func (a *app) startMaintenance(cmd *cobra.Command, last time.Duration, reason st
 	}
 	op := operation{reason: reason, plan: []string{"announce maintenance for " + last.String()}}
 	if plan {
-		return op.print(a)
+		return a.printSteps(op.plan)
 	}
-	return a.onMaintenance(cmd, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
+	return a.onMaintenance(ctx, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
 		slot := cfg.Postgres.Slot
 		if err := checkpoint.StartMaintenance(ctx, conn, slot, last, reason, operator()); err != nil {
 			return "", err
@@ -81,9 +83,9 @@ func (a *app) startMaintenance(cmd *cobra.Command, last time.Duration, reason st
 	})
 }
 
-func (a *app) stopMaintenance(cmd *cobra.Command) error {
+func (a *App) stopMaintenance(ctx context.Context) error {
 	op := operation{plan: []string{"end the maintenance"}}
-	return a.onMaintenance(cmd, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
+	return a.onMaintenance(ctx, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, conn, cfg.Postgres.Slot)
 		if err == nil && !stopped {
 			return "", &cli.Exit{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
@@ -124,21 +126,21 @@ func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	}
 }
 
-func (a *app) onMaintenance(cmd *cobra.Command, op operation, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error)) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+func (a *App) onMaintenance(ctx context.Context, op operation, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error)) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
 	if cfg.Postgres.Shares > 1 {
-		return a.inShares(sharesOf(cfg), func() error { return a.onMaintenance(cmd, op, do) })
+		return a.inShares(sharesOf(cfg), func() error { return a.onMaintenance(ctx, op, do) })
 	}
-	conn, err := a.operatorConn(cmd.Context(), cfg, "maintenance")
+	conn, err := a.operatorConn(ctx, cfg, "maintenance")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(cmd.Context())) }()
-	a.warnOfUnknownSlot(cmd.Context(), conn, cfg)
-	return a.operate(cmd, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	a.warnOfUnknownSlot(ctx, conn, cfg)
+	return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}

@@ -26,7 +26,7 @@ func addOfflineFlags(cmd *cobra.Command, offline *bool) {
 
 // refuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
 // did: the shell of an operator may lack the relay's settings. Only "walpost run" changes the template.
-func (a *app) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+func (a *App) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	if a.connector != nil { // its file names the topics, and there is no template
 		return nil
 	}
@@ -44,8 +44,8 @@ func (a *app) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 }
 
 // ownRelay gives the configuration with which this process may relay. It is nil where a relay runs.
-func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) (*config.Config, error) {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+func (a *App) ownRelay(ctx context.Context, conn *pgx.Conn) (*config.Config, error) {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 			HintText: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and says what to do when it has events in quarantine`, shell.Quote(info.Name)),
 		}
 	}
-	if cfg, err = a.load(cmd, config.NeedPostgres|config.NeedSink); err != nil {
+	if cfg, err = a.Load(config.NeedPostgres | config.NeedSink); err != nil {
 		return nil, err
 	}
 	if cfg.Sink != config.SinkKafka {
@@ -88,8 +88,8 @@ func (a *app) ownRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn) 
 // withRelay calls f, which waits for something that a relay does, while one runs: the one that
 // is there, or else one in this process, which is stopped when f returns. alone says that
 // it was this one.
-func (a *app) withRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
-	cfg, err := a.ownRelay(ctx, cmd, conn)
+func (a *App) withRelay(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
+	cfg, err := a.ownRelay(ctx, conn)
 	if err != nil {
 		return "", false, err
 	}
@@ -105,7 +105,7 @@ func (a *app) withRelay(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn,
 	var failed error
 	interrupted := false
 	// The relay stops softly at a signal, which would end ctx at once.
-	err = a.relay(context.WithoutCancel(ctx), cmd, cfg, func(ctx context.Context) {
+	err = a.RunRelay(context.WithoutCancel(ctx), cfg, func(ctx context.Context) {
 		outcome, failed = f(ctx)
 		interrupted = ctx.Err() != nil
 	})

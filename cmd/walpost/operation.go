@@ -52,12 +52,12 @@ func needReason(reason string, plan bool) error {
 	return nil
 }
 
-// print is what --plan does.
-func (op *operation) print(a *app) error {
+// printSteps is what --plan does.
+func (a *App) printSteps(plan []string) error {
 	if a.json() {
-		return cli.WriteJSON(a.stdout, operated{Plan: op.plan})
+		return cli.WriteJSON(a.stdout, operated{Plan: plan})
 	}
-	for i, step := range op.plan {
+	for i, step := range plan {
 		if _, err := fmt.Fprintf(a.stdout, "%d. %s\n", i+1, step); err != nil {
 			return err
 		}
@@ -66,22 +66,22 @@ func (op *operation) print(a *app) error {
 }
 
 // entry is what the operator log has of it.
-func (op *operation) entry(cmd *cobra.Command, slot string) *checkpoint.Operation {
+func (op *operation) entry(a *App, slot string) *checkpoint.Operation {
 	run := op.run
 	if run == "" {
 		run = strings.ToLower(rand.Text()[:12])
 	}
 	return &checkpoint.Operation{
-		Run: run, Slot: slot, Operator: operator(), Command: cmd.CommandPath(), Arguments: arguments(cmd), Reason: op.reason, Plan: op.plan,
+		Run: run, Slot: slot, Operator: operator(), Command: a.command, Arguments: a.arguments, Reason: op.reason, Plan: op.plan,
 	}
 }
 
 // operate says what is planned, writes it into walpost.operator_log, does it, and writes
 // and prints the outcome. The first signal ends the context of do.
-func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+func (a *App) operate(ctx context.Context, conn *pgx.Conn, slot string, op operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	entry := op.entry(cmd, slot)
+	entry := op.entry(a, slot)
 	const hint = `"walpost init" makes walpost.operator_log; "walpost init --grant-relay ROLE" grants the privileges`
 	err := entry.Log(ctx, conn, "")
 	switch {
@@ -114,7 +114,7 @@ func (a *app) operate(cmd *cobra.Command, conn *pgx.Conn, slot string, op operat
 
 // logOutcome comes also after an operation that was interrupted, which may have ended the
 // connection.
-func (a *app) logOutcome(ctx context.Context, conn *pgx.Conn, entry *checkpoint.Operation, outcome string, failed error) {
+func (a *App) logOutcome(ctx context.Context, conn *pgx.Conn, entry *checkpoint.Operation, outcome string, failed error) {
 	if failed != nil {
 		outcome = "failed: " + logging.Scrub(failed.Error())
 	}
@@ -163,7 +163,7 @@ func arguments(cmd *cobra.Command) []string {
 
 // warnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
 // never existed, as if all were well.
-func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+func (a *App) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	name := sharesOf(cfg)[0]
 	if cfg.Source == config.SourcePoll && a.warnOfOtherShares(ctx, conn, name) {
 		return
@@ -174,12 +174,12 @@ func (a *app) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 }
 
 // operatorConn connects to the newest primary, for a command that writes.
-func (a *app) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
+func (a *App) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
 	return ops.Connect(ctx, cfg, purpose, pg.Writable)
 }
 
 // say prints a sentence, or the same as JSON.
-func (a *app) say(text string) error {
+func (a *App) say(text string) error {
 	if a.json() {
 		return cli.WriteJSON(a.stdout, struct {
 			Result string `json:"result"`

@@ -25,6 +25,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// peekFlags are the options of peek.
 type peekFlags struct {
 	limit int
 	wait  time.Duration
@@ -41,7 +42,9 @@ REPLICATION and one free replication slot.`,
 		Example: `  walpost peek
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.peek(cmd, f) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.peek(cmd.Context(), f, func(out *peeked) error { return a.printPeeked(out, f) })
+		},
 	}
 	cmd.Flags().IntVar(&f.limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
 	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Second, "time limit for reading the WAL")
@@ -78,7 +81,7 @@ type peekedEvent struct {
 
 // peeking is one run of peek.
 type peeking struct {
-	app   *app
+	app   *App
 	cfg   *config.Config
 	conn  *pgx.Conn
 	flags peekFlags
@@ -87,12 +90,12 @@ type peeking struct {
 	out   peeked
 }
 
-func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+// peek shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
+func (a *App) peek(ctx context.Context, f peekFlags, show func(*peeked) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	ctx := cmd.Context()
 	at, name, err := ops.Server(ctx, cfg, "peek", pg.Newest)
 	if err != nil {
 		return err
@@ -122,7 +125,7 @@ func (a *app) peek(cmd *cobra.Command, f peekFlags) error {
 	if failed != nil {
 		p.out.Slot.Problem = new(failed.Error())
 	}
-	if err := p.print(); err != nil || failed == nil {
+	if err := show(&p.out); err != nil || failed == nil {
 		return err
 	}
 	return ops.Exit(failed)
@@ -199,7 +202,7 @@ func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) err
 		return n < p.flags.limit, nil
 	})
 	if err == nil {
-		p.out.Slot = peekedSlot{Reached: lsn(&reached.Reached), End: lsn(&reached.End), Complete: reached.All}
+		p.out.Slot = peekedSlot{Reached: new(reached.Reached.String()), End: new(reached.End.String()), Complete: reached.All}
 	}
 	return err
 }
@@ -207,7 +210,7 @@ func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) err
 // waitsFor says what has to happen before an event of the slot is published.
 func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) {
 	if c.Err != nil {
-		return "the relay sets it aside: " + oneLine(c.Err.Error()), nil
+		return "the relay sets it aside: " + cli.SingleSpaced(c.Err.Error()), nil
 	}
 	first, err := checkpoint.BlockingEvent(ctx, p.conn, p.cfg.Postgres.Slot, c.Record.Topic, c.Record.Key, math.MaxInt64)
 	switch {
@@ -244,20 +247,20 @@ func hinted(hint *string) string {
 func aggregate(key []byte, headers []sink.Header) string {
 	for _, h := range headers {
 		if h.Name == "aggregate_type" {
-			return printable(h.Value) + "/" + printable(key)
+			return cli.Printable(h.Value) + "/" + cli.Printable(key)
 		}
 	}
-	return printable(key)
+	return cli.Printable(key)
 }
 
-func (p *peeking) print() error {
-	if p.app.json() {
-		return cli.WriteJSON(p.app.stdout, p.out)
+func (a *app) printPeeked(out *peeked, f peekFlags) error {
+	if a.json() {
+		return cli.WriteJSON(a.stdout, out)
 	}
-	if len(p.out.Events) > 0 {
-		t := cli.NewTable(p.app.stdout)
+	if len(out.Events) > 0 {
+		t := cli.NewTable(a.stdout)
 		t.Row("AT", "EVENT", "AGGREGATE", "TOPIC", "AGE", "WAITS FOR")
-		for _, e := range p.out.Events {
+		for _, e := range out.Events {
 			at := "quarantine "
 			if e.Quarantine != nil {
 				at += strconv.FormatInt(*e.Quarantine, 10)
@@ -265,25 +268,25 @@ func (p *peeking) print() error {
 				at = *e.Commit
 			}
 			age := time.Duration(e.AgeSeconds * float64(time.Second)).Round(time.Second)
-			t.Row(at, printable([]byte(e.EventID)), e.Aggregate, e.Topic, age.String(), e.WaitsFor)
+			t.Row(at, cli.Printable([]byte(e.EventID)), e.Aggregate, e.Topic, age.String(), e.WaitsFor)
 		}
 		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
-	if n := p.flags.limit; n > 0 && len(p.out.Events) >= n && p.out.Events[n-1].Quarantine != nil {
-		cli.PrintNote(p.app.stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
+	if n := f.limit; n > 0 && len(out.Events) >= n && out.Events[n-1].Quarantine != nil {
+		cli.PrintNote(a.stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
 	}
-	s := p.out.Slot
+	s := out.Slot
 	switch {
 	case s.Problem != nil:
 		return nil
-	case s.Complete && len(p.out.Events) == 0:
-		return p.app.say("no event waits")
+	case s.Complete && len(out.Events) == 0:
+		return a.say("no event waits")
 	case s.Complete:
-		return p.app.say("nothing else is in the slot")
-	case *s.Reached < *s.End && len(p.out.Events) < p.flags.limit:
-		return p.app.say(fmt.Sprintf("the WAL was read up to %s of %s in %s; --wait gives it more time", *s.Reached, *s.End, p.flags.wait))
+		return a.say("nothing else is in the slot")
+	case *s.Reached < *s.End && len(out.Events) < f.limit:
+		return a.say(fmt.Sprintf("the WAL was read up to %s of %s in %s; --wait gives it more time", *s.Reached, *s.End, f.wait))
 	}
 	return nil
 }

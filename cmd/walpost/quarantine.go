@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
@@ -36,14 +34,16 @@ type quarantineFlags struct {
 	toTopic     string
 	key         string
 	payload     string
-	showPayload bool
 	offline     bool
 	overwrite   bool
 	ofType      string
+
+	hasToTopic, hasKey, hasPayload bool // the flag is given, perhaps with an empty value
+	offersAll                      bool // the command has --all
 }
 
 func newQuarantineCommand(a *app) *cobra.Command {
-	f := &quarantineFlags{}
+	f, onlyPayload := &quarantineFlags{}, false
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Inspect and resolve events that cannot be published",
@@ -58,7 +58,11 @@ the command itself with --offline.`,
 	}
 	sub := func(use, short, example string, args cobra.PositionalArgs, do func(*quarantineRun, context.Context) error) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Example: example, Args: args}
-		c.RunE = func(cmd *cobra.Command, args []string) error { return a.quarantine(cmd, f, args, do) }
+		c.RunE = func(cmd *cobra.Command, args []string) error {
+			flags := cmd.Flags()
+			f.hasToTopic, f.hasKey, f.hasPayload, f.offersAll = flags.Changed("to-topic"), flags.Changed("key"), flags.Changed("payload"), flags.Lookup("all") != nil
+			return a.quarantine(cmd.Context(), f, args, do)
+		}
 		cmd.AddCommand(c)
 		return c
 	}
@@ -72,11 +76,12 @@ the command itself with --offline.`,
 		c.Flags().DurationVar(&f.wait, "wait", 30*time.Second, "how long to wait for the relay without progress")
 		addOfflineFlags(c, &f.offline)
 	}
-	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs, (*quarantineRun).list)
+	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs, a.listQuarantine)
 	some(list)
 	list.Flags().IntVar(&f.limit, "limit", 50, "maximum number of events to show")
-	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), (*quarantineRun).show).
-		Flags().BoolVar(&f.showPayload, "payload", false, "print only the payload")
+	show := func(r *quarantineRun, ctx context.Context) error { return a.showQuarantined(ctx, r, onlyPayload) }
+	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), show).
+		Flags().BoolVar(&onlyPayload, "payload", false, "print only the payload")
 	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, (*quarantineRun).retry)
 	retry.Long = `Publish refused events after you have fixed the cause, followed in order by the events
 that they block. Given its ID, retry also publishes a discarded event, after any newer
@@ -111,23 +116,23 @@ including the headers, stays the same.`
 
 // quarantineRun is one command on the quarantine.
 type quarantineRun struct {
-	app   *app
+	app   *App
 	cfg   *config.Config
 	conn  *pgx.Conn
 	slot  string
 	flags *quarantineFlags
-	cmd   *cobra.Command
 	sel   checkpoint.Selection
 
 	values checkpoint.Values // nil: no event that is kept by reference has come yet
 }
 
-func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, do func(*quarantineRun, context.Context) error) error {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+// quarantine selects events by the options and the numbers in args, connects, and calls do.
+func (a *App) quarantine(ctx context.Context, f *quarantineFlags, args []string, do func(*quarantineRun, context.Context) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	r := &quarantineRun{app: a, cfg: cfg, slot: cfg.Postgres.Slot, flags: f, cmd: cmd, sel: checkpoint.Selection{Reason: f.code}}
+	r := &quarantineRun{app: a, cfg: cfg, slot: cfg.Postgres.Slot, flags: f, sel: checkpoint.Selection{Reason: f.code}}
 	switch {
 	case f.noTopic && f.topic != "":
 		return cli.UsageError("--in-topic and --without-topic exclude each other", "omit one")
@@ -141,9 +146,8 @@ func (a *app) quarantine(cmd *cobra.Command, f *quarantineFlags, args []string, 
 		}
 		r.sel.Numbers = append(r.sel.Numbers, id)
 	}
-	ctx := cmd.Context()
-	if cfg.Postgres.Shares > 1 && cmd.Name() != "list" && cmd.Name() != "export" {
-		return r.inShares(ctx, func() error { return a.quarantine(cmd, f, args, do) })
+	if cfg.Postgres.Shares > 1 && a.commandName() != "list" && a.commandName() != "export" {
+		return r.inShares(ctx, func() error { return a.quarantine(ctx, f, args, do) })
 	}
 	if r.conn, err = a.operatorConn(ctx, cfg, "quarantine"); err != nil {
 		return err
@@ -204,7 +208,7 @@ func (r *quarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined
 		e.NextTry = "after the event before it"
 	}
 	if q.Key != nil {
-		key := printable(q.Key)
+		key := cli.Printable(q.Key)
 		e.Key = &key
 	}
 	if q.RetryAt.Year() > 1 {
@@ -216,19 +220,9 @@ func (r *quarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined
 
 func headerLines(q *checkpoint.Quarantined) (lines []string) {
 	for _, h := range q.Headers {
-		lines = append(lines, printable([]byte(h.Name))+": "+printable(h.Value))
+		lines = append(lines, cli.Printable([]byte(h.Name))+": "+cli.Printable(h.Value))
 	}
 	return lines
-}
-
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
-// printable is a key for a terminal.
-func printable(b []byte) string {
-	if s := string(b); utf8.ValidString(s) && strconv.Quote(s) == `"`+s+`"` {
-		return s
-	}
-	return strconv.Quote(string(b))
 }
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
@@ -246,54 +240,70 @@ func (r *quarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error)
 	return list
 }
 
-func (r *quarantineRun) list(ctx context.Context) error {
+// quarantineList is the result of list.
+type quarantineList struct {
+	Slot      string
+	Summary   checkpoint.QuarantineSummary
+	Events    []quarantinedEvent
+	Elsewhere []*slot.Error // quarantines of other slots that no relay empties
+}
+
+// list reads the selected events of all shares, up to the limit.
+func (r *quarantineRun) list(ctx context.Context) (*quarantineList, error) {
 	var summary checkpoint.QuarantineSummary
 	events := []quarantinedEvent{}
 	for _, r.slot = range sharesOf(r.cfg) {
 		own, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
 		found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, r.flags.limit-len(events))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for i := range found {
 			e, err := r.event(ctx, &found[i])
 			if err != nil {
-				return err
+				return nil, err
 			}
 			events = append(events, e)
 		}
 	}
-	elsewhere := r.warnOfStranded(ctx)
-	if r.app.json() {
-		return cli.WriteJSON(r.app.stdout, struct {
+	return &quarantineList{r.cfg.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
+}
+
+func (a *app) listQuarantine(r *quarantineRun, ctx context.Context) error {
+	l, err := r.list(ctx)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		return cli.WriteJSON(a.stdout, struct {
 			Events int64              `json:"events"`
 			Behind int64              `json:"held_behind"`
 			List   []quarantinedEvent `json:"list"`
-		}{summary.Events, summary.Behind, events})
+		}{l.Summary.Events, l.Summary.Behind, l.Events})
 	}
-	if summary.Events == 0 && len(elsewhere) > 0 {
-		return r.app.say(fmt.Sprintf("%q has nothing in quarantine, but %s", r.cfg.Postgres.Slot, elsewhere[0].Text))
+	if l.Summary.Events == 0 && len(l.Elsewhere) > 0 {
+		return a.say(fmt.Sprintf("%q has nothing in quarantine, but %s", l.Slot, l.Elsewhere[0].Text))
 	}
-	if summary.Events == 0 {
-		return r.app.say("the quarantine is empty")
+	if l.Summary.Events == 0 {
+		return a.say("the quarantine is empty")
 	}
-	table := cli.NewTable(r.app.stdout)
+	table := cli.NewTable(a.stdout)
 	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "HELD BEHIND", "NEXT TRY")
-	for _, e := range events {
+	for _, e := range l.Events {
 		key := ""
 		if e.Key != nil {
 			key = *e.Key
 		}
-		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, key, printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10), e.NextTry)
+		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, key, cli.Printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10), e.NextTry)
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(r.app.stdout, "%d events, of which %d are held behind others; \"walpost quarantine show ID\" tells what to do\n", summary.Events, summary.Behind)
+	_, err = fmt.Fprintf(a.stdout, "%d events, of which %d are held behind others; \"walpost quarantine show ID\" tells what to do\n", l.Summary.Events, l.Summary.Behind)
 	return err
 }
 
@@ -326,33 +336,46 @@ func (r *quarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) 
 	return list[0].Value, err
 }
 
-func (r *quarantineRun) show(ctx context.Context) error {
+// payload reads the payload of the event that is named.
+func (r *quarantineRun) payload(ctx context.Context) ([]byte, error) {
 	q, err := r.one(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if r.flags.showPayload {
-		value, err := r.valueOf(ctx, q)
+	return r.valueOf(ctx, q)
+}
+
+// describe reads the event that is named, with its headers and a hint.
+func (r *quarantineRun) describe(ctx context.Context) (e quarantinedEvent, q *checkpoint.Quarantined, err error) {
+	if q, err = r.one(ctx); err != nil {
+		return e, nil, err
+	}
+	if e, err = r.event(ctx, q); err != nil {
+		return e, nil, err
+	}
+	hint, err := r.hintFor(ctx, q)
+	e.Headers, e.Hint = headerLines(q), r.app.withFlags(hint)
+	return e, q, err
+}
+
+func (a *app) showQuarantined(ctx context.Context, r *quarantineRun, onlyPayload bool) error {
+	if onlyPayload {
+		value, err := r.payload(ctx)
 		if err == nil {
-			_, err = cli.Raw(r.app.stdout).Write(value)
+			_, err = cli.Raw(a.stdout).Write(value)
 		}
 		return err
 	}
-	e, err := r.event(ctx, q)
+	e, q, err := r.describe(ctx)
 	if err != nil {
 		return err
 	}
-	e.Headers = headerLines(q)
-	if e.Hint, err = r.hintFor(ctx, q); err != nil {
-		return err
+	if a.json() {
+		return cli.WriteJSON(a.stdout, e)
 	}
-	e.Hint = r.app.withFlags(e.Hint)
-	if r.app.json() {
-		return cli.WriteJSON(r.app.stdout, e)
-	}
-	table := cli.NewTable(r.app.stdout)
+	table := cli.NewTable(a.stdout)
 	table.Row("state", e.State)
-	table.Row("event", printable([]byte(e.EventID)))
+	table.Row("event", cli.Printable([]byte(e.EventID)))
 	table.Row("table", e.Table)
 	table.Row("position", fmt.Sprintf("%s, event %d of its transaction", e.Commit, e.Ordinal))
 	table.Row("topic", e.Topic)
@@ -375,7 +398,7 @@ func (r *quarantineRun) show(ctx context.Context) error {
 		table.Row("next try", e.NextTry)
 	}
 	table.Row("held behind", strconv.FormatInt(e.Behind, 10))
-	table.Row("reason", oneLine(e.Detail))
+	table.Row("reason", cli.SingleSpaced(e.Detail))
 	if e.Hint != "" {
 		table.Row("what to do", e.Hint)
 	}

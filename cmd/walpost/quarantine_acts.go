@@ -21,7 +21,7 @@ import (
 func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation, events int64, err error) {
 	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.all {
 		hint := "name their numbers, --in-topic, --without-topic or --code"
-		if r.cmd.Flags().Lookup("all") != nil {
+		if r.flags.offersAll {
 			hint += ", or --all"
 		}
 		return op, 0, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
@@ -44,20 +44,20 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 }
 
 // act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
-func (r *quarantineRun) act(op operation, events int64, do func(ctx context.Context) (string, error)) error {
+func (r *quarantineRun) act(ctx context.Context, op operation, events int64, do func(ctx context.Context) (string, error)) error {
 	if r.flags.plan {
 		if events == 0 {
-			return r.nothingSelected(r.cmd.Context())
+			return r.nothingSelected(ctx)
 		}
-		return op.print(r.app)
+		return r.app.printSteps(op.plan)
 	}
 	if r.flags.offline { // a refusal comes before the change, so that the corrected command still finds its events
-		if _, err := r.app.ownRelay(r.cmd.Context(), r.cmd, r.conn); err != nil {
+		if _, err := r.app.ownRelay(ctx, r.conn); err != nil {
 			return err
 		}
 	}
 	op.reason = r.flags.reason
-	return r.app.operate(r.cmd, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
+	return r.app.operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }
 
 func (r *quarantineRun) retry(ctx context.Context) error {
@@ -95,14 +95,14 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		if overtaken > 0 {
 			had = "may have been"
 		}
-		op.plan = append(op.plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", plural(int(late), "event"), had, checkpoint.LateHeader))
+		op.plan = append(op.plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", health.Plural(late, "event"), had, checkpoint.LateHeader))
 		more, err := r.withoutPayload(ctx)
 		if err != nil {
 			return err
 		}
 		op.plan = append(op.plan, more...)
 	}
-	return r.act(op, refused+late, func(ctx context.Context) (string, error) {
+	return r.act(ctx, op, refused+late, func(ctx context.Context) (string, error) {
 		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
 		if err != nil {
 			return "", err
@@ -138,7 +138,7 @@ func (r *quarantineRun) finishTry(ctx context.Context, events int64) (string, er
 		return "", err
 	}
 	if r.flags.offline {
-		if _, _, err := r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+		if _, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
 			return "", err
 		}
 	}
@@ -182,10 +182,10 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		return err
 	}
 	if large > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", plural(int(large), "row")))
+		op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", health.Plural(large, "row")))
 	}
 	op.givesUp = true
-	return r.act(op, events, func(ctx context.Context) (string, error) {
+	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
 			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.reason)
 		})
@@ -197,7 +197,7 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		}
 		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.reason)
 		if r.flags.offline {
-			_, _, err = r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
+			_, _, err = r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}
 		return outcome, err
 	})
@@ -216,7 +216,7 @@ func (r *quarantineRun) betweenTries(ctx context.Context, done string, change fu
 	if r.flags.offline {
 		wait = 0 // no relay runs that could end the try
 	} else {
-		fmt.Fprintf(r.app.stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", plural(int(tried), "event"), wait)
+		fmt.Fprintf(r.app.stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
 	}
 	tried, err = checkpoint.BetweenTries(ctx, r.conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
 		numbers, err = change(db)
@@ -265,7 +265,7 @@ func (r *quarantineRun) await(ctx context.Context, numbers []int64) (string, err
 	if !r.flags.offline {
 		return r.tried(ctx, numbers)
 	}
-	outcome, _, err := r.app.withRelay(ctx, r.cmd, r.conn, func(ctx context.Context) (string, error) {
+	outcome, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
 		outcome, failed := r.tried(ctx, numbers)
 		if err := r.released(ctx); err != nil {
 			return "", err
@@ -293,7 +293,7 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 		if o.Waiting == 0 && o.Untried > 0 {
 			why, hint, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
 			return 0, &cli.Exit{
-				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, oneLine(why)),
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, cli.SingleSpaced(why)),
 				HintText: hint + "; the relay tries them again by itself",
 			}
 		}
@@ -305,7 +305,7 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
 			return 0, &cli.Exit{
-				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused-o.Behind, oneLine(o.Detail)),
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
 				HintText: `"walpost status" names each reason, and the command that mends it`,
 			}
 		}

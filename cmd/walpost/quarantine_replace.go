@@ -16,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/sink"
@@ -51,7 +52,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 		return err
 	case overtaken > 0 && len(r.sel.Numbers) == 0:
 		return &cli.Exit{
-			Code: cli.Findings, Err: fmt.Errorf("nothing is replaced, because for %s %w", plural(int(overtaken), "event"), checkpoint.ErrNewerInKafka),
+			Code: cli.Findings, Err: fmt.Errorf("nothing is replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
 			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
 		}
 	}
@@ -62,7 +63,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 		return err
 	}
 	op.givesUp = true // what they were
-	return r.act(op, events, func(ctx context.Context) (string, error) {
+	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
 			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
 				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.reason)
@@ -91,17 +92,16 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 // read takes the flags.
 func (f *replacing) read() (err error) {
 	r := f.run
-	flags := r.cmd.Flags()
-	if flags.Changed("to-topic") {
+	if r.flags.hasToTopic {
 		f.topic = &r.flags.toTopic
 		if bad := route.Refused(r.cfg.Topics.Allow, *f.topic); bad != nil {
 			return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
 		}
 	}
-	if flags.Changed("key") {
+	if r.flags.hasKey {
 		f.key = &r.flags.key
 	}
-	if flags.Changed("payload") {
+	if r.flags.hasPayload {
 		if f.payload, err = os.ReadFile(r.flags.payload); err != nil {
 			return cli.UsageError(err.Error(), "name a file that can be read")
 		}
@@ -148,7 +148,7 @@ func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (to
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	k, err := r.app.commandSink(r.cfg, r.cmd.Name(), nil)
+	k, err := r.app.commandSink(r.cfg, r.app.commandName(), nil)
 	if err == nil {
 		topics, err = k.DescribeTopics(ctx, names)
 	}
@@ -200,7 +200,7 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 	case n == 0 && len(unfit) == 0:
 		return nil, f.run.nothingSelected(ctx)
 	case n == 0:
-		return nil, cli.UsageError("it still makes no event: "+oneLine(unfit[0].Error()), "replace what is at fault as well: --to-topic, --key, --payload")
+		return nil, cli.UsageError("it still makes no event: "+cli.SingleSpaced(unfit[0].Error()), "replace what is at fault as well: --to-topic, --key, --payload")
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		steps = append(steps, fmt.Sprintf("publish %d events in their new form to topic %s, with the header walpost-replaced", topics[name], name))
@@ -218,7 +218,7 @@ func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
 		steps = append(steps, "publish the new form behind what its topic has: newer events of the same key may be there already")
 	}
 	if len(unfit) > 0 {
-		steps = append(steps, fmt.Sprintf("leave %d events as they are, which still make none: %s", len(unfit), oneLine(unfit[0].Error())))
+		steps = append(steps, fmt.Sprintf("leave %d events as they are, which still make none: %s", len(unfit), cli.SingleSpaced(unfit[0].Error())))
 	}
 	return steps, nil
 }

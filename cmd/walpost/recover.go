@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 )
 
@@ -82,11 +83,11 @@ func (a *app) recoverHost(cmd *cobra.Command, cfg *config.Config) ops.RecoverHos
 		LoadWithSink: func() (*config.Config, error) { return a.load(cmd, config.NeedPostgres|config.NeedSink) },
 		RunsRelay:    func() bool { return a.running != nil },
 		WithRelay: func(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (string, error) {
-			outcome, _, err := a.withRelay(ctx, cmd, conn, f)
+			outcome, _, err := a.withRelay(ctx, conn, f)
 			return outcome, err
 		},
 		Operate: func(conn *pgx.Conn, plan []string, giveUp string, do func(context.Context, string) (string, error)) error {
-			return a.operate(cmd, conn, cfg.Postgres.Slot, operation{plan: plan, reason: giveUp, givesUp: giveUp != ""}, do)
+			return a.operate(cmd.Context(), conn, cfg.Postgres.Slot, operation{plan: plan, reason: giveUp, givesUp: giveUp != ""}, do)
 		},
 	}
 	if a.connector != nil {
@@ -114,7 +115,7 @@ func costText(cost *ops.Cost, unknown string) string {
 	if cost == nil {
 		return "cost: not known: " + unknown
 	}
-	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d behind newer events of their aggregates", plural(int(cost.Events), "event"), cost.Again, cost.BehindNewer)
+	return fmt.Sprintf("cost: sends %s, %d of them again (Kafka has them), and %d behind newer events of their aggregates", health.Plural(cost.Events, "event"), cost.Again, cost.BehindNewer)
 }
 
 // printRecovery gives each text one line: the relay's role writes the words of a gap.

@@ -16,7 +16,7 @@ import (
 var heldReasons = []string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", sink.Unavailable, sink.NotKept}
 
 // relayHeld names what the relay waits for: a standby, a fault of Kafka, or room in the quarantine. Nil: there is none, or the relay cannot be asked.
-func (a *app) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn) error {
+func (a *App) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn) error {
 	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
 		return nil

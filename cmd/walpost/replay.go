@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
+// replayFlags are the options of replay.
 type replayFlags struct {
 	from, to           string
 	topics             []string
@@ -37,6 +39,9 @@ type replayFlags struct {
 	overwrite          bool
 	withoutQuarantined bool
 	wait               time.Duration
+
+	selector string // the first given flag that selects events; empty: none
+	hasRate  bool   // else a resumed run keeps its rate
 }
 
 func newReplayCommand(a *app) *cobra.Command {
@@ -55,7 +60,14 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
   walpost replay --from 24h --to-topic orders.rebuild --rate 5000
   walpost replay --resume k3v9q0x2m5ab`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.replay(cmd, f) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			selectors := []string{"from", "to", "in-topic", "aggregate", "event", "to-topic", "time-column"}
+			if i := slices.IndexFunc(selectors, cmd.Flags().Changed); i >= 0 {
+				f.selector = selectors[i]
+			}
+			f.hasRate = cmd.Flags().Changed("rate")
+			return a.replay(cmd.Context(), f)
+		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "", "select events from this `time` on")
@@ -115,8 +127,7 @@ func (f *replayFlags) selection(now time.Time) (*replay.Selection, error) {
 
 // replaying is one run of replay.
 type replaying struct {
-	app    *app
-	cmd    *cobra.Command
+	app    *App
 	cfg    *config.Config
 	flags  *replayFlags
 	conn   *pgx.Conn // for the log and the progress
@@ -127,8 +138,9 @@ type replaying struct {
 	left   *checkpoint.Checkpoint // of the relay, or nil
 }
 
-func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
-	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
+// replay publishes the selected events again, or prints the plan.
+func (a *App) replay(ctx context.Context, f *replayFlags) error {
+	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil {
 		return err
 	}
@@ -138,8 +150,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if len(cfg.Kafka.Brokers) == 0 {
 		return cli.UsageError("no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
-	r := &replaying{app: a, cmd: cmd, cfg: cfg, flags: f}
-	ctx := cmd.Context()
+	r := &replaying{app: a, cfg: cfg, flags: f}
 	if err := r.connect(ctx); err != nil {
 		return err
 	}
@@ -193,7 +204,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	if r.before != nil {
 		op.run = r.before.Run
 	}
-	if err := a.operate(cmd, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
+	if err := a.operate(ctx, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return err
 	}
 	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
@@ -222,10 +233,8 @@ func (r *replaying) close(ctx context.Context) {
 
 // loadRun loads what an earlier run was to publish.
 func (r *replaying) loadRun(ctx context.Context) (err error) {
-	for _, name := range []string{"from", "to", "in-topic", "aggregate", "event", "to-topic", "time-column"} {
-		if r.cmd.Flags().Changed(name) {
-			return cli.UsageError("--resume and --"+name+" exclude each other", "the run goes on with what it was to publish")
-		}
+	if r.flags.selector != "" {
+		return cli.UsageError("--resume and --"+r.flags.selector+" exclude each other", "the run goes on with what it was to publish")
 	}
 	r.before, err = checkpoint.LoadReplay(ctx, r.conn, r.cfg.Postgres.Slot, r.flags.resume)
 	switch {
@@ -240,7 +249,7 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 	if err := json.Unmarshal(r.before.Selection, r.sel); err != nil {
 		return err
 	}
-	if r.sel.Rate != nil && !r.cmd.Flags().Changed("rate") {
+	if r.sel.Rate != nil && !r.flags.hasRate {
 		r.flags.rate = *r.sel.Rate
 	}
 	if r.sel.Ordered != r.cfg.Postgres.SnapshotOrder {

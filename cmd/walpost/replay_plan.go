@@ -197,10 +197,10 @@ func (r *replaying) count(ctx context.Context) error {
 		Left: func(rec *sink.Record, why replay.LeftOut) {
 			p.Left[string(why)]++
 			if why == replay.LeftTooLarge && len(p.tooLarge) < 10 {
-				p.tooLarge = append(p.tooLarge, printable([]byte(route.EventID(r.source.Translator, rec.Headers))))
+				p.tooLarge = append(p.tooLarge, cli.Printable([]byte(route.EventID(r.source.Translator, rec.Headers))))
 			}
 			if why == replay.LeftQuarantined && len(p.quarantined) < 1000 {
-				p.quarantined[fmt.Sprintf("%s in %s", printable(rec.Key), rec.Topic)] = true
+				p.quarantined[fmt.Sprintf("%s in %s", cli.Printable(rec.Key), rec.Topic)] = true
 			}
 		},
 		After: func(_ replay.Place, rows int64) error {
@@ -279,7 +279,7 @@ func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
 }
 
 // commandSink makes a sink whose client id names the command. acked may be nil.
-func (a *app) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
 	opt, err := wire.SinkOptions(cfg, a.readFile)
 	if err != nil {
 		return nil, &cli.Exit{Code: cli.Usage, Err: err}
@@ -475,10 +475,9 @@ func (r *replaying) stillThere(ctx context.Context) {
 	p.Plan = append(p.Plan, text)
 }
 
-func (p *replayPlan) print(a *app) error {
+func (p *replayPlan) print(a *App) error {
 	if a.json() {
 		return cli.WriteJSON(a.stdout, p)
 	}
-	op := operation{plan: p.Plan}
-	return op.print(a)
+	return a.printSteps(p.Plan)
 }

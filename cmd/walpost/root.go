@@ -46,6 +46,7 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
   walpost run --dsn postgres://walpost@db/shop --brokers kafka:9092
   walpost status --dsn postgres://walpost@db/shop`,
 		Args:              noCommand,
+		PersistentPreRun:  a.bind,
 		SilenceErrors:     true, // run prints them, in two lines
 		SilenceUsage:      true,
 		DisableAutoGenTag: true,
@@ -68,8 +69,8 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	flags.SortFlags = false
 	config.AddFileFlag(flags)
 	config.AddFlags(flags, config.IsGlobal)
-	a.output = outputTable
-	flags.VarP(&choice{&a.output, []string{outputTable, outputJSON}}, "output", "o", "output format")
+	a.format = outputTable
+	flags.VarP(&choice{&a.format, []string{outputTable, outputJSON}}, "output", "o", "output format")
 
 	for _, c := range commands(a) {
 		root.AddCommand(c)

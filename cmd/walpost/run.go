@@ -47,11 +47,11 @@ func (a *app) run(cmd *cobra.Command) error {
 		return err
 	}
 	cmd.SetContext(pg.CheckingOwners(cmd.Context(), false))
-	return a.relay(cmd.Context(), cmd, cfg, nil)
+	return a.relay(cmd.Context(), cfg, nil)
 }
 
 // relay relays until a signal comes, or until beside returns, which may be nil.
-func (a *app) relay(ctx context.Context, cmd *cobra.Command, cfg *config.Config, beside func(context.Context)) error {
+func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context.Context)) error {
 	log, err := a.logger(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
@@ -63,10 +63,10 @@ func (a *app) relay(ctx context.Context, cmd *cobra.Command, cfg *config.Config,
 	intake, hard, stop := signals(ctx, log)
 	defer stop()
 	info, _ := debug.ReadBuildInfo()
-	a.page = page.New(a.gatherer(cfg), newVersionInfo(info, version, revision).Version, a.given.withFlags)
+	a.page = page.New(a.gatherer(cfg), newVersionInfo(info, version, revision).Version, a.completeHint)
 	run := func() error {
 		if beside == nil && cfg.Sink == config.SinkKafka && cfg.Guard.OnCritical == config.GuardRelease {
-			return a.relayReleasing(intake, hard, cmd, cfg, log)
+			return a.relayReleasing(intake, hard, cfg, log)
 		}
 		return a.runInstance(intake, hard, wire.Options{Config: cfg, Log: log}, beside)
 	}
@@ -89,7 +89,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		return err
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
-	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.stdout, a.readFile, a.given.withFlags, a.page
+	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.stdout, a.readFile, a.completeHint, a.page
 	instance, err := wire.New(opt)
 	if err != nil {
 		return startExit(err)
@@ -114,7 +114,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		until, stop := context.WithCancel(intake)
 		var announcing sync.WaitGroup
 		announcing.Go(func() {
-			a.gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.given.withFlags) })
+			a.gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.completeHint) })
 		})
 		defer announcing.Wait()
 		defer stop()

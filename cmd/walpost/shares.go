@@ -28,7 +28,7 @@ func sharesOf(cfg *config.Config) []string {
 }
 
 // concerned are the shares for which has is true. Where there is none, the first one tells that there is nothing to do.
-func (a *app) concerned(ctx context.Context, cfg *config.Config, has func(conn *pgx.Conn, share string) (bool, error)) (shares []string, err error) {
+func (a *App) concerned(ctx context.Context, cfg *config.Config, has func(conn *pgx.Conn, share string) (bool, error)) (shares []string, err error) {
 	conn, err := a.operatorConn(ctx, cfg, "shares")
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (a *app) concerned(ctx context.Context, cfg *config.Config, has func(conn *
 }
 
 // inShares calls do for each share, also after an error. Meanwhile load gives the configuration of that share.
-func (a *app) inShares(shares []string, do func() error) error {
+func (a *App) inShares(shares []string, do func() error) error {
 	defer func() { a.share = "" }()
 	var all ops.Problems
 	code := cli.OK
@@ -142,7 +142,7 @@ func (r *quarantineRun) inShares(ctx context.Context, do func() error) error {
 	if err != nil {
 		return err
 	}
-	if len(shares) > 1 && (r.cmd.Flags().Changed("key") || r.flags.payload != "") {
+	if len(shares) > 1 && (r.flags.hasKey || r.flags.payload != "") {
 		return cli.UsageError("--key and --payload are for one event", "name its number alone")
 	}
 	return r.app.inShares(shares, inAnyOf(len(shares), do))
@@ -188,7 +188,7 @@ func (a *app) recoverShares(cmd *cobra.Command, cfg *config.Config, f recoverFla
 }
 
 // warnOfOtherShares tells an operator whose shell has another number of shares than the relay.
-func (a *app) warnOfOtherShares(ctx context.Context, conn *pgx.Conn, name string) (warned bool) {
+func (a *App) warnOfOtherShares(ctx context.Context, conn *pgx.Conn, name string) (warned bool) {
 	cursor, _, of := checkpoint.ShareOf(name)
 	all, _ := checkpoint.Cursors(ctx, conn) // the command itself tells of a server that does not answer
 	for _, other := range all {

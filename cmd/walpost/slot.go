@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// slotFlags are the options of advance and drop.
 type slotFlags struct {
 	to     string
 	skip   bool
@@ -42,7 +43,7 @@ func newSlotCommand(a *app) *cobra.Command {
 	sub := func(c *cobra.Command, do func(*slotRun, context.Context) error) {
 		f := &slotFlags{}
 		c.Args = noArgs
-		c.RunE = func(cmd *cobra.Command, _ []string) error { return a.slot(cmd, f, do) }
+		c.RunE = func(cmd *cobra.Command, _ []string) error { return a.slot(cmd.Context(), f, do) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.to, "to", "", "new position, as an `LSN`; the end of the WAL by default")
@@ -78,8 +79,7 @@ choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.`,
 
 // slotRun is one command on the slot.
 type slotRun struct {
-	app            *app
-	cmd            *cobra.Command
+	app            *App
 	cfg            *config.Config
 	flags          *slotFlags
 	conn           *pgx.Conn // where the slot is
@@ -105,22 +105,22 @@ type slotRun struct {
 	successor   string // name of the other slot that has sent those
 }
 
-func (a *app) slot(cmd *cobra.Command, f *slotFlags, do func(*slotRun, context.Context) error) error {
-	r, done, err := a.onSlot(cmd, f)
+// slot connects and calls do.
+func (a *App) slot(ctx context.Context, f *slotFlags, do func(*slotRun, context.Context) error) error {
+	r, done, err := a.onSlot(ctx, f)
 	if err != nil {
 		return err
 	}
 	defer done()
-	return do(r, cmd.Context())
+	return do(r, ctx)
 }
 
 // onSlot opens what a command on the slot needs.
-func (a *app) onSlot(cmd *cobra.Command, f *slotFlags) (r *slotRun, done func(), err error) {
-	cfg, err := a.load(cmd, config.NeedPostgres)
+func (a *App) onSlot(ctx context.Context, f *slotFlags) (r *slotRun, done func(), err error) {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx := cmd.Context()
 	var open []*pgx.Conn
 	closeAll := func() {
 		for _, conn := range open {
@@ -132,7 +132,7 @@ func (a *app) onSlot(cmd *cobra.Command, f *slotFlags) (r *slotRun, done func(),
 			closeAll()
 		}
 	}()
-	r = &slotRun{app: a, cmd: cmd, cfg: cfg, flags: f}
+	r = &slotRun{app: a, cfg: cfg, flags: f}
 	if r.conn, err = ops.Connect(ctx, cfg, "slot", pg.Newest); err != nil {
 		return nil, nil, err
 	}
@@ -154,7 +154,7 @@ func (r *slotRun) checkOwner(ctx context.Context) error {
 	return r.app.ownSlot(ctx, r.checkpointConn, r.cfg)
 }
 
-func (a *app) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+func (a *App) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	tables, err := a.tables(ctx, conn, cfg)
 	if err == nil {
 		err = wire.CheckOwner(ctx, conn, cfg, tables)

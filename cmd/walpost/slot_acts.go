@@ -57,7 +57,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 func (r *slotRun) waiting(ctx context.Context) string {
 	switch {
 	case r.events > 0:
-		return fmt.Sprintf("%s committed between %s and %s (%s)", plural(int(r.events), "event"), r.from, r.to, strings.Join(r.tables, ", "))
+		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
 	case r.counted:
 		return ""
 	}
@@ -117,7 +117,7 @@ func (r *slotRun) advance(ctx context.Context) error {
 		return err
 	}
 	op := operation{reason: r.flags.reason, plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
-	return r.skip(op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
+	return r.skip(ctx, op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
 		now, err := slot.Advance(ctx, r.conn, r.info.Name, r.to)
 		return fmt.Sprintf("slot %q is at %s", r.info.Name, now), err
 	})
@@ -136,7 +136,7 @@ func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, 
 		return events, nil
 	}
 	return events, &cli.Exit{
-		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, plural(events, "event")),
+		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
 		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them to the next slot of these tables with --leave-gap`,
 	}
 }
@@ -146,7 +146,7 @@ func leaving(events int) []string {
 	if events == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, plural(events, "event"))}
+	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, health.Plural(int64(events), "event"))}
 }
 
 func (r *slotRun) drop(ctx context.Context) error {
@@ -184,7 +184,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 	r.skipped.Dropped = true
 	r.warnOfPatroni(ctx)
 	op := operation{reason: r.flags.reason, plan: append([]string{r.dropping()}, leaving(waiting)...)}
-	return r.skip(op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
+	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
 		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.conn, r.info.Name)
 	})
 }
@@ -215,7 +215,7 @@ func (r *slotRun) dropLost(ctx context.Context) error {
 		return err
 	}
 	op := operation{reason: r.flags.reason, plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
-	return r.end(op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
+	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
 		func(ctx context.Context) error { return slot.Drop(ctx, r.conn, r.info.Name) })
 }
 
@@ -239,19 +239,19 @@ func (r *slotRun) dropped(ctx context.Context, missing error) error {
 		return err
 	}
 	op := operation{reason: r.flags.reason, plan: []string{fmt.Sprintf("note that slot %q, which does not exist, is gone for good", r.info.Name)}}
-	return r.end(op, fmt.Sprintf(`slot %q did not exist any more; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name),
+	return r.end(ctx, op, fmt.Sprintf(`slot %q did not exist any more; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name),
 		func(context.Context) error { return nil })
 }
 
 // end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
-func (r *slotRun) end(op operation, outcome string, drop func(context.Context) error) error {
+func (r *slotRun) end(ctx context.Context, op operation, outcome string, drop func(context.Context) error) error {
 	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
 		return err
 	}
 	if r.flags.plan {
-		return op.print(r.app)
+		return r.app.printSteps(op.plan)
 	}
-	other, err := checkpoint.Elsewhere(r.cmd.Context(), r.checkpointConn, r.info.Name)
+	other, err := checkpoint.Elsewhere(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return ops.Exit(pg.Describe(err))
 	}
@@ -262,7 +262,7 @@ func (r *slotRun) end(op operation, outcome string, drop func(context.Context) e
 			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
 		}
 	}
-	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
 		if err != nil {
 			return "", ops.Exit(err)
@@ -296,7 +296,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 		}
 	}
 	if lacking > 0 {
-		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, plural(int(r.events), "event")), nil
+		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, health.Plural(r.events, "event")), nil
 	}
 	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.checkpointConn, r.info.Name)
 	if gone != "" {
@@ -306,8 +306,8 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 }
 
 // acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
-func (r *slotRun) acceptLoss(op *operation) error {
-	lost, err := r.lost(r.cmd.Context())
+func (r *slotRun) acceptLoss(ctx context.Context, op *operation) error {
+	lost, err := r.lost(ctx)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
 		return ops.Exit(pg.Describe(err))
 	}
@@ -326,22 +326,22 @@ func (r *slotRun) acceptLoss(op *operation) error {
 }
 
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
-func (r *slotRun) skip(op operation, given, reason, detail string, act func(context.Context) (string, error)) error {
+func (r *slotRun) skip(ctx context.Context, op operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("leave out %s that slot %q has published", plural(int(r.sentByOther), "event"), r.successor))
+		op.plan = append(op.plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
 	}
 	// "walpost init" makes no tables for a note before this slot is gone.
 	first := r.bare && r.noPublication && !r.flags.gap
 	if given != "" {
 		if r.skipped.Open = r.flags.gap; r.skipped.Open {
 			op.plan = append(op.plan, "leave a gap: "+given)
-			if err := r.acceptLoss(&op); err != nil {
+			if err := r.acceptLoss(ctx, &op); err != nil {
 				return err
 			}
 		} else {
 			op.plan = append(append(op.plan, "give up "+given), ops.DeletesGivenUp(r.cfg)...)
 			op.givesUp = !first
-			if gaps, _, _ := status.OpenGaps(r.cmd.Context(), r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
+			if gaps, _, _ := status.OpenGaps(ctx, r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
 				op.plan = append(op.plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
 			}
 		}
@@ -350,12 +350,12 @@ func (r *slotRun) skip(op operation, given, reason, detail string, act func(cont
 		}
 	}
 	if r.flags.plan {
-		return op.print(r.app)
+		return r.app.printSteps(op.plan)
 	}
 	if err := needReason(r.flags.reason, given == "" || r.skipped.Open); err != nil {
 		return err
 	}
-	return r.app.operate(r.cmd, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
 		from := r.from
 		if r.passed != nil {
 			from = r.passed.From

@@ -69,10 +69,10 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 	return a.statusOf(cmd.Context(), cfg)
 }
 
-func (a *app) gatherer(cfg *config.Config) *status.Gatherer {
+func (a *App) gatherer(cfg *config.Config) *status.Gatherer {
 	g := &status.Gatherer{Config: cfg, ReadFile: a.readFile, Connector: a.connector != nil}
 	if a.connector != nil {
-		own := &app{connector: new(*a.connector)} // the page asks while the relay reads the connector
+		own := &App{connector: new(*a.connector)} // the page asks while the relay reads the connector
 		g.Tables = func(ctx context.Context, conn *pgx.Conn) ([]slot.Table, error) { return own.tables(ctx, conn, cfg) }
 	}
 	g.IDColumn, _ = a.idColumn(cfg) // "run" reports a mapping that is wrong

@@ -23,7 +23,7 @@ import (
 const kafkaPatience = 2 * time.Second
 
 // refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
-func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
+func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return ops.Exit(pg.Describe(err))
@@ -47,7 +47,7 @@ func (a *app) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 
 // refuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
 // than the last relay did: the configuration of this one command may be wrong.
-func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return ops.Exit(pg.Describe(err))
@@ -66,7 +66,7 @@ func (a *app) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 }
 
 // kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
-func (a *app) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
+func (a *App) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
 	kafka, err := a.kafkaToAsk(cfg)
 	if err != nil {
 		return "", err
@@ -75,6 +75,6 @@ func (a *app) kafkaCluster(ctx context.Context, cfg *config.Config, patience tim
 }
 
 // kafkaToAsk is a sink that publishes nothing.
-func (a *app) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
+func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
 	return status.KafkaToAsk(cfg, a.readFile)
 }

@@ -17,15 +17,15 @@ import (
 // This file has what other commands share with status.
 
 // askRelay is status.FetchLive for a command that may run the relay itself.
-func (a *app) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info) *health.Instance {
+func (a *App) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info) *health.Instance {
 	if a.running != nil {
-		return status.LiveFrom(new(admin.StatusFrom(a.running.Snapshot(), a.given.withFlags)))
+		return status.LiveFrom(new(admin.StatusFrom(a.running.Snapshot(), a.completeHint)))
 	}
 	return status.FetchLive(ctx, cfg.Admin.Listen, info)
 }
 
 // forgottenSource is status.ForgottenSource. A connector always has a slot.
-func (a *app) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+func (a *App) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	if a.connector != nil {
 		return nil
 	}

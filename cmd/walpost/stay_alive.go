@@ -31,7 +31,7 @@ func (a *app) stayAlive(ctx context.Context, cfg *config.Config, log *zap.Logger
 			pauses.Reset()
 		}
 		reason := relay.ReasonOf(cause)
-		w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.withFlags, a.page, reason, cause)
+		w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.completeHint, a.page, reason, cause)
 		if err != nil {
 			return err
 		}

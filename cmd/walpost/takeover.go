@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
@@ -103,10 +104,15 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	plan, err := a.look(cmd, cfg, conn, f)
+	plan, err := a.look(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return ops.Exit(err)
 	}
+	return a.takeSlot(cmd.Context(), cfg, plan, release)
+}
+
+// takeSlot waits until Debezium has released the slot, and relays from it.
+func (a *App) takeSlot(ctx context.Context, cfg *config.Config, plan *takeover.Plan, release *takeover.Release) error {
 	for _, found := range plan.Findings {
 		if found.Level == takeover.LevelDecision {
 			return &cli.Exit{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
@@ -115,18 +121,18 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 			a.warn(found.Text, found.HintText)
 		}
 	}
-	if err := await(cmd.Context(), release); err != nil {
+	if err := await(ctx, release); err != nil {
 		if errors.Is(err, context.Canceled) {
 			release.Log.Info("stopped")
 			return nil
 		}
 		return ops.Exit(err)
 	}
-	if err := ops.NoteTakeover(cmd.Context(), conn, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
+	if err := ops.NoteTakeover(ctx, release.Config, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
 		return ops.Exit(err)
 	}
-	if f.terminate {
-		guarding, stop := context.WithCancel(cmd.Context())
+	if release.Terminate {
+		guarding, stop := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
@@ -134,7 +140,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		}()
 		defer func() { stop(); <-ended }()
 	}
-	return a.relay(cmd.Context(), cmd, cfg, nil)
+	return a.RunRelay(ctx, cfg, nil)
 }
 
 // await waits for the slot until a signal comes.
@@ -150,9 +156,9 @@ func await(ctx context.Context, release *takeover.Release) error {
 
 // look finds out what a takeover means. Tables with which the relay would not start are
 // found here too, by its own code, before Debezium is stopped for it.
-func (a *app) look(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) (*takeover.Plan, error) {
-	ctx := cmd.Context()
-	plan, err := takeover.Look(ctx, a.lookOptions(cmd, cfg, conn, f))
+func (a *App) look(ctx context.Context, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
+	conn := asked.Config
+	plan, err := takeover.Look(ctx, asked)
 	if err != nil || plan.Worst() == takeover.LevelDecision {
 		return plan, err
 	}
@@ -209,7 +215,7 @@ func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.Conn
 }
 
 // readTopic reads a compacted topic with the relay's own connection to Kafka.
-func (a *app) readTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
+func (a *App) readTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
 	return func(ctx context.Context, topic string, keep func([]byte) bool) (map[string][]byte, error) {
 		if len(cfg.Kafka.Brokers) == 0 {
 			return nil, errors.New("no brokers are named")
@@ -226,7 +232,7 @@ func (a *app) readTopic(cfg *config.Config) func(context.Context, string, func([
 
 // dropOnStop does what slot.drop.on.stop asks for, after a clean stop. What is
 // printed was not delivered, so that the slot is still needed.
-func (a *app) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logger) {
+func (a *App) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logger) {
 	if a.connector == nil || !a.connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
 		return
 	}
@@ -253,7 +259,7 @@ func (a *app) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logge
 }
 
 // unread says which events a slot has that no relay has read; empty: none.
-func (a *app) unread(ctx context.Context, at *pgx.ConnConfig, cfg *config.Config) (string, error) {
+func (a *App) unread(ctx context.Context, at *pgx.ConnConfig, cfg *config.Config) (string, error) {
 	conn, err := pg.Connect(ctx, at, ops.TakeoverName)
 	if err != nil {
 		return "", err
@@ -285,7 +291,7 @@ func planExit(p *takeover.Plan) error {
 					n++
 				}
 			}
-			return &cli.Exit{Code: cli.Findings, Err: errors.New("it can be done, with " + plural(n, "finding")), HintText: "see the lines that begin with finding"}
+			return &cli.Exit{Code: cli.Findings, Err: errors.New("it can be done, with " + health.Plural(int64(n), "finding")), HintText: "see the lines that begin with finding"}
 		}
 	}
 	return nil
@@ -293,7 +299,7 @@ func planExit(p *takeover.Plan) error {
 
 // printPlan is takeover --plan.
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
-	plan, err := a.look(cmd, cfg, conn, f)
+	plan, err := a.look(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return ops.Exit(err)
 	}

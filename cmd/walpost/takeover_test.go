@@ -313,7 +313,7 @@ func TestDropOnStop(t *testing.T) {
 	r := newPlanRig(t)
 	r.slot("s", "create publication s for all tables")
 	core, logs := observer.New(zap.WarnLevel)
-	a := &app{stderr: io.Discard, connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
+	a := &App{stderr: io.Discard, connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
 	a.connector.Router.TopicPrefix = "app"
 	cfg := &config.Config{Sink: config.SinkKafka, Postgres: config.Postgres{DSN: r.cfg.ConnString(), Slot: "s", Publication: "s"}}
 	there := func() (is bool) {

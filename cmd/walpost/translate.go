@@ -27,7 +27,7 @@ import (
 )
 
 // foreign reads a connector's configuration for config.Load, and keeps it.
-func (a *app) foreign(d config.Debezium) ([]config.Value, []config.Warning, error) {
+func (a *App) foreign(d config.Debezium) ([]config.Value, []config.Warning, error) {
 	opt, err := a.readOptions(context.Background(), d)
 	if err != nil {
 		return nil, nil, err
@@ -53,8 +53,7 @@ func (a *app) foreign(d config.Debezium) ([]config.Value, []config.Warning, erro
 // translation does what a connector does at its start, as long as PostgreSQL
 // takes, and gives what the relay needs to go on; nil without a connector.
 func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logger) (*wire.Translation, error) {
-	spec := a.connector
-	if spec == nil {
+	if a.connector == nil {
 		return nil, nil
 	}
 	conn, err := wire.Postgres(cfg)
@@ -78,7 +77,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 		}
 		if probed == nil {
 			var fault error
-			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.given.withFlags, a.page, health.PostgresUnreachable, err); fault != nil {
+			if probed, fault = newWaiting(context.WithoutCancel(ctx), cfg, log, a.completeHint, a.page, health.PostgresUnreachable, err); fault != nil {
 				return nil, fault
 			}
 		}
@@ -89,6 +88,12 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 			return nil, wire.ErrStopped
 		}
 	}
+	return a.relayTranslation(t, cfg, conn, log), nil
+}
+
+// relayTranslation returns what a relay needs of a connector that has started.
+func (a *App) relayTranslation(t *debezium.Translator, cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) *wire.Translation {
+	spec := a.connector
 	translation := &wire.Translation{
 		Translator: t, Tables: t.Selected(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
 		SnapshotMode: spec.SnapshotMode, SnapshotSelects: spec.SnapshotSelects, Failover: spec.SlotFailover, ConfirmNone: spec.FlushManual, DropsSlot: spec.SlotDropOnStop,
@@ -107,12 +112,12 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 			translation.Heartbeat.Record = t.Heartbeat
 		}
 	}
-	return translation, nil
+	return translation
 }
 
 // readOnlyTranslation makes the same records as a relay with this configuration. Nothing is
 // made in the database, and nothing waited for.
-func (a *app) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
+func (a *App) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
 	if a.connector == nil {
 		return rows.OwnTranslation(cfg)
 	}
@@ -128,7 +133,7 @@ func (a *app) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *p
 	}, nil
 }
 
-func (a *app) startOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) debezium.Options {
+func (a *App) startOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) debezium.Options {
 	a.connector.PublicationName = cfg.Postgres.Publication
 	return debezium.Options{
 		Config: conn, Application: "walpost/" + cfg.Postgres.Slot + "/start", Spec: a.connector, Slot: cfg.Postgres.Slot,
@@ -139,7 +144,7 @@ func (a *app) startOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 
 // namedTables are walpost's own, where they take the place of the connector's
 // lists; nil where they do not.
-func (a *app) namedTables(cfg *config.Config) []slot.Table {
+func (a *App) namedTables(cfg *config.Config) []slot.Table {
 	c := a.connector
 	if c == nil || c.Partial && len(c.TableInclude) == 0 && (!c.Selects() || cfg.Origin("postgres.tables") != "default") {
 		return rows.SlotTables(cfg.Postgres.Tables)
@@ -149,7 +154,7 @@ func (a *app) namedTables(cfg *config.Config) []slot.Table {
 
 // tables are the outbox tables: the configured ones, or those that a connector
 // selects.
-func (a *app) tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]slot.Table, error) {
+func (a *App) tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]slot.Table, error) {
 	if named := a.namedTables(cfg); named != nil {
 		return named, nil
 	}
@@ -174,7 +179,7 @@ func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
 
 // connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication.
-func (a *app) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
 	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return err

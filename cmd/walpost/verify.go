@@ -28,6 +28,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// verifyFlags are the options of verify.
 type verifyFlags struct {
 	from, to       string
 	timeColumn     string
@@ -61,7 +62,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.verify(cmd, f) },
 	}
 	flags := cmd.Flags()
-	f.addWindow(flags)
+	addWindow(flags, f)
 	flags.StringVar(&f.daily, "daily", "", "check the whole days that this `file` does not list as verified, and append their fingerprints")
 	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "allowance for long transactions, relay lag and clock skew")
 	flags.StringVar(&f.timeColumn, "time-column", "", "`column` with the time of a row; by default the column that the server fills from its clock, or else the commit time")
@@ -75,7 +76,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 }
 
 // addWindow adds the flags that both forms of verify have.
-func (f *verifyFlags) addWindow(flags *pflag.FlagSet) {
+func addWindow(flags *pflag.FlagSet, f *verifyFlags) {
 	flags.StringVar(&f.from, "from", "", "check events from this `time` on")
 	flags.StringVar(&f.to, "to", "", "check events before this `time`; by default, up to --settle ago")
 	flags.DurationVar(&f.settle, "settle", time.Minute, "skip events younger than this")
@@ -140,7 +141,9 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 		return err
 	}
 	if f.daily != "" {
-		return a.verifyDays(cmd.Context(), cfg, f, opt)
+		return a.verifyDays(cmd.Context(), cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
+			return verified(r, len(gaps) > 0), a.printVerified(r, gaps, pending)
+		})
 	}
 	report, gaps, err := a.verifyWindow(cmd.Context(), cfg, f, opt)
 	if err != nil {
@@ -158,12 +161,13 @@ func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
 	return cli.SilentExit(cli.Findings)
 }
 
+// isProven reports whether the comparison proves that every event is in Kafka.
 func isProven(r *verify.Report, gaps []checkpoint.Gap) bool {
 	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
 }
 
 // verifyWindow compares one window, and gives the open gaps, too.
-func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
+func (a *App) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
 	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
 	if err != nil {
 		return nil, nil, err
@@ -202,7 +206,7 @@ func (a *app) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFla
 }
 
 // compared reads the tables and the topics. The connection is for it alone.
-func (a *app) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
+func (a *App) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
 	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
 	if err != nil {
 		return nil, startExit(err)
@@ -434,7 +438,7 @@ func verified(r *verify.Report, gap bool) string {
 		}
 	}
 	if len(r.Apart) > 0 {
-		b.WriteString("; the order was compared only within each table, not between the events of " + oneLine(strings.Join(r.Apart, " and ")))
+		b.WriteString("; the order was compared only within each table, not between the events of " + cli.SingleSpaced(strings.Join(r.Apart, " and ")))
 	}
 	for _, s := range r.Settled {
 		text := map[string]string{
@@ -453,7 +457,7 @@ func verified(r *verify.Report, gap bool) string {
 			b.WriteString(" by " + s.By)
 		}
 		if s.Reason != "" {
-			fmt.Fprintf(&b, ": '%s'", oneLine(s.Reason))
+			fmt.Fprintf(&b, ": '%s'", cli.SingleSpaced(s.Reason))
 		}
 	}
 	if r.Replayed > 0 {
@@ -463,7 +467,7 @@ func verified(r *verify.Report, gap bool) string {
 		fmt.Fprintf(&b, "; %s records with another payload, key or topic are still in Kafka, and a replay has published their events again", thousands(r.Mended))
 	}
 	if len(r.Trusted) > 0 {
-		b.WriteString("; these replays count because --trust-replay names them: " + oneLine(strings.Join(r.Trusted, ", ")))
+		b.WriteString("; these replays count because --trust-replay names them: " + cli.SingleSpaced(strings.Join(r.Trusted, ", ")))
 	}
 	if r.Deleted > 0 {
 		fmt.Fprintf(&b, "; the rows of %s are deleted since, and were compared by the ledger", thousands(r.Deleted))
@@ -478,7 +482,7 @@ func verified(r *verify.Report, gap bool) string {
 		fmt.Fprintf(&b, "; %s %s were not compared", thousands(r.Other[what]), what)
 	}
 	for _, g := range r.GivenUp {
-		fmt.Fprintf(&b, "; gap %d of %s may have had events that are in no table, and was given up by %s: '%s'", g.ID, g.Noted.UTC().Format(time.DateTime), g.By, oneLine(g.Reason))
+		fmt.Fprintf(&b, "; gap %d of %s may have had events that are in no table, and was given up by %s: '%s'", g.ID, g.Noted.UTC().Format(time.DateTime), g.By, cli.SingleSpaced(g.Reason))
 	}
 	return b.String() + "."
 }
@@ -548,7 +552,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 		}
 		for i := range r.Findings {
 			f := &r.Findings[i]
-			partition, offset, id := "", "", printable([]byte(f.ID))
+			partition, offset, id := "", "", cli.Printable([]byte(f.ID))
 			if f.Partition >= 0 {
 				partition = strconv.Itoa(int(f.Partition))
 			}
@@ -563,7 +567,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 			if f.Kind == verify.Unbalanced {
 				id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 			}
-			t.Row(string(f.Kind), f.Topic, partition, offset, printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, pending)))
+			t.Row(string(f.Kind), f.Topic, partition, offset, cli.Printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, pending)))
 		}
 		err = t.Flush()
 		if again := a.withFlags(replayFound(r, refill)); err == nil && again != "" {

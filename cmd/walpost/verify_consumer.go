@@ -35,7 +35,7 @@ if an event was not applied.`,
 	flags.StringSliceVar(&opt.Topics, "in-topic", nil, "`topics` that the consumer reads")
 	flags.StringVar(&opt.Schema, "schema", "public", "schema of the consumer's tables")
 	flags.BoolVar(&opt.ByVersion, "by-version", false, "the consumer stores a version per aggregate instead of event ids")
-	f.addWindow(flags)
+	addWindow(flags, f)
 	addRelayFlags(cmd)
 	return cmd
 }
@@ -62,25 +62,9 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.Cons
 	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
 		return err
 	}
-	ctx := cmd.Context()
-	if opt.Conn, err = ops.Connect(ctx, cfg, "verify", pg.Newest); err != nil {
+	report, err := a.compareConsumer(cmd.Context(), cfg, opt, f.limit)
+	if err != nil {
 		return err
-	}
-	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
-	kafka, err := wire.KafkaToCompare(ctx, cfg, a.readFile)
-	if err != nil {
-		return ops.Exit(err)
-	}
-	defer kafka.CloseIdle()
-	progress := cli.NewProgress(a.stderr, nil)
-	opt.Kafka, opt.Limit, opt.Show = kafka, max(f.limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
-	report, err := verify.Consumer(ctx, opt)
-	progress.End()
-	if _, setup := errors.AsType[*verify.Error](err); setup {
-		return &cli.Exit{Code: cli.Usage, Err: err}
-	}
-	if err != nil {
-		return ops.Exit(err)
 	}
 	if report.Events == 0 && report.Records > 0 {
 		return cli.UsageError("none of the "+thousands(report.Records)+" records has a UUID in its header id", "name topics that walpost or Debezium's event router writes")
@@ -101,7 +85,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 		}
 	}
 	for _, s := range r.Settled {
-		others, processed = append(others, fmt.Sprintf("%s were discarded by %s: '%s'", thousands(s.Events), s.By, oneLine(s.Reason))), processed-s.Events
+		others, processed = append(others, fmt.Sprintf("%s were discarded by %s: '%s'", thousands(s.Events), s.By, cli.SingleSpaced(s.Reason))), processed-s.Events
 	}
 	if n := r.Records - r.Events; n > 0 {
 		others = append(others, thousands(n)+" more records are no events")
@@ -125,7 +109,31 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 	for i := range r.Findings {
 		f := &r.Findings[i]
-		t.Row(string(f.Kind), f.Topic, strconv.Itoa(int(f.Partition)), strconv.FormatInt(f.Offset, 10), printable([]byte(f.Key)), f.ID, mends[f.Kind])
+		t.Row(string(f.Kind), f.Topic, strconv.Itoa(int(f.Partition)), strconv.FormatInt(f.Offset, 10), cli.Printable([]byte(f.Key)), f.ID, mends[f.Kind])
 	}
 	return t.Flush()
+}
+
+// compareConsumer looks the events of the topics up in a consumer's tables.
+func (a *App) compareConsumer(ctx context.Context, cfg *config.Config, opt verify.ConsumerOptions, limit int) (_ *verify.Report, err error) {
+	if opt.Conn, err = ops.Connect(ctx, cfg, "verify", pg.Newest); err != nil {
+		return nil, err
+	}
+	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
+	kafka, err := wire.KafkaToCompare(ctx, cfg, a.readFile)
+	if err != nil {
+		return nil, ops.Exit(err)
+	}
+	defer kafka.CloseIdle()
+	progress := cli.NewProgress(a.stderr, nil)
+	opt.Kafka, opt.Limit, opt.Show = kafka, max(limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
+	report, err := verify.Consumer(ctx, opt)
+	progress.End()
+	if _, setup := errors.AsType[*verify.Error](err); setup {
+		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	if err != nil {
+		return nil, ops.Exit(err)
+	}
+	return report, nil
 }

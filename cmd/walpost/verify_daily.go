@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
@@ -34,8 +35,8 @@ type dayLine struct {
 }
 
 // verifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
-// --from, the first day is the oldest one of the file, or else the last whole day.
-func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) error {
+// --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
+func (a *App) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
 	const hint = "name a file that this user may write, and that only --daily has written"
 	ours, err := whoseDays(ctx, cfg)
 	if err != nil {
@@ -85,13 +86,13 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		line := ours
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {
-			line.Proven, line.Text = isProven(report, gaps), verified(report, len(gaps) > 0)
+			line.Proven = isProven(report, gaps)
 			// A proven day is not compared again, so the file would never tell what has become of these events.
 			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
 				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
 			}
 			line.Events, line.Fingerprint = report.Events, fingerprint(report)
-			failed = a.printVerified(report, gaps, mendPending(ctx, cfg, report))
+			line.Text, failed = show(report, gaps, mendPending(ctx, cfg, report))
 		}
 		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
 		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
@@ -121,7 +122,7 @@ func (a *app) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	days := first.Format(time.DateOnly) + " to " + end.Add(-oneDay).Format(time.DateOnly)
 	if open > 0 {
 		return &cli.Exit{
-			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, plural(open, "day")),
+			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, health.Plural(int64(open), "day")),
 			HintText: mend + ", and run this again; where nothing mends them, begin behind that day with --from",
 		}
 	}
@@ -180,4 +181,5 @@ func readDays(file io.Reader, ours *dayLine) (knownDays, error) {
 	}
 }
 
+// fingerprint formats the hash of the events' ids.
 func fingerprint(r *verify.Report) string { return fmt.Sprintf("%016x", r.Fingerprint) }
