@@ -87,8 +87,11 @@ var mayImport = map[string][]string{
 		"internal/pg",
 	},
 	"internal/ops": {
-		"internal/health", "internal/setup", "internal/shell", "internal/status", "internal/verify", "decoder", "internal/backfill", "internal/quarantine", "internal/route", "internal/rows", "internal/snapshot", "internal/topology", "sink", "checkpoint", "internal/admin", "internal/cli", "internal/config", "internal/continuity", "internal/pg", "internal/relay", "internal/retry",
-		"internal/wire", "slot",
+		"checkpoint", "decoder", "internal/admin", "internal/backfill", "internal/cleanup", "internal/cli", "internal/config", "internal/continuity",
+		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/event", "internal/guard",
+		"internal/health", "internal/logging", "internal/pg", "internal/quarantine", "internal/relay", "internal/replay", "internal/retention",
+		"internal/retry", "internal/route", "internal/rows", "internal/setup", "internal/shell", "internal/snapshot", "internal/status",
+		"internal/tablecheck", "internal/topology", "internal/verify", "internal/wire", "sink", "slot",
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
 	"internal/page":   {"checkpoint", "internal/admin", "internal/cli", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/singleflight", "internal/status", "internal/wire"},
@@ -150,7 +153,7 @@ var onlyIn = []struct {
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to a schema registry or a token service", []string{"internal/page", "internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "cmd/walpost"}},
+	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry or a token service", []string{"internal/page", "internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "internal/ops"}},
 }
 
 // pure packages do no I/O themselves. internal/route takes only the type of a record from sink.

@@ -39,9 +39,9 @@ func (a *app) check(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	opt := check.Options{Config: cfg, ReadFile: a.readFile}
-	if a.connector != nil {
-		opt.Connector = new(a.startOptions(cfg, nil, zap.NewNop()))
+	opt := check.Options{Config: cfg, ReadFile: a.ReadFile}
+	if a.Connector != nil {
+		opt.Connector = new(a.StartOptions(cfg, nil, zap.NewNop()))
 	}
 	report, err := check.Run(cmd.Context(), opt)
 	if err != nil {
@@ -49,16 +49,16 @@ func (a *app) check(cmd *cobra.Command) error {
 	}
 	for i := range report.Lines {
 		l := &report.Lines[i]
-		l.Text, l.Next = logging.Scrub(l.Text), logging.Scrub(a.withFlags(l.Next))
+		l.Text, l.Next = logging.Scrub(l.Text), logging.Scrub(a.WithFlags(l.Next))
 	}
 	failed := report.Count(health.Fail) > 0
-	if a.json() {
-		err = cli.WriteJSON(a.stdout, struct {
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, struct {
 			OK bool `json:"ok"`
 			health.CheckReport
 		}{!failed, report})
 	} else {
-		_, err = io.WriteString(a.stdout, checkText(report))
+		_, err = io.WriteString(a.Stdout, checkText(report))
 	}
 	if err == nil && failed {
 		return cli.SilentExit(cli.Findings)

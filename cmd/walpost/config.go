@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -9,12 +8,6 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/setup"
-	"github.com/walpost/walpost/internal/tablecheck"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // everything is what `walpost run` needs.
@@ -53,13 +46,13 @@ func newConfigPrintCommand(a *app) *cobra.Command {
 
 func (a *app) printConfig(cfg *config.Config) error {
 	settings := cfg.Settings()
-	if a.json() {
-		return cli.WriteJSON(a.stdout, struct {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, struct {
 			File     string           `json:"file"`
 			Settings []config.Setting `json:"settings"`
 		}{cfg.File, settings})
 	}
-	table := cli.NewTable(a.stdout)
+	table := cli.NewTable(a.Stdout)
 	for _, s := range settings {
 		table.Row(s.Name, s.Text(), "# "+s.Origin)
 	}
@@ -82,16 +75,16 @@ you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`
 				return err
 			}
 			if connect {
-				if err := a.checkTables(cmd.Context(), cfg); err != nil {
+				if err := a.CheckTables(cmd.Context(), cfg); err != nil {
 					return err
 				}
 			}
 			next := ""
 			if connect {
-				next = a.withFlags("walpost check")
+				next = a.WithFlags("walpost check")
 			}
-			if a.json() {
-				return cli.WriteJSON(a.stdout, struct {
+			if a.JSON() {
+				return cli.WriteJSON(a.Stdout, struct {
 					Valid bool   `json:"valid"`
 					File  string `json:"file"`
 					Next  string `json:"next,omitempty"`
@@ -102,49 +95,16 @@ you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`
 				from = cfg.File
 			}
 			if connect {
-				_, err = fmt.Fprintf(a.stdout, "the configuration is valid (%s) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: %s\n", from, next)
+				_, err = fmt.Fprintf(a.Stdout, "the configuration is valid (%s) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: %s\n", from, next)
 				return err
 			}
-			_, err = fmt.Fprintf(a.stdout, "ok: the configuration is valid (%s)\n", from)
+			_, err = fmt.Fprintf(a.Stdout, "ok: the configuration is valid (%s)\n", from)
 			return err
 		},
 	}
 	addRelayFlags(cmd)
 	cmd.Flags().BoolVar(&connect, "connect", false, "also check that the outbox tables and columns exist in PostgreSQL")
 	return cmd
-}
-
-// checkTables looks at the outbox tables with the eyes of run.
-func (a *App) checkTables(ctx context.Context, cfg *config.Config) error {
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
-	}
-	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
-	if a.connector != nil {
-		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
-			return ops.Exit(err)
-		}
-	}
-	at, err := wire.Postgres(cfg)
-	if err != nil {
-		return ops.Exit(err)
-	}
-	conn, err := pg.Connect(ctx, at, "walpost/validate")
-	if err != nil {
-		return ops.Exit(err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if err := setup.CheckTables(ctx, conn, opt); err != nil {
-		return ops.Exit(err)
-	}
-	if column := cfg.Postgres.MarkColumn; column != "" {
-		if err := setup.CheckMarked(ctx, conn, opt.Tables[0], column); err != nil {
-			return ops.Exit(err)
-		}
-	}
-	a.warnOfMapping(ctx, conn, cfg)
-	return nil
 }
 
 func newConfigReferenceCommand(a *app) *cobra.Command {
@@ -154,8 +114,8 @@ func newConfigReferenceCommand(a *app) *cobra.Command {
 		Example: `  walpost config reference -o json`,
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if a.json() {
-				return cli.WriteJSON(a.stdout, struct {
+			if a.JSON() {
+				return cli.WriteJSON(a.Stdout, struct {
 					Options []config.Entry `json:"options"`
 				}{config.Reference()})
 			}
@@ -169,20 +129,20 @@ func (a *app) printReference(entries []config.Entry) error {
 	for _, e := range entries {
 		if e.Group != group {
 			group = e.Group
-			fmt.Fprintf(a.stdout, "## %s\n\n", group)
+			fmt.Fprintf(a.Stdout, "## %s\n\n", group)
 		}
-		fmt.Fprintf(a.stdout, "%s (%s)\n    %s\n    ", e.Name, e.Kind, e.Help)
+		fmt.Fprintf(a.Stdout, "%s (%s)\n    %s\n    ", e.Name, e.Kind, e.Help)
 		if len(e.Values) > 0 {
-			fmt.Fprintf(a.stdout, "one of %s\n    ", strings.Join(e.Values, ", "))
+			fmt.Fprintf(a.Stdout, "one of %s\n    ", strings.Join(e.Values, ", "))
 		}
 		if e.Flag != "" {
-			fmt.Fprintf(a.stdout, "%s, ", e.Flag)
+			fmt.Fprintf(a.Stdout, "%s, ", e.Flag)
 		}
-		fmt.Fprintf(a.stdout, "%s", e.Env)
+		fmt.Fprintf(a.Stdout, "%s", e.Env)
 		if e.Default != "" {
-			fmt.Fprintf(a.stdout, ", default %s", e.Default)
+			fmt.Fprintf(a.Stdout, ", default %s", e.Default)
 		}
-		if _, err := fmt.Fprint(a.stdout, "\n\n"); err != nil {
+		if _, err := fmt.Fprint(a.Stdout, "\n\n"); err != nil {
 			return err
 		}
 	}

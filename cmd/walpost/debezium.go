@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io/fs"
 	"strings"
@@ -61,7 +60,7 @@ func (a *app) readConnector(cmd *cobra.Command, file string) (*connectorconfig.S
 		return nil, nil, d, err
 	}
 	sources := config.Sources{
-		Flags: cmd.Flags(), Environ: a.environ, ReadFile: a.readFile,
+		Flags: cmd.Flags(), Environ: a.Environ, ReadFile: a.ReadFile,
 		Foreign: func(found config.Debezium) ([]config.Value, []config.Warning, error) {
 			d = found
 			return nil, nil, nil
@@ -75,43 +74,19 @@ func (a *app) readConnector(cmd *cobra.Command, file string) (*connectorconfig.S
 			if path == config.DefaultFile || path == config.OtherDefaultFile {
 				return nil, fs.ErrNotExist
 			}
-			return a.readFile(path)
+			return a.ReadFile(path)
 		}
 		if _, again := config.Load(sources); again != nil {
 			return nil, nil, d, err
 		}
 	}
-	opt, err := a.readOptions(cmd.Context(), d)
+	opt, err := a.ReadOptions(cmd.Context(), d)
 	if err != nil {
 		return nil, nil, d, err
 	}
 	opt.Config, opt.Lenient = file, true
 	spec, report, err := connectorconfig.Read(opt)
 	return spec, report, d, err
-}
-
-// readOptions says how the configuration is read, from a file or from a running
-// Kafka Connect.
-func (a *App) readOptions(ctx context.Context, d config.Debezium) (connectorconfig.Options, error) {
-	opt := connectorconfig.Options{
-		Config: d.Config, Worker: d.Worker, Version: d.Version, Properties: d.Properties, PropertiesName: d.PropertiesOrigin,
-		NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.readFile, Environ: a.environ,
-	}
-	if !isAddress(d.Config) {
-		return opt, nil
-	}
-	found, err := fetchConnector(ctx, d.Config)
-	if err != nil {
-		return opt, &cli.Exit{Code: cli.Usage, Err: err}
-	}
-	opt.ConfigData, a.connectorState = found.connector, found.state
-	if opt.Worker == "" {
-		opt.Worker, opt.WorkerData = found.address, found.worker
-	}
-	if opt.Version == "" {
-		opt.Version = found.version
-	}
-	return opt, nil
 }
 
 func (a *app) convert(cmd *cobra.Command, file string) error {
@@ -123,12 +98,12 @@ func (a *app) convert(cmd *cobra.Command, file string) error {
 	if d.Worker != "" {
 		from += " and " + d.Worker
 	}
-	if err := connectorconfig.Convert(a.stdout, spec, from); err != nil {
+	if err := connectorconfig.Convert(a.Stdout, spec, from); err != nil {
 		return err
 	}
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			a.warn(e.Key+": "+e.Does+"; "+e.Difference, e.HintText)
+			a.Warn(e.Key+": "+e.Does+"; "+e.Difference, e.HintText)
 		}
 	}
 	return nil

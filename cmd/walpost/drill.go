@@ -13,14 +13,13 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/drill"
-	"github.com/walpost/walpost/internal/replay"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -100,7 +99,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if err != nil {
 		return opt, err
 	}
-	if err := needsTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
+	if err := ops.NeedsTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
 		return opt, err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -110,7 +109,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if opt.Conn, err = wire.Postgres(cfg); err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	security, err := wire.Security(cfg, a.readFile)
+	security, err := wire.Security(cfg, a.ReadFile)
 	if err != nil {
 		return opt, &cli.Exit{Code: cli.Usage, Err: err}
 	}
@@ -151,10 +150,10 @@ func (a *app) drillRun(cmd *cobra.Command, name string, events int, keep bool) e
 	if err != nil {
 		return err
 	}
-	if a.json() {
-		err = cli.WriteJSON(a.stdout, report)
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, report)
 	} else {
-		err = writeDrill(a.stdout, report)
+		err = writeDrill(a.Stdout, report)
 	}
 	if err != nil {
 		return err
@@ -205,10 +204,10 @@ func (a *app) drillList(cmd *cobra.Command) error {
 		}
 		result.Leftovers = append(result.Leftovers, left...)
 	}
-	if a.json() {
-		return cli.WriteJSON(a.stdout, result)
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, result)
 	}
-	t := cli.NewTable(a.stdout)
+	t := cli.NewTable(a.Stdout)
 	for _, i := range result.Drills {
 		t.Row(i.Name, i.Shows)
 	}
@@ -231,12 +230,12 @@ func (a *app) drillClean(cmd *cobra.Command) error {
 		if err := drill.Clean(cmd.Context(), opt, name); err != nil {
 			return fmt.Errorf("clean up %s: %w", name, err)
 		}
-		if !a.json() {
-			fmt.Fprintln(a.stdout, "removed", name)
+		if !a.JSON() {
+			fmt.Fprintln(a.Stdout, "removed", name)
 		}
 	}
-	if a.json() {
-		return cli.WriteJSON(a.stdout, struct {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, struct {
 			Removed []string `json:"removed"`
 		}{append([]string{}, left...)})
 	}
@@ -276,11 +275,11 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 		if err != nil {
 			return err
 		}
-		return drill.Service(ctx, conn, spec, a.stdout)
+		return drill.Service(ctx, conn, spec, a.Stdout)
 	case drill.RoleRelay:
 		return a.drillRelay(intake, ctx, drillConfig(&cfg, spec), spec)
 	case drill.RoleReplay:
-		return a.replayTopic(ctx, drillConfig(&cfg, spec))
+		return a.ReplayTopic(ctx, drillConfig(&cfg, spec))
 	default:
 		return cli.UsageError(fmt.Sprintf("unknown role %q", role), `see "walpost drill --help"`)
 	}
@@ -297,26 +296,6 @@ func drillConfig(cfg *config.Config, spec drill.Spec) *config.Config {
 	return cfg
 }
 
-// replayTopic publishes all events of the configured topic again, for a drill.
-func (a *App) replayTopic(ctx context.Context, cfg *config.Config) error {
-	r := &replaying{
-		app: a, cfg: cfg, flags: &replayFlags{wait: 10 * time.Second},
-		sel: &replay.Selection{Topics: []string{cfg.Topic}},
-	}
-	if err := r.connect(ctx); err != nil {
-		return err
-	}
-	defer r.close(ctx)
-	if err := r.prepare(ctx); err != nil {
-		return err
-	}
-	if err := errors.Join(r.count(ctx), r.refused()); err != nil {
-		return err
-	}
-	_, err := r.publish(ctx, "drill")
-	return err
-}
-
 // drillRelay relays as run does.
 func (a *app) drillRelay(intake, hard context.Context, cfg *config.Config, spec drill.Spec) error {
 	log, err := a.logger(cfg)
@@ -324,7 +303,7 @@ func (a *app) drillRelay(intake, hard context.Context, cfg *config.Config, spec 
 		return err
 	}
 	instance, err := wire.New(wire.Options{
-		Config: cfg, Stdout: a.stdout, ReadFile: a.readFile, Dial: drill.Via(spec.Proxy), Log: log,
+		Config: cfg, Stdout: a.Stdout, ReadFile: a.ReadFile, Dial: drill.Via(spec.Proxy), Log: log,
 	})
 	if err != nil {
 		return err

@@ -58,12 +58,12 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 	} else if n := report.Differences(); n > 0 {
 		verdict, result, code = "Runs, with "+health.Plural(int64(n), "difference")+".", "runs with differences", cli.Findings
 	}
-	if a.json() {
-		err = cli.WriteJSON(a.stdout, explanation{file, d.Worker, report.Version, result, verdict, a.connectorState, entries})
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, explanation{file, d.Worker, report.Version, result, verdict, a.ConnectorState, entries})
 	} else {
-		err = printExplanation(a.stdout, verdict, file, entries, all)
-		if a.connectorState != "" {
-			cli.PrintNote(a.stderr, a.connectorState)
+		err = printExplanation(a.Stdout, verdict, file, entries, all)
+		if a.ConnectorState != "" {
+			cli.PrintNote(a.Stderr, a.ConnectorState)
 		}
 	}
 	if err != nil || code == cli.OK {

@@ -7,9 +7,10 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
-	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/shell"
 )
 
@@ -75,18 +76,7 @@ var (
 // itself are commands that are about no relay.
 var itself = []string{"config", "debezium", "drill", "help", "version"}
 
-// warn prints a warning with its hint.
-func (a *App) warn(text, hint string) { cli.PrintWarning(a.stderr, text, a.withFlags(hint)) }
-
-// withFlags is completeHint, also before the configuration is loaded.
-func (a *App) withFlags(hint string) string {
-	if a.completeHint == nil {
-		return hint
-	}
-	return a.completeHint(hint)
-}
-
-// withFlags gives a hint whose commands have the flags. They come first: a command may end with a flag whose value the reader adds.
+// WithFlags gives a hint whose commands have the flags. They come first: a command may end with a flag whose value the reader adds.
 // A hint that has passed it stays as it is: "walpost status" shows those of the relay.
 func (g *given) withFlags(hint string) string {
 	g.finding.Lock()
@@ -101,4 +91,18 @@ func (g *given) withFlags(hint string) string {
 		path := part[1] + cmd.CommandPath()
 		return path + g.missing(part[2]+part[3]) + text[len(path):]
 	})
+}
+
+// arguments are those of the command line that say what is to be done, not where.
+func arguments(cmd *cobra.Command) []string {
+	var list []string
+	for _, arg := range cmd.Flags().Args() {
+		list = append(list, logging.Scrub(arg))
+	}
+	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && f.Name != "reason" {
+			list = append(list, logging.Scrub("--"+f.Name+"="+f.Value.String()))
+		}
+	})
+	return list
 }

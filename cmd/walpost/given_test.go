@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -40,17 +41,17 @@ func TestPrintedCommands(t *testing.T) {
 		{[]string{"--slot=orders"}, `"walpost status"`, `"walpost status --source poll --slot orders"`},
 	} {
 		var log strings.Builder
-		a := &app{App: App{stderr: &log, readFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}}
+		a := &app{App: ops.App{Stderr: &log, ReadFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}}
 		cmd, _, err := newRootCommand(a).Find([]string{"status"})
 		must.OK(t, err)
 		if strings.Contains(test.want, "--source poll") && !strings.Contains(test.hint, "--source poll") {
-			a.environ = []string{"WALPOST_SOURCE=poll"}
+			a.Environ = []string{"WALPOST_SOURCE=poll"}
 		}
 		must.OK(t, cmd.ParseFlags(test.flags))
 		cfg, err := a.load(cmd, 0)
 		must.OK(t, err)
 		for _, hint := range []string{test.hint, test.want} {
-			if got := a.withFlags(hint); got != test.want {
+			if got := a.WithFlags(hint); got != test.want {
 				t.Errorf("%v:\n got %s\nwant %s", test.flags, got, test.want)
 			}
 		}

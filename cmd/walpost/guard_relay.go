@@ -8,10 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/guard"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/slot"
 )
 
 // errOutOfRoom ends an instance, so that its slot can be released.
@@ -36,49 +34,12 @@ func (a *app) relayReleasing(intake, hard context.Context, cfg *config.Config, l
 		if !errors.Is(err, errOutOfRoom) {
 			return err
 		}
-		if err := a.releaseForRelay(intake, log); err != nil {
+		if err := a.ReleaseForRelay(intake, log); err != nil {
 			pause := pauses.Next()
 			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", "mend what holds the relay; or raise max_slot_wal_keep_size, if the disk has room"), zap.Duration("retry_in", pause))
 			notBefore = time.Now().Add(pause)
 		} else {
 			pauses.Reset()
 		}
-	}
-}
-
-// releaseForRelay releases the slot, unless another instance has just done that.
-func (a *App) releaseForRelay(ctx context.Context, log *zap.Logger) error {
-	r, done, err := a.onSlot(context.WithoutCancel(ctx), &slotFlags{})
-	if err != nil {
-		return err
-	}
-	defer done()
-	// A second instance ends at its next look, too. The lock lets one of the two go first.
-	for deadline := time.Now().Add(r.cfg.Postgres.PollInterval*3/2 + 5*time.Second); ; {
-		first, err := guard.GoesFirst(ctx, r.checkpointConn, r.info.Name)
-		if err != nil {
-			return err
-		}
-		inUse := r.idle(ctx)
-		if inUse == nil && !first {
-			inUse = errors.New("another instance releases it")
-		}
-		if r.info == nil {
-			return inUse
-		}
-		if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-			return err
-		}
-		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
-		switch {
-		case !v.Releases():
-			return nil
-		case inUse == nil:
-			log.Warn("the slot is out of room, and is released if the table has all its events", zap.String("detail", v.String()))
-			return r.release(ctx, &v)
-		case time.Now().After(deadline):
-			return inUse
-		}
-		time.Sleep(100 * time.Millisecond)
 	}
 }

@@ -1,27 +1,19 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/setup"
-	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/tablecheck"
-	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/slot"
 )
 
 // initFlags are those that only init has.
@@ -127,7 +119,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		Copy:      f.copy,
 		Original:  f.original,
 		LaterSlot: cfg.Postgres.Snapshot == config.SnapshotInitial,
-		NoteOlder: a.connector == nil && cfg.Origin("postgres.snapshot") == "default",
+		NoteOlder: a.Connector == nil && cfg.Origin("postgres.snapshot") == "default",
 		Relays:    f.relays,
 		Writers:   f.writers,
 		Polls:     cfg.Source == config.SourcePoll,
@@ -139,181 +131,11 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if f.print {
 		return a.printSQL(opt, setup.SQL)
 	}
-	result, granted, err := a.initialize(cmd.Context(), cfg, opt, f.reason)
+	result, granted, err := a.Init(cmd.Context(), cfg, opt, f.reason)
 	if err != nil {
 		return err
 	}
 	return a.printSetup(result, granted, followUp(cmd, cfg))
-}
-
-// initialize creates what opt names, and grants the privileges. reason is that of --copy.
-func (a *App) initialize(ctx context.Context, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
-	conn, err := wire.Postgres(cfg)
-	if err != nil {
-		return nil, nil, ops.Exit(err)
-	}
-	if a.connector != nil {
-		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
-			return nil, nil, ops.Exit(err)
-		}
-	}
-	if err := a.refuseNeedlessSlot(ctx, cfg); err != nil {
-		return nil, nil, err
-	}
-	if err := setup.CheckRoles(ctx, conn, opt); err != nil {
-		return nil, nil, ops.Exit(err)
-	}
-	var ends []func(error)
-	ended := func(err error) {
-		for _, end := range ends {
-			end(err)
-		}
-	}
-	if opt.Copy {
-		for _, share := range sharesOf(cfg) {
-			end, err := a.leaveToOriginal(ctx, wire.OfShare(cfg, share), reason)
-			if err != nil {
-				ended(err)
-				return nil, nil, err
-			}
-			ends = append(ends, end)
-		}
-	}
-	run := setup.Run
-	if opt.Polls {
-		run = setup.Poll
-	}
-	result, err := run(ctx, conn, opt)
-	ended(err)
-	if err != nil {
-		return nil, nil, ops.Exit(a.proposeMapping(ctx, cfg, err))
-	}
-	granted, err := setup.Grant(ctx, conn, opt)
-	if err != nil {
-		return nil, nil, ops.Exit(err)
-	}
-	status.OfSource(cfg, result.Gaps)
-	if opt.Copy {
-		a.warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
-			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")
-	}
-	if opt.Original {
-		a.warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
-			`"walpost verify" names them: it finds no row for them (unknown)`)
-	}
-	a.warnAfterSetup(ctx, cfg, opt, result)
-	if a.connector != nil {
-		result.Older = 0 // Debezium has published them, or run takes its snapshot
-	}
-	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
-		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
-	}
-	return result, granted, nil
-}
-
-// warnAfterSetup makes the checks that follow the set-up, on one connection.
-func (a *App) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
-	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	a.warnOfColumns(ctx, conn, cfg, opt.Tables)
-	warnings, err := setup.Review(ctx, conn, opt, result)
-	for _, w := range warnings {
-		a.warn(w.Text, w.HintText)
-	}
-	if err != nil {
-		a.warn("could not "+err.Error(), "run init again")
-	}
-	if cfg.Source == config.SourcePoll {
-		a.warnOfCursors(ctx, conn, cfg)
-	}
-	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
-		a.tellPublicationIsBack(ctx, conn)
-	}
-}
-
-// warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
-func (a *App) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	for _, share := range sharesOf(cfg) {
-		err := wire.CheckCursor(ctx, conn, wire.OfShare(cfg, share))
-		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
-			a.warn("a relay will not start: "+refused.Error(), refused.Hint())
-		}
-	}
-}
-
-// tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
-// these events, so an operator must not pass over more of them than the server cannot read.
-func (a *App) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
-	if end, _, err := slot.Ended(ctx, conn); err == nil {
-		a.warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
-			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
-	}
-}
-
-// refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.
-func (a *App) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error {
-	if cfg.Origin("source") != "default" {
-		return nil
-	}
-	conn, err := ops.Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if pg.CheckSchemaOwners(ctx, conn.PgConn()) != nil {
-		return nil // the tables of another role are not read; the set-up refuses them, and says why
-	}
-	forgotten := a.forgottenSource(ctx, conn, cfg)
-	if forgotten != nil {
-		if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && info.Exists {
-			return nil
-		}
-	}
-	return forgotten
-}
-
-// warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
-// cannot be looked at is not told.
-func (a *App) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
-	idColumn, err := a.idColumn(cfg)
-	if err != nil {
-		return
-	}
-	a.warnOfMapping(ctx, conn, cfg)
-	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
-		a.warnOfServer(cfg, info)
-	}
-	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, conn, cfg.Postgres.Slot, tables, idColumn)); ok {
-		a.warn(reused.Error(), reused.Hint())
-	}
-	counted, err := rows.Counted(ctx, conn, tables, idColumn)
-	if err == nil && len(counted) > 0 {
-		a.warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can give them once more, and consumers that remember ids drop the new events",
-			"use UUIDs, as docs/contract.md says")
-	}
-}
-
-// warnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
-func (a *App) warnOfServer(cfg *config.Config, info *slot.Info) {
-	if info.PassesOver() && !cfg.Messages() {
-		a.warn(info.PassesOverText(), info.PassesOverHint())
-	}
-	if risk := info.IdleRisk(); risk != nil {
-		a.warn(risk.Text, risk.HintText)
-	}
-}
-
-// warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
-func (a *App) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	if a.connector != nil {
-		return
-	}
-	for _, w := range tablecheck.Warnings(ctx, conn, cfg) {
-		a.warn(w.Text, w.HintText)
-	}
 }
 
 func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
@@ -321,25 +143,25 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 	if err != nil {
 		return ops.Exit(err)
 	}
-	if a.json() {
-		return cli.WriteJSON(a.stdout, struct {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, struct {
 			SQL string `json:"sql"`
 		}{sql})
 	}
-	_, err = fmt.Fprint(a.stdout, sql)
+	_, err = fmt.Fprint(a.Stdout, sql)
 	return err
 }
 
 func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string) error {
 	for i := range result.Steps {
-		result.Steps[i].Note = a.withFlags(result.Steps[i].Note)
+		result.Steps[i].Note = a.WithFlags(result.Steps[i].Note)
 	}
 	for _, g := range result.Gaps {
 		p := ops.GapProblem(g)
-		a.warn(p.Error(), p.Hint())
+		a.Warn(p.Error(), p.Hint())
 	}
 	if result.Marked {
-		a.warn("rows have marks already, and count as published. If walpost has polled this table before, those that were in its quarantine have marks and are not in Kafka",
+		a.Warn("rows have marks already, and count as published. If walpost has polled this table before, those that were in its quarantine have marks and are not in Kafka",
 			`if another program has set the marks, nothing is to be done. Else delete no rows yet, and take the marks away since the oldest event in quarantine: see "When walpost's tables were dropped" in docs/polling.md`)
 	}
 	if result.Older > 0 {
@@ -349,15 +171,15 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 		} else if result.Older > 1 {
 			rows = fmt.Sprintf("%d rows are", result.Older)
 		}
-		a.warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", which does not bring them", next+" --snapshot initial publishes them, too")
+		a.Warn(rows+" older than the "+result.Steps[len(result.Steps)-1].Name+", which does not bring them", next+" --snapshot initial publishes them, too")
 	}
 	result.Steps = append(result.Steps, granted...)
-	if a.json() {
+	if a.JSON() {
 		var start *string
 		if result.StartLSN != "" {
 			start = &result.StartLSN
 		}
-		return cli.WriteJSON(a.stdout, struct {
+		return cli.WriteJSON(a.Stdout, struct {
 			Steps    []setup.Step `json:"steps"`
 			StartLSN *string      `json:"start_lsn"` // null when the slot was there
 			Gaps     []admin.Gap  `json:"gaps"`
@@ -365,7 +187,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 			Next     string       `json:"next"`
 		}{result.Steps, start, admin.GapsFrom(result.Gaps), result.Older, next})
 	}
-	table := cli.NewTable(a.stdout)
+	table := cli.NewTable(a.Stdout)
 	for _, s := range result.Steps {
 		table.Row(string(s.State), s.Name, s.Object)
 		if s.Note != "" {
@@ -378,7 +200,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 	if result.Older > 0 { // only the operator knows whether another tool has published them
 		next += " --snapshot initial\n      or, if the older rows are not to be published: " + next + " --snapshot none"
 	}
-	_, err := fmt.Fprintf(a.stdout, "next: %s\n", next)
+	_, err := fmt.Fprintf(a.Stdout, "next: %s\n", next)
 	return err
 }
 
@@ -389,4 +211,19 @@ func followUp(cmd *cobra.Command, cfg *config.Config) string {
 		next += " --brokers HOST:9092"
 	}
 	return next
+}
+
+// fitsConnector refuses what init cannot do for a connector.
+func (a *app) fitsConnector(cfg *config.Config, f initFlags) error {
+	switch {
+	case a.Connector == nil:
+		return nil
+	case f.createTable:
+		return cli.UsageError("--create-table: it makes walpost's own table, and a connector has columns of its own",
+			"make the table that the connector expects, and run init without it")
+	case f.print && a.NamedTables(cfg) == nil && cfg.Origin("postgres.tables") == "default":
+		return cli.UsageError("--print: which tables the connector selects is known only by looking at the database",
+			"omit --print, or name the tables in table.include.list as they are")
+	}
+	return nil
 }

@@ -1,11 +1,9 @@
 // Command walpost posts a PostgreSQL outbox to Kafka, straight from the WAL.
 //
 // A command has a file of its name, such as replay.go. A large one has more files that begin with its name, such as
-// replay_plan.go. root.go lists the commands. app.go has what all of them share. Package wire makes a relay from the options.
+// status_text.go. These files hold flags, help and printing; package ops does the work. root.go lists the commands, and app.go
+// loads their configuration. Package wire makes a relay from the options.
 package main
-
-// "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
-//go:generate go test . ../../internal/config ../../internal/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
 
 import (
 	"context"
@@ -15,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/failpoint"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -29,10 +28,10 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, logging.Scrub, nil)
 		return cli.Usage
 	}
-	a := &app{App: App{stdout: stdout, stderr: stderr, environ: environ, readFile: os.ReadFile}, stdin: stdin, waits: &waits{}}
+	a := &app{App: ops.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: os.ReadFile}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
-	cli.PrintError(stderr, err, logging.Scrub, a.withFlags)
+	cli.PrintError(stderr, err, logging.Scrub, a.WithFlags)
 	return cli.ExitCode(err)
 }

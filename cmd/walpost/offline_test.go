@@ -3,20 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
-
-	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
 )
-
-// TestInspectPolled: where a relay polls, the server is not asked for a slot. It may refuse to tell where its WAL ends.
-func TestInspectPolled(t *testing.T) {
-	t.Parallel()
-	cfg := &config.Config{Source: config.SourcePoll}
-	cfg.Postgres.Slot = "orders.poll"
-	if info, err := ops.Inspect(t.Context(), nil, cfg); err != nil || info.Name != "orders.poll" || info.Exists {
-		t.Errorf("got %+v, %v", info, err)
-	}
-}
 
 // TestOfflineOfARenamedSlot: another slot took the place of this one, and has published what was committed since. No
 // command starts a relay that publishes it again, and none names such a command.

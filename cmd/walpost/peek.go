@@ -1,38 +1,19 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"math"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/status"
-	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
-// peekFlags are the options of peek.
-type peekFlags struct {
-	limit int
-	wait  time.Duration
-}
-
 func newPeekCommand(a *app) *cobra.Command {
-	f := peekFlags{}
+	f := ops.PeekOptions{}
 	cmd := &cobra.Command{
 		Use:   "peek [flags]",
 		Short: "Show the next events and what each is waiting for",
@@ -43,222 +24,21 @@ REPLICATION and one free replication slot.`,
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.peek(cmd.Context(), f, func(out *peeked) error { return a.printPeeked(out, f) })
+			return a.Peek(cmd.Context(), f, func(out *ops.Peeked) error { return a.printPeeked(out, f) })
 		},
 	}
-	cmd.Flags().IntVar(&f.limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
-	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Second, "time limit for reading the WAL")
+	cmd.Flags().IntVar(&f.Limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
+	cmd.Flags().DurationVar(&f.Wait, "wait", 10*time.Second, "time limit for reading the WAL")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	return cmd
 }
 
-// peeked is what peek prints.
-type peeked struct {
-	Events []peekedEvent `json:"events"`
-	// Slot says how far the slot was read, or why it was not.
-	Slot peekedSlot `json:"slot"`
-}
-
-type peekedSlot struct {
-	Reached  *string `json:"reached_lsn"`
-	End      *string `json:"end_lsn"`
-	Complete bool    `json:"complete"` // nothing more is in the slot
-	Problem  *string `json:"problem"`
-}
-
-type peekedEvent struct {
-	Quarantine *int64    `json:"quarantine_id"` // null: it is in the slot
-	Commit     *string   `json:"commit_lsn"`
-	Ordinal    uint32    `json:"ordinal"`
-	EventID    string    `json:"event_id"`
-	Aggregate  string    `json:"aggregate"`
-	Topic      string    `json:"topic"`
-	Bytes      int       `json:"bytes"`
-	Since      time.Time `json:"since"` // its commit; where that is not known, when it came into quarantine
-	AgeSeconds float64   `json:"age_seconds"`
-	WaitsFor   string    `json:"waits_for"`
-}
-
-// peeking is one run of peek.
-type peeking struct {
-	app   *App
-	cfg   *config.Config
-	conn  *pgx.Conn
-	flags peekFlags
-	info  *slot.Info
-	live  *admin.Status // nil: no instance answered
-	out   peeked
-}
-
-// peek shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
-func (a *App) peek(ctx context.Context, f peekFlags, show func(*peeked) error) error {
-	cfg, err := a.Load(config.NeedPostgres)
-	if err != nil {
-		return err
-	}
-	at, name, err := ops.Server(ctx, cfg, "peek", pg.Newest)
-	if err != nil {
-		return err
-	}
-	conn, err := pg.Connect(ctx, at, name)
-	if err != nil {
-		return ops.Exit(err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	p := &peeking{app: a, cfg: cfg, conn: conn, flags: f, out: peeked{Events: []peekedEvent{}}}
-	if p.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil {
-		return ops.Exit(err)
-	}
-	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !status.Relays(p.live, p.info) {
-		p.live = nil
-	}
-	if err := p.quarantine(ctx); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
-	}
-	failed := slot.CheckSlot(p.info, at.Database)
-	if failed == nil {
-		failed = p.slot(ctx, at, name)
-	}
-	if cfg.Messages() {
-		failed = slot.WithoutTable(failed)
-	}
-	if failed != nil {
-		p.out.Slot.Problem = new(failed.Error())
-	}
-	if err := show(&p.out); err != nil || failed == nil {
-		return err
-	}
-	return ops.Exit(failed)
-}
-
-// quarantine lists what is there.
-func (p *peeking) quarantine(ctx context.Context) error {
-	list, err := checkpoint.OpenQuarantined(ctx, p.conn, p.cfg.Postgres.Slot, p.flags.limit)
-	if err != nil {
-		return err
-	}
-	for i := range list {
-		q := &list[i]
-		e := peekedEvent{
-			Quarantine: &q.Number, Ordinal: q.Ordinal, EventID: q.EventID, Topic: q.Topic, Bytes: q.Bytes, Since: q.Since.UTC(),
-		}
-		if q.Committed.Year() > 1 {
-			e.Since = q.Committed.UTC()
-		}
-		e.AgeSeconds = max(p.info.ServerTime.Sub(e.Since).Seconds(), 0)
-		if q.Commit > 0 {
-			e.Commit = new(q.Commit.String())
-		}
-		headers := make([]sink.Header, len(q.Headers))
-		for i, h := range q.Headers {
-			headers[i] = sink.Header(h)
-		}
-		e.Aggregate = aggregate(q.Key, headers)
-		if q.State == checkpoint.StateBehind {
-			first, err := checkpoint.BlockingEvent(ctx, p.conn, p.cfg.Postgres.Slot, q.Topic, q.Key, q.ID)
-			if err != nil {
-				return err
-			}
-			e.WaitsFor = "the relay, which publishes it soon"
-			if first != nil {
-				e.WaitsFor = fmt.Sprintf("event %d of its key in quarantine", first.Number)
-			}
-		} else {
-			e.WaitsFor = health.Remedy(checkpoint.QuarantineReason{
-				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
-			})
-		}
-		p.out.Events = append(p.out.Events, e)
-	}
-	return nil
-}
-
-// slot lists what it will send.
-func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) error {
-	reading, cancel := context.WithTimeout(ctx, p.flags.wait)
-	defer cancel()
-	translation, err := p.app.readOnlyTranslation(reading, p.cfg, at)
-	if err != nil {
-		return err
-	}
-	n := 0
-	reached, err := rows.Peek(reading, p.cfg, at, name, translation, func(c *rows.Coming) (bool, error) {
-		known, err := checkpoint.KnowsPosition(ctx, p.conn, p.cfg.Postgres.Slot, checkpoint.Position{Commit: c.Commit, Ordinal: c.Ordinal})
-		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-			return false, err
-		}
-		if known { // in the list, or dealt with
-			return true, nil
-		}
-		e := peekedEvent{
-			Commit: new(c.Commit.String()), Ordinal: c.Ordinal, EventID: c.EventID, Aggregate: aggregate(c.Record.Key, c.Record.Headers),
-			Topic: c.Record.Topic, Bytes: len(c.Record.Value), Since: c.Committed.UTC(), AgeSeconds: max(p.info.ServerTime.Sub(c.Committed).Seconds(), 0),
-		}
-		if e.WaitsFor, err = p.waitsFor(ctx, c); err != nil {
-			return false, err
-		}
-		p.out.Events = append(p.out.Events, e)
-		n++
-		return n < p.flags.limit, nil
-	})
-	if err == nil {
-		p.out.Slot = peekedSlot{Reached: new(reached.Reached.String()), End: new(reached.End.String()), Complete: reached.All}
-	}
-	return err
-}
-
-// waitsFor says what has to happen before an event of the slot is published.
-func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) {
-	if c.Err != nil {
-		return "the relay sets it aside: " + cli.SingleSpaced(c.Err.Error()), nil
-	}
-	first, err := checkpoint.BlockingEvent(ctx, p.conn, p.cfg.Postgres.Slot, c.Record.Topic, c.Record.Key, math.MaxInt64)
-	switch {
-	case err != nil && !errors.Is(err, checkpoint.ErrNoStore):
-		return "", err
-	case first != nil && first.State == checkpoint.StateTopic:
-		return fmt.Sprintf("event %d of its topic in quarantine", first.Number), nil
-	case first != nil:
-		return fmt.Sprintf("event %d of its key in quarantine", first.Number), nil
-	case !p.info.Active:
-		return `a relay: none streams from the slot; start "walpost run"`, nil
-	case p.live == nil:
-		return "the relay, " + health.Holder(p.info), nil
-	}
-	for _, h := range p.live.Holds {
-		if h.Topic != nil && *h.Topic == c.Record.Topic {
-			return "its topic, which takes nothing: " + h.Reason + hinted(h.Hint), nil
-		}
-	}
-	if r := p.live.Reason; r != nil && !strings.HasPrefix(text(p.live.Detail), "topic ") { // else that topic alone waits
-		return "the relay, which does not publish: " + *r + hinted(p.live.Hint), nil
-	}
-	return "its turn: the relay publishes", nil
-}
-
-func hinted(hint *string) string {
-	if hint == nil {
-		return ""
-	}
-	return "; " + *hint
-}
-
-// aggregate is as much of it as a record tells.
-func aggregate(key []byte, headers []sink.Header) string {
-	for _, h := range headers {
-		if h.Name == "aggregate_type" {
-			return cli.Printable(h.Value) + "/" + cli.Printable(key)
-		}
-	}
-	return cli.Printable(key)
-}
-
-func (a *app) printPeeked(out *peeked, f peekFlags) error {
-	if a.json() {
-		return cli.WriteJSON(a.stdout, out)
+func (a *app) printPeeked(out *ops.Peeked, f ops.PeekOptions) error {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, out)
 	}
 	if len(out.Events) > 0 {
-		t := cli.NewTable(a.stdout)
+		t := cli.NewTable(a.Stdout)
 		t.Row("AT", "EVENT", "AGGREGATE", "TOPIC", "AGE", "WAITS FOR")
 		for _, e := range out.Events {
 			at := "quarantine "
@@ -274,19 +54,19 @@ func (a *app) printPeeked(out *peeked, f peekFlags) error {
 			return err
 		}
 	}
-	if n := f.limit; n > 0 && len(out.Events) >= n && out.Events[n-1].Quarantine != nil {
-		cli.PrintNote(a.stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
+	if n := f.Limit; n > 0 && len(out.Events) >= n && out.Events[n-1].Quarantine != nil {
+		cli.PrintNote(a.Stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
 	}
 	s := out.Slot
 	switch {
 	case s.Problem != nil:
 		return nil
 	case s.Complete && len(out.Events) == 0:
-		return a.say("no event waits")
+		return a.Say("no event waits")
 	case s.Complete:
-		return a.say("nothing else is in the slot")
-	case *s.Reached < *s.End && len(out.Events) < f.limit:
-		return a.say(fmt.Sprintf("the WAL was read up to %s of %s in %s; --wait gives it more time", *s.Reached, *s.End, f.wait))
+		return a.Say("nothing else is in the slot")
+	case *s.Reached < *s.End && len(out.Events) < f.Limit:
+		return a.Say(fmt.Sprintf("the WAL was read up to %s of %s in %s; --wait gives it more time", *s.Reached, *s.End, f.Wait))
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func TestQuarantineExport(t *testing.T) {
 		t.Fatalf("%d lines, want 150", len(lines))
 	}
 	for i, line := range lines {
-		var e quarantinedEvent
+		var e ops.QuarantinedEvent
 		must.OK(t, json.Unmarshal([]byte(line), &e))
 		if want := 2 * (i + 1); e.Bytes != want || len(e.Payload) != want {
 			t.Fatalf("event %d: %d bytes, and %d of payload; want %d", e.ID, e.Bytes, len(e.Payload), want)
@@ -74,7 +74,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 		got := execute(t, env, strings.Fields("quarantine export "+flags)...)
 		ids := ""
 		for line := range strings.Lines(got.stdout) {
-			var e quarantinedEvent
+			var e ops.QuarantinedEvent
 			must.OK(t, json.Unmarshal([]byte(line), &e))
 			if ids += e.EventID; len(e.Payload) != e.Bytes {
 				t.Errorf("%q: event %s has %d of %d bytes", flags, e.EventID, len(e.Payload), e.Bytes)
@@ -100,7 +100,7 @@ func TestQuarantinePlanOfNothing(t *testing.T) {
 		for _, events := range []string{"2", "3", "4", "--in-topic user", "--code INVALID_RECORD"} {
 			for _, plan := range []string{"", "--plan"} {
 				args := strings.Fields(command + " " + events + " " + plan)
-				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, errNothingSelected.Error()) {
+				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, ops.ErrNothingSelected.Error()) {
 					t.Errorf("%s: exit %d, want 3\n%s%s", args, got.code, got.stdout, got.stderr)
 				}
 			}

@@ -76,29 +76,29 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 
 func (a *app) recoverHost(cmd *cobra.Command, cfg *config.Config) ops.RecoverHost {
 	host := ops.RecoverHost{
-		Stderr: a.stderr, Warn: a.warn, Say: a.say, WithFlags: a.withFlags, PrintPlan: a.printRecoveryPlan,
-		ReadFile: a.readFile, Tables: a.tables, IDColumn: a.idColumn, ReadOnlyTranslation: a.readOnlyTranslation, Compared: a.compared,
-		OwnSlot: a.ownSlot, ForgottenSource: a.forgottenSource, RefuseOtherKafka: a.refuseOtherKafka, WarnOfDeleting: a.warnOfDeleting,
-		KafkaToAsk: a.kafkaToAsk, RelayHeld: a.relayHeld,
+		Stderr: a.Stderr, Warn: a.Warn, Say: a.Say, WithFlags: a.WithFlags, PrintPlan: a.printRecoveryPlan,
+		ReadFile: a.ReadFile, Tables: a.Tables, IDColumn: a.IDColumn, ReadOnlyTranslation: a.ReadOnlyTranslation, Compared: a.Compared,
+		OwnSlot: a.OwnSlot, ForgottenSource: a.ForgottenSource, RefuseOtherKafka: a.RefuseOtherKafka, WarnOfDeleting: a.WarnOfDeleting,
+		KafkaToAsk: a.KafkaToAsk, RelayHeld: a.RelayHeld,
 		LoadWithSink: func() (*config.Config, error) { return a.load(cmd, config.NeedPostgres|config.NeedSink) },
-		RunsRelay:    func() bool { return a.running != nil },
+		RunsRelay:    func() bool { return a.Running != nil },
 		WithRelay: func(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (string, error) {
-			outcome, _, err := a.withRelay(ctx, conn, f)
+			outcome, _, err := a.WithRelay(ctx, conn, f)
 			return outcome, err
 		},
 		Operate: func(conn *pgx.Conn, plan []string, giveUp string, do func(context.Context, string) (string, error)) error {
-			return a.operate(cmd.Context(), conn, cfg.Postgres.Slot, operation{plan: plan, reason: giveUp, givesUp: giveUp != ""}, do)
+			return a.Operate(cmd.Context(), conn, cfg.Postgres.Slot, ops.Operation{Plan: plan, Reason: giveUp, GivesUp: giveUp != ""}, do)
 		},
 	}
-	if a.connector != nil {
-		host.ConnectorSetup = a.connectorSetup
+	if a.Connector != nil {
+		host.ConnectorSetup = a.ConnectorSetup
 	}
 	return host
 }
 
 func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {
-	if a.json() {
-		return cli.WriteJSON(a.stdout, struct {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, struct {
 			Gaps        []admin.Gap `json:"gaps"`
 			Lacking     string      `json:"lacking,omitempty"`
 			Steps       []string    `json:"steps"`
@@ -106,8 +106,8 @@ func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {
 			CostUnknown string      `json:"cost_unknown,omitempty"`
 		}{admin.GapsFrom(p.Gaps), p.Lacking, p.Steps, p.Cost, p.CostUnknown})
 	}
-	printRecovery(a.stdout, p.Gaps, p.Lacking, p.Steps)
-	_, err := fmt.Fprintln(a.stdout, cli.OneLine(costText(p.Cost, p.CostUnknown)))
+	printRecovery(a.Stdout, p.Gaps, p.Lacking, p.Steps)
+	_, err := fmt.Fprintln(a.Stdout, cli.OneLine(costText(p.Cost, p.CostUnknown)))
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/ops"
 )
 
 // commands are the subcommands. commandGroups orders them for the help.
@@ -59,8 +60,8 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 		return showHelp(cmd, args)
 	}
 	root.SetIn(a.stdin)
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c) })
 	root.SetUsageFunc(printHelp)
@@ -69,8 +70,8 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	flags.SortFlags = false
 	config.AddFileFlag(flags)
 	config.AddFlags(flags, config.IsGlobal)
-	a.format = outputTable
-	flags.VarP(&choice{&a.format, []string{outputTable, outputJSON}}, "output", "o", "output format")
+	a.Format = ops.FormatTable
+	flags.VarP(&choice{&a.Format, []string{ops.FormatTable, ops.FormatJSON}}, "output", "o", "output format")
 
 	for _, c := range commands(a) {
 		root.AddCommand(c)
@@ -193,3 +194,10 @@ func (c *choice) String() string { return *c.at }
 
 // Type is the placeholder in help texts.
 func (c *choice) Type() string { return strings.Join(c.values, "|") }
+
+// addOfflineFlags lets a command do its work without a running relay. It
+// takes the options of run then, which its help leaves out.
+func addOfflineFlags(cmd *cobra.Command, offline *bool) {
+	cmd.Flags().BoolVar(offline, "offline", false, "do the work in this process if no relay is running")
+	addRelayFlags(cmd)
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/page"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -63,7 +64,7 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 	intake, hard, stop := signals(ctx, log)
 	defer stop()
 	info, _ := debug.ReadBuildInfo()
-	a.page = page.New(a.gatherer(cfg), newVersionInfo(info, version, revision).Version, a.completeHint)
+	a.page = page.New(a.Gatherer(cfg), newVersionInfo(info, version, revision).Version, a.CompleteHint)
 	run := func() error {
 		if beside == nil && cfg.Sink == config.SinkKafka && cfg.Guard.OnCritical == config.GuardRelease {
 			return a.relayReleasing(intake, hard, cfg, log)
@@ -89,14 +90,14 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		return err
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
-	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.stdout, a.readFile, a.completeHint, a.page
+	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.Stdout, a.ReadFile, a.CompleteHint, a.page
 	instance, err := wire.New(opt)
 	if err != nil {
-		return startExit(err)
+		return ops.StartExit(err)
 	}
 	log.Info("starting", zap.String("version", built.Version), zap.String("slot", cfg.Postgres.Slot))
 	if beside != nil {
-		a.running = instance
+		a.Running = instance
 		until, over := context.WithCancelCause(intake)
 		done := make(chan struct{})
 		go func() {
@@ -114,7 +115,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		until, stop := context.WithCancel(intake)
 		var announcing sync.WaitGroup
 		announcing.Go(func() {
-			a.gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.completeHint) })
+			a.Gatherer(cfg).AnnounceStalls(until, func() admin.Status { return admin.StatusFrom(instance.Snapshot(), a.CompleteHint) })
 		})
 		defer announcing.Wait()
 		defer stop()
@@ -124,7 +125,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	case errors.Is(context.Cause(hard), errOutOfRoom) && !relay.IsFenced(err):
 		return errOutOfRoom
 	case err == nil:
-		a.dropOnStop(context.WithoutCancel(hard), cfg, log)
+		a.DropOnStop(context.WithoutCancel(hard), cfg, log)
 		log.Info("stopped")
 		return nil
 	case relay.IsFenced(err):

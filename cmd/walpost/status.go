@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/cli"
@@ -19,8 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/status"
-	"github.com/walpost/walpost/slot"
 )
 
 func newStatusCommand(a *app) *cobra.Command {
@@ -69,19 +66,9 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 	return a.statusOf(cmd.Context(), cfg)
 }
 
-func (a *App) gatherer(cfg *config.Config) *status.Gatherer {
-	g := &status.Gatherer{Config: cfg, ReadFile: a.readFile, Connector: a.connector != nil}
-	if a.connector != nil {
-		own := &App{connector: new(*a.connector)} // the page asks while the relay reads the connector
-		g.Tables = func(ctx context.Context, conn *pgx.Conn) ([]slot.Table, error) { return own.tables(ctx, conn, cfg) }
-	}
-	g.IDColumn, _ = a.idColumn(cfg) // "run" reports a mapping that is wrong
-	return g
-}
-
 // statusOf prints the status of one slot or cursor. The error has the exit code.
 func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report, error) {
-	f, err := a.gatherer(cfg).Gather(ctx)
+	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
 		return nil, ops.Exit(err)
 	}
@@ -92,7 +79,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	// Without PostgreSQL, only an instance can supply the fields.
 	described := f.Unreachable == nil || f.Relay != nil && pg.IsPassing(f.Unreachable)
 	switch {
-	case !a.json():
+	case !a.JSON():
 		err = a.printStatusText(cfg, f, &r)
 	case described && f.Polls:
 		err = a.printCursorStatus(f, &r)
@@ -106,10 +93,10 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return &r, ops.Exit(f.Unreachable)
 	}
 	for _, err := range f.Skipped {
-		a.warn(err.Error(), cli.Hint(err))
+		a.Warn(err.Error(), cli.Hint(err))
 	}
 	if f.Unreachable == nil && !f.Polls {
-		a.warnOfServer(cfg, f.Slot)
+		a.WarnOfServer(cfg, f.Slot)
 	}
 	return &r, a.statusExit(f, r.Findings)
 }
@@ -126,7 +113,7 @@ func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
 		return &cli.Exit{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
 	}
 	for _, x := range found {
-		cli.PrintNote(a.stderr, "as announced: "+x.Text)
+		cli.PrintNote(a.Stderr, "as announced: "+x.Text)
 	}
 	return nil
 }
@@ -141,16 +128,16 @@ func (a *app) watchStatus(cmd *cobra.Command) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cmd.SetContext(pg.OnWait(ctx, func(*pg.Error) {})) // the finding says it
-	stdout, stderr := a.stdout, a.stderr
-	defer func() { a.stdout, a.stderr = stdout, stderr }()
+	stdout, stderr := a.Stdout, a.Stderr
+	defer func() { a.Stdout, a.Stderr = stdout, stderr }()
 	for {
 		var out, errs bytes.Buffer
-		a.stdout, a.stderr = &out, &errs
-		cli.PrintError(&errs, a.status(cmd), logging.Scrub, a.withFlags)
+		a.Stdout, a.Stderr = &out, &errs
+		cli.PrintError(&errs, a.status(cmd), logging.Scrub, a.WithFlags)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !a.json() {
+		if !a.JSON() {
 			cli.ClearScreen(stdout)
 			_, _ = fmt.Fprintf(&errs, "\nas of %s; Ctrl-C stops\n\n", health.Stamp(time.Now()))
 		}

@@ -75,7 +75,7 @@ func (a *app) printCursorStatus(f *health.Facts, found *health.Report) error {
 			r.Cursor.Waiting = &f.Waiting
 		}
 	}
-	return cli.WriteJSON(a.stdout, r)
+	return cli.WriteJSON(a.Stdout, r)
 }
 
 func knowsWaiting(f *health.Facts) bool {

@@ -106,7 +106,7 @@ func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealt
 	r := reportHealth{Healthy: len(found.Findings) == 0, Verdict: found.Verdict, Findings: slices.Clone(found.Findings), Problems: []reportProblem{}}
 	for i := range r.Findings {
 		x := &r.Findings[i]
-		x.Text, x.Next, x.Hint = logging.Scrub(x.Text), a.withFlags(x.Next), a.withFlags(x.Hint)
+		x.Text, x.Next, x.Hint = logging.Scrub(x.Text), a.WithFlags(x.Next), a.WithFlags(x.Hint)
 		r.Problems = append(r.Problems, reportProblem{Text: x.Text, Hint: x.Hint, Announced: f.Maintenance != nil && x.Planned})
 	}
 	return r
@@ -131,5 +131,5 @@ func (a *app) printStatus(cfg *config.Config, f *health.Facts, found *health.Rep
 	if f.Relay != nil {
 		r.Source, r.Slot.LagSeconds = "instance", f.Relay.LagSeconds
 	}
-	return cli.WriteJSON(a.stdout, r)
+	return cli.WriteJSON(a.Stdout, r)
 }

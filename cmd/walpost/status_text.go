@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
@@ -18,15 +19,15 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	if len(r.Findings) > 0 {
 		first := r.Findings[0]
 		if next = "see the error below"; first.Next != "" {
-			next = a.withFlags(first.Next) + "  (as " + first.Role + ")"
+			next = a.WithFlags(first.Next) + "  (as " + first.Role + ")"
 		}
 	}
 	for _, line := range []string{r.Verdict.Text, "Missing: " + r.Missing, "WAL limit: " + r.WAL, "Next: " + next, ""} {
-		if _, err := fmt.Fprintln(a.stdout, cli.Cut(cli.OneLine(logging.Scrub(line)))); err != nil {
+		if _, err := fmt.Fprintln(a.Stdout, cli.Cut(cli.OneLine(logging.Scrub(line)))); err != nil {
 			return err
 		}
 	}
-	t := cli.NewTable(a.stdout)
+	t := cli.NewTable(a.Stdout)
 	for _, p := range r.Parts {
 		t.Row(string(p.Part), p.State, logging.Scrub(p.Detail))
 	}
@@ -162,7 +163,7 @@ func storeRows(t *cli.Table, f *health.Facts) {
 		t.Row("older rows", "undecided", "the outbox had rows before the first start")
 	}
 	if len(f.Deleting) > 0 {
-		t.Row("outbox", "not kept", lostSlotText(f.Deleting))
+		t.Row("outbox", "not kept", ops.LostSlotText(f.Deleting))
 	}
 	if c := f.TopicChange; c != nil {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, health.Stamp(c.At)))

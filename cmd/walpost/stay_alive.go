@@ -31,7 +31,7 @@ func (a *app) stayAlive(ctx context.Context, cfg *config.Config, log *zap.Logger
 			pauses.Reset()
 		}
 		reason := relay.ReasonOf(cause)
-		w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.completeHint, a.page, reason, cause)
+		w, err := newWaiting(context.WithoutCancel(ctx), cfg, log, a.CompleteHint, a.page, reason, cause)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (a *app) stayAlive(ctx context.Context, cfg *config.Config, log *zap.Logger
 
 // awaitDecision returns when a new instance may succeed. Where only an instance can find the cause, that is after pause.
 func (a *app) awaitDecision(ctx context.Context, cfg *config.Config, w *waiting, pause time.Duration) {
-	g := a.gatherer(wire.OfShare(cfg, w.name))
+	g := a.Gatherer(wire.OfShare(cfg, w.name))
 	for notBefore := time.Now().Add(pause); ; {
 		if d, err := g.Decision(ctx); err == nil {
 			if w.saw(d); d.Pending {

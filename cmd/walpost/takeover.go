@@ -2,28 +2,19 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
-	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -87,7 +78,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return cli.UsageError("takeover takes the slot from Debezium, and only prints events with --sink "+cfg.Sink,
 			"leave --sink out; --plan looks without taking")
 	}
-	if a.connector.SnapshotMode == "initial_only" {
+	if a.Connector.SnapshotMode == "initial_only" {
 		return cli.UsageError(file+": snapshot.mode=initial_only: this connector does not stream, so there is nothing to take over",
 			`"walpost run --debezium FILE" publishes the rows of the table and ends`)
 	}
@@ -104,94 +95,17 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
-	plan, err := a.look(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return ops.Exit(err)
 	}
-	return a.takeSlot(cmd.Context(), cfg, plan, release)
-}
-
-// takeSlot waits until Debezium has released the slot, and relays from it.
-func (a *App) takeSlot(ctx context.Context, cfg *config.Config, plan *takeover.Plan, release *takeover.Release) error {
-	for _, found := range plan.Findings {
-		if found.Level == takeover.LevelDecision {
-			return &cli.Exit{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
-		}
-		if found.Level == takeover.LevelFinding {
-			a.warn(found.Text, found.HintText)
-		}
-	}
-	if err := await(ctx, release); err != nil {
-		if errors.Is(err, context.Canceled) {
-			release.Log.Info("stopped")
-			return nil
-		}
-		return ops.Exit(err)
-	}
-	if err := ops.NoteTakeover(ctx, release.Config, cfg.Postgres.Slot, plan.Stored.Delivered, release.Held); err != nil {
-		return ops.Exit(err)
-	}
-	if release.Terminate {
-		guarding, stop := context.WithCancel(ctx)
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			release.Guard(guarding)
-		}()
-		defer func() { stop(); <-ended }()
-	}
-	return a.RunRelay(ctx, cfg, nil)
-}
-
-// await waits for the slot until a signal comes.
-func await(ctx context.Context, release *takeover.Release) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	err := release.Await(ctx)
-	if ctx.Err() != nil {
-		return context.Canceled
-	}
-	return err
-}
-
-// look finds out what a takeover means. Tables with which the relay would not start are
-// found here too, by its own code, before Debezium is stopped for it.
-func (a *App) look(ctx context.Context, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
-	conn := asked.Config
-	plan, err := takeover.Look(ctx, asked)
-	if err != nil || plan.Worst() == takeover.LevelDecision {
-		return plan, err
-	}
-	opt := a.startOptions(cfg, conn, zap.NewNop())
-	opt.Look = true
-	t, err := debezium.Start(ctx, opt)
-	if err != nil {
-		return nil, err
-	}
-	c, err := pg.Connect(ctx, conn, ops.TakeoverName)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = c.Close(context.WithoutCancel(ctx)) }()
-	for _, table := range t.Selected() {
-		def, err := slot.FindTable(ctx, c, table)
-		if err != nil {
-			return nil, err
-		}
-		if def == nil {
-			continue // dropped this moment
-		}
-		if err := def.Check(rows.FitsDefinition(t.Fits)); err != nil {
-			return nil, err
-		}
-	}
-	return plan, nil
+	return a.TakeSlot(cmd.Context(), cfg, plan, release)
 }
 
 func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) takeover.Options {
 	opt := takeover.Options{
-		Config: conn, Application: ops.TakeoverName, Spec: a.connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
-		ReadFile: a.readFile, ReadTopic: a.readTopic(cfg), Terminate: f.terminate, Settle: f.settle,
+		Config: conn, Application: ops.TakeoverName, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
+		ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg), Terminate: f.terminate, Settle: f.settle,
 		Snapshot: f.snapshot,
 	}
 	files := shell.Quote(cfg.Debezium.Config)
@@ -212,70 +126,6 @@ func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.Conn
 		opt.Storage = takeover.Storage{File: f.offsetFile, Topic: f.offsetTopic}
 	}
 	return opt
-}
-
-// readTopic reads a compacted topic with the relay's own connection to Kafka.
-func (a *App) readTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
-	return func(ctx context.Context, topic string, keep func([]byte) bool) (map[string][]byte, error) {
-		if len(cfg.Kafka.Brokers) == 0 {
-			return nil, errors.New("no brokers are named")
-		}
-		security, err := wire.Security(cfg, a.readFile)
-		if err != nil {
-			return nil, err
-		}
-		return sink.LastValues(ctx, sink.Options{
-			Brokers: cfg.Kafka.Brokers, ClientID: cfg.Kafka.ClientID, RequestTimeout: cfg.Kafka.RequestTimeout, Security: security,
-		}, topic, keep)
-	}
-}
-
-// dropOnStop does what slot.drop.on.stop asks for, after a clean stop. What is
-// printed was not delivered, so that the slot is still needed.
-func (a *App) dropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logger) {
-	if a.connector == nil || !a.connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
-		return
-	}
-	conn, err := wire.Postgres(cfg)
-	if err != nil {
-		return // it was right when the relay began
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	unread, err := a.unread(ctx, conn, cfg)
-	if err == nil && unread != "" {
-		log.Warn("slot kept, although slot.drop.on.stop=true: it has events that are not published", zap.String("slot", cfg.Postgres.Slot), zap.String("events", unread),
-			zap.String("hint", "the next start publishes them"))
-		return
-	}
-	if err == nil {
-		err = takeover.Drop(ctx, conn, "walpost/"+cfg.Postgres.Slot+"/stop", cfg.Postgres.Slot)
-	}
-	if err != nil {
-		log.Warn("slot not dropped, although slot.drop.on.stop=true", zap.String("slot", cfg.Postgres.Slot), zap.Error(err))
-		return
-	}
-	log.Warn("slot dropped, as slot.drop.on.stop says: what is committed until the next start is not published", zap.String("slot", cfg.Postgres.Slot))
-}
-
-// unread says which events a slot has that no relay has read; empty: none.
-func (a *App) unread(ctx context.Context, at *pgx.ConnConfig, cfg *config.Config) (string, error) {
-	conn, err := pg.Connect(ctx, at, ops.TakeoverName)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	r := &slotRun{app: a, cfg: cfg, flags: &slotFlags{wait: 10 * time.Second}, conn: conn, checkpointConn: conn}
-	if r.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil || !r.info.Exists {
-		return "", err
-	}
-	if err := r.awaitIdle(ctx); err != nil {
-		return "", err
-	}
-	if err := r.look(ctx); err != nil {
-		return "", err
-	}
-	return r.givenUp(ctx), nil
 }
 
 // planExit gives the plan's worst finding its exit code.
@@ -299,14 +149,14 @@ func planExit(p *takeover.Plan) error {
 
 // printPlan is takeover --plan.
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
-	plan, err := a.look(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return ops.Exit(err)
 	}
-	if a.json() {
-		err = cli.WriteJSON(a.stdout, newPlanReport(cfg.Debezium.Config, plan))
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, newPlanReport(cfg.Debezium.Config, plan))
 	} else {
-		err = writePlan(a.stdout, plan)
+		err = writePlan(a.Stdout, plan)
 	}
 	if err != nil {
 		return err

@@ -313,19 +313,19 @@ func TestDropOnStop(t *testing.T) {
 	r := newPlanRig(t)
 	r.slot("s", "create publication s for all tables")
 	core, logs := observer.New(zap.WarnLevel)
-	a := &App{stderr: io.Discard, connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
-	a.connector.Router.TopicPrefix = "app"
+	a := &ops.App{Stderr: io.Discard, Connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
+	a.Connector.Router.TopicPrefix = "app"
 	cfg := &config.Config{Sink: config.SinkKafka, Postgres: config.Postgres{DSN: r.cfg.ConnString(), Slot: "s", Publication: "s"}}
 	there := func() (is bool) {
 		must.OK(t, r.conn.QueryRow(t.Context(), "select exists (select from pg_replication_slots where slot_name = 's')").Scan(&is))
 		return is
 	}
-	a.dropOnStop(t.Context(), cfg, zap.New(core))
+	a.DropOnStop(t.Context(), cfg, zap.New(core))
 	if !there() || logs.FilterMessageSnippet("slot kept").Len() != 1 {
 		t.Errorf("there is an event, and the slot is there: %t; %v", there(), logs.All())
 	}
 	r.exec("select pg_replication_slot_advance('s', pg_current_wal_insert_lsn())", "insert into other values (1)")
-	a.dropOnStop(t.Context(), cfg, zap.New(core))
+	a.DropOnStop(t.Context(), cfg, zap.New(core))
 	if there() {
 		t.Errorf("there is no event, and the slot is kept: %v", logs.All())
 	}

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -20,29 +17,13 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/verify"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
 )
 
-// verifyFlags are the options of verify.
-type verifyFlags struct {
-	from, to       string
-	timeColumn     string
-	settle, margin time.Duration
-	wait           time.Duration
-	shared         bool
-	limit          int
-	daily          string
-	tempDir        string
-	trusted        []string
-}
-
 func newVerifyCommand(a *app) *cobra.Command {
-	f := &verifyFlags{}
+	f := &ops.VerifyOptions{}
 	cmd := &cobra.Command{
 		Use:   "verify [flags]",
 		Short: "Check that every event is in Kafka, once and in order",
@@ -63,203 +44,76 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 	}
 	flags := cmd.Flags()
 	addWindow(flags, f)
-	flags.StringVar(&f.daily, "daily", "", "check the whole days that this `file` does not list as verified, and append their fingerprints")
-	flags.DurationVar(&f.margin, "margin", 10*time.Minute, "allowance for long transactions, relay lag and clock skew")
-	flags.StringVar(&f.timeColumn, "time-column", "", "`column` with the time of a row; by default the column that the server fills from its clock, or else the commit time")
-	flags.BoolVar(&f.shared, "shared", false, "ignore records that other producers wrote to the topics")
-	flags.StringArrayVar(&f.trusted, "trust-replay", nil, "accept the replay with this `name` although the database has no record of it, as after a restore; repeatable")
-	flags.StringVar(&f.tempDir, "temp-dir", "", "`directory` for temporary files; the system's by default")
-	flags.DurationVar(&f.wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation")
+	flags.StringVar(&f.Daily, "daily", "", "check the whole days that this `file` does not list as verified, and append their fingerprints")
+	flags.DurationVar(&f.Margin, "margin", 10*time.Minute, "allowance for long transactions, relay lag and clock skew")
+	flags.StringVar(&f.TimeColumn, "time-column", "", "`column` with the time of a row; by default the column that the server fills from its clock, or else the commit time")
+	flags.BoolVar(&f.Shared, "shared", false, "ignore records that other producers wrote to the topics")
+	flags.StringArrayVar(&f.Trusted, "trust-replay", nil, "accept the replay with this `name` although the database has no record of it, as after a restore; repeatable")
+	flags.StringVar(&f.TempDir, "temp-dir", "", "`directory` for temporary files; the system's by default")
+	flags.DurationVar(&f.Wait, "wait", 10*time.Second, "how long to wait for the relay's confirmation")
 	addRelayFlags(cmd)
 	cmd.AddCommand(newVerifyConsumerCommand(a))
 	return cmd
 }
 
 // addWindow adds the flags that both forms of verify have.
-func addWindow(flags *pflag.FlagSet, f *verifyFlags) {
-	flags.StringVar(&f.from, "from", "", "check events from this `time` on")
-	flags.StringVar(&f.to, "to", "", "check events before this `time`; by default, up to --settle ago")
-	flags.DurationVar(&f.settle, "settle", time.Minute, "skip events younger than this")
-	flags.IntVar(&f.limit, "limit", 20, "maximum number of findings to list of each kind")
-}
-
-// window gives the times between which events are compared; from may be zero.
-func (f *verifyFlags) window(now time.Time) (from, to time.Time, err error) {
-	for _, t := range []struct {
-		name, text string
-		into       *time.Time
-	}{{"--from", f.from, &from}, {"--to", f.to, &to}} {
-		if t.text == "" {
-			continue
-		}
-		if *t.into, err = config.ParseTime(t.text, now); err != nil {
-			return from, to, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
-		}
-	}
-	if newest := now.Add(-f.settle); to.IsZero() || to.After(newest) {
-		to = newest
-	}
-	if !from.IsZero() && !from.Before(to) {
-		return from, to, cli.UsageError("--from is not before --to", "exchange them; the newest events are left out for --settle")
-	}
-	return from, to, nil
-}
-
-// windowOn is window by the server's clock, which has given the rows their times. This machine's may be hours behind.
-func (f *verifyFlags) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
-	now, err := verify.ServerTime(ctx, conn)
-	if err != nil {
-		return from, to, ops.Exit(err)
-	}
-	return f.window(now)
+func addWindow(flags *pflag.FlagSet, f *ops.VerifyOptions) {
+	flags.StringVar(&f.From, "from", "", "check events from this `time` on")
+	flags.StringVar(&f.To, "to", "", "check events before this `time`; by default, up to --settle ago")
+	flags.DurationVar(&f.Settle, "settle", time.Minute, "skip events younger than this")
+	flags.IntVar(&f.Limit, "limit", 20, "maximum number of findings to list of each kind")
 }
 
 // noteSettle tells an operator who has named no end that the newest events were not compared.
-func (a *app) noteSettle(cmd *cobra.Command, f *verifyFlags) {
+func (a *app) noteSettle(cmd *cobra.Command, f *ops.VerifyOptions) {
 	now := time.Now()
-	if _, to, _ := f.window(now); to.Equal(now.Add(-f.settle)) && !cmd.Flags().Changed("settle") && !a.json() {
-		cli.PrintNote(a.stderr, "the events of the last minute are left out; --settle 0s compares them, too")
+	if _, to, _ := f.Window(now); to.Equal(now.Add(-f.Settle)) && !cmd.Flags().Changed("settle") && !a.JSON() {
+		cli.PrintNote(a.Stderr, "the events of the last minute are left out; --settle 0s compares them, too")
 	}
 }
 
-func (a *app) verify(cmd *cobra.Command, f *verifyFlags) error {
+func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
 	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}
-	if err := needsTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
+	if err := ops.NeedsTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
 		return cli.UsageError("no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
 	opt := verify.Options{
-		Slot: cfg.Postgres.Slot, TimeColumn: cmp.Or(f.timeColumn, cfg.Retention.TimeColumn), Margin: f.margin, Shared: f.shared, Limit: f.limit, TempDir: f.tempDir,
-		Whole: f.from == "" && f.to == "", Trusted: f.trusted,
+		Slot: cfg.Postgres.Slot, TimeColumn: cmp.Or(f.TimeColumn, cfg.Retention.TimeColumn), Margin: f.Margin, Shared: f.Shared, Limit: f.Limit, TempDir: f.TempDir,
+		Whole: f.From == "" && f.To == "", Trusted: f.Trusted,
 	}
-	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
+	if opt.From, opt.To, err = f.Window(time.Now()); err != nil {
 		return err
 	}
-	if f.daily != "" {
-		return a.verifyDays(cmd.Context(), cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
+	if f.Daily != "" {
+		return a.VerifyDays(cmd.Context(), cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
 			return verified(r, len(gaps) > 0), a.printVerified(r, gaps, pending)
 		})
 	}
-	report, gaps, err := a.verifyWindow(cmd.Context(), cfg, f, opt)
+	report, gaps, err := a.VerifyWindow(cmd.Context(), cfg, f, opt)
 	if err != nil {
 		return err
 	}
 	if len(report.Deleting) == 0 {
 		a.noteSettle(cmd, f)
 	}
-	if err := a.printVerified(report, gaps, mendPending(cmd.Context(), cfg, report)); err != nil || isProven(report, gaps) {
+	if err := a.printVerified(report, gaps, ops.MendPending(cmd.Context(), cfg, report)); err != nil || ops.IsProven(report, gaps) {
 		return err
 	}
-	if isUncomparable(report, gaps) {
+	if ops.IsUncomparable(report, gaps) {
 		return cli.SilentExit(cli.Usage)
 	}
 	return cli.SilentExit(cli.Findings)
 }
 
-// isProven reports whether the comparison proves that every event is in Kafka.
-func isProven(r *verify.Report, gaps []checkpoint.Gap) bool {
-	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
-}
-
-// verifyWindow compares one window, and gives the open gaps, too.
-func (a *App) verifyWindow(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
-	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if f.daily != "" {
-		if err := ops.DayEnded(ctx, conn, opt.To); err != nil {
-			return nil, nil, err
-		}
-	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
-		return nil, nil, err
-	}
-	if opt.PublishedBefore, opt.Behind, err = ops.PublishedBefore(ctx, conn, cfg, f.wait); err != nil {
-		return nil, nil, err
-	}
-	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
-		opt.Confirmed = func(ctx context.Context) (string, error) {
-			return ops.WhileActive(ctx, conn, cfg.Postgres.Slot, f.wait, slot.ConfirmedSeen)
-		}
-	}
-	report, err := a.compared(ctx, cfg, conn, opt)
-	if err != nil {
-		return nil, nil, err
-	}
-	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
-	if err == nil && cfg.Source != config.SourcePoll {
-		gaps, err = ops.WithLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
-	}
-	if err == nil {
-		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
-	}
-	if err != nil {
-		return nil, nil, ops.StoreExit(err, conn)
-	}
-	return report, gaps, nil
-}
-
-// compared reads the tables and the topics. The connection is for it alone.
-func (a *App) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
-	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
-	if err != nil {
-		return nil, startExit(err)
-	}
-	progress, doing := cli.NewProgress(a.stderr, nil), ""
-	opt.Show = func(what string, done, of int64) {
-		if what != doing {
-			progress.End()
-			progress, doing = cli.NewProgress(a.stderr, nil), what
-		}
-		progress.Show(what, done, of)
-	}
-	report, err := wire.Compare(ctx, cfg, a.readFile, conn, translation, opt)
-	progress.End()
-	if err != nil {
-		return nil, ops.StoreExit(err, conn)
-	}
-	return report, nil
-}
-
 // refilled says that "walpost recover" publishes what is missing, before anything else does.
 func refilled(gaps []checkpoint.Gap) bool {
 	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary && !g.NeedsReplay() })
-}
-
-// mendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
-func mendPending(ctx context.Context, cfg *config.Config, r *verify.Report) string {
-	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
-		return pendingMend(polls, nil)
-	}
-	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
-	if err != nil {
-		return pendingMend(false, nil) // drain looks at the slot itself
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
-	if err != nil {
-		return pendingMend(false, nil)
-	}
-	return pendingMend(false, slot.CheckSlot(info, conn.Config().Database))
-}
-
-// pendingMend is that for a relay that polls, or for a slot of which broken says why no relay can stream from it.
-func pendingMend(polls bool, broken error) string {
-	switch {
-	case polls:
-		return "walpost run, if no relay runs: it publishes what waits"
-	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
-		return "walpost recover"
-	case broken != nil:
-		return "walpost status, which says why no relay can use the slot"
-	}
-	return "walpost drain"
 }
 
 func mendGap(g checkpoint.Gap) string {
@@ -275,7 +129,7 @@ func mendGap(g checkpoint.Gap) string {
 	return "walpost recover"
 }
 
-// mendFinding says what to do about one. refill: see refilled. pending: see mendPending.
+// mendFinding says what to do about one. refill: see refilled. pending: see MendPending.
 func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	const stays = "nothing: it stays where it is; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	again := "walpost replay --event " + shell.Quote(f.ID)
@@ -534,21 +388,21 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 	gap, refill := len(gaps) > 0, refilled(gaps)
 	text := verified(r, gap)
 	var err error
-	if a.json() {
+	if a.JSON() {
 		out := verifiedJSON(r, refill, pending, text)
-		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, fingerprint(r)
+		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, ops.Fingerprint(r)
 		for i := range out.Findings {
-			out.Findings[i].Mend = a.withFlags(out.Findings[i].Mend)
+			out.Findings[i].Mend = a.WithFlags(out.Findings[i].Mend)
 		}
 		if out.Replay != nil {
-			*out.Replay = a.withFlags(*out.Replay)
+			*out.Replay = a.WithFlags(*out.Replay)
 		}
-		err = cli.WriteJSON(a.stdout, out)
-	} else if err = a.say(text); err == nil && (gap || len(r.Findings) > 0) {
-		t := cli.NewTable(a.stdout)
+		err = cli.WriteJSON(a.Stdout, out)
+	} else if err = a.Say(text); err == nil && (gap || len(r.Findings) > 0) {
+		t := cli.NewTable(a.Stdout)
 		t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 		for _, g := range gaps {
-			t.Row("gap", "", "", "", "", g.String(), a.withFlags(mendGap(g)))
+			t.Row("gap", "", "", "", "", g.String(), a.WithFlags(mendGap(g)))
 		}
 		for i := range r.Findings {
 			f := &r.Findings[i]
@@ -567,10 +421,10 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 			if f.Kind == verify.Unbalanced {
 				id = fmt.Sprintf("%+d records, from %s to %s", f.Events, f.Time.UTC().Format(time.RFC3339), f.Until.UTC().Format(time.RFC3339))
 			}
-			t.Row(string(f.Kind), f.Topic, partition, offset, cli.Printable([]byte(f.Key)), id, a.withFlags(mendFinding(f, refill, pending)))
+			t.Row(string(f.Kind), f.Topic, partition, offset, cli.Printable([]byte(f.Key)), id, a.WithFlags(mendFinding(f, refill, pending)))
 		}
 		err = t.Flush()
-		if again := a.withFlags(replayFound(r, refill)); err == nil && again != "" {
+		if again := a.WithFlags(replayFound(r, refill)); err == nil && again != "" {
 			what, n := "what is missing or wrong, behind what the topics have", int64(0)
 			for k, of := range r.Counts {
 				if k.Replays() {
@@ -581,10 +435,10 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 				what = thousands(verify.MostReplayed) + " of the " + thousands(n) + " events that are missing or wrong, behind what the topics have; then run verify again"
 			}
 			if r.Counts[verify.Changed]+r.Counts[verify.WrongKey]+r.Counts[verify.WrongTopic] > 0 {
-				cli.PrintNote(a.stderr, "after a restore or a failover, look at these records first. One with the header "+sink.ReplacedHeader+
+				cli.PrintNote(a.Stderr, "after a restore or a failover, look at these records first. One with the header "+sink.ReplacedHeader+
 					" is what an operator has published in place of the event, and a replay would publish the first form")
 			}
-			_, err = fmt.Fprintf(a.stdout, "\nThis publishes %s:\n%s\n", what, again)
+			_, err = fmt.Fprintf(a.Stdout, "\nThis publishes %s:\n%s\n", what, again)
 		}
 	}
 	return err
@@ -621,4 +475,13 @@ func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVer
 		out.Findings = append(out.Findings, one)
 	}
 	return out
+}
+
+// uncomparableText begins verify's sentence.
+func uncomparableText(r *verify.Report) string {
+	text := "verify cannot compare the outbox with Kafka, because " + ops.DeletesRows(r.Deleting)
+	if r.Rowless > 0 {
+		text += fmt.Sprintf(" (records without a row: %s)", thousands(r.Rowless))
+	}
+	return text
 }

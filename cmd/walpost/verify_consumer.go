@@ -1,8 +1,6 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,13 +11,11 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 func newVerifyConsumerCommand(a *app) *cobra.Command {
-	f, opt := &verifyFlags{}, verify.ConsumerOptions{}
+	f, opt := &ops.VerifyOptions{}, verify.ConsumerOptions{}
 	cmd := &cobra.Command{
 		Use:   "consumer --name NAME --in-topic TOPIC [flags]",
 		Short: "Check that a consumer has processed every event",
@@ -51,7 +47,7 @@ var consumerFindings = []struct {
 	{verify.Unproven, "are older than the ids that it keeps", "compare a later time with --from"},
 }
 
-func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.ConsumerOptions) error {
+func (a *app) verifyConsumer(cmd *cobra.Command, f *ops.VerifyOptions, opt verify.ConsumerOptions) error {
 	if opt.Name == "" || len(opt.Topics) == 0 {
 		return cli.UsageError("--name and --in-topic are needed", "this gives the names: select distinct consumer from processed_events")
 	}
@@ -59,10 +55,10 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *verifyFlags, opt verify.Cons
 	if err != nil {
 		return err
 	}
-	if opt.From, opt.To, err = f.window(time.Now()); err != nil {
+	if opt.From, opt.To, err = f.Window(time.Now()); err != nil {
 		return err
 	}
-	report, err := a.compareConsumer(cmd.Context(), cfg, opt, f.limit)
+	report, err := a.CompareConsumer(cmd.Context(), cfg, opt, f.Limit)
 	if err != nil {
 		return err
 	}
@@ -95,45 +91,21 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	}
 	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."
-	if a.json() {
-		out := verifiedJSON(r, false, pendingMend(false, nil), text)
+	if a.JSON() {
+		out := verifiedJSON(r, false, ops.PendingMend(false, nil), text)
 		for i := range out.Findings {
 			out.Findings[i].Mend = mends[r.Findings[i].Kind]
 		}
-		return cli.WriteJSON(a.stdout, out)
+		return cli.WriteJSON(a.Stdout, out)
 	}
-	if err := a.say(text); err != nil || len(r.Findings) == 0 {
+	if err := a.Say(text); err != nil || len(r.Findings) == 0 {
 		return err
 	}
-	t := cli.NewTable(a.stdout)
+	t := cli.NewTable(a.Stdout)
 	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		t.Row(string(f.Kind), f.Topic, strconv.Itoa(int(f.Partition)), strconv.FormatInt(f.Offset, 10), cli.Printable([]byte(f.Key)), f.ID, mends[f.Kind])
 	}
 	return t.Flush()
-}
-
-// compareConsumer looks the events of the topics up in a consumer's tables.
-func (a *App) compareConsumer(ctx context.Context, cfg *config.Config, opt verify.ConsumerOptions, limit int) (_ *verify.Report, err error) {
-	if opt.Conn, err = ops.Connect(ctx, cfg, "verify", pg.Newest); err != nil {
-		return nil, err
-	}
-	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
-	kafka, err := wire.KafkaToCompare(ctx, cfg, a.readFile)
-	if err != nil {
-		return nil, ops.Exit(err)
-	}
-	defer kafka.CloseIdle()
-	progress := cli.NewProgress(a.stderr, nil)
-	opt.Kafka, opt.Limit, opt.Show = kafka, max(limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
-	report, err := verify.Consumer(ctx, opt)
-	progress.End()
-	if _, setup := errors.AsType[*verify.Error](err); setup {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
-	}
-	if err != nil {
-		return nil, ops.Exit(err)
-	}
-	return report, nil
 }

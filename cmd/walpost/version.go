@@ -35,10 +35,10 @@ func newVersionCommand(a *app) *cobra.Command {
 func (a *app) printVersion() error {
 	info, _ := debug.ReadBuildInfo()
 	v := newVersionInfo(info, version, revision)
-	if a.json() {
-		return cli.WriteJSON(a.stdout, v)
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, v)
 	}
-	_, err := fmt.Fprintln(a.stdout, v)
+	_, err := fmt.Fprintln(a.Stdout, v)
 	return err
 }
 

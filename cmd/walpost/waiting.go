@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/status"
 )
@@ -33,7 +34,7 @@ type waiting struct {
 // newWaiting listens at admin.listen until end is called.
 func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, complete func(hint string) string, page admin.Page, reason string, cause error) (*waiting, error) {
 	now := time.Now()
-	w := &waiting{name: sharesOf(cfg)[0], started: now, since: now, reason: reason, err: cause, stop: func() {}}
+	w := &waiting{name: ops.SharesOf(cfg)[0], started: now, since: now, reason: reason, err: cause, stop: func() {}}
 	if cfg.Admin.Listen == "" {
 		return w, nil
 	}

@@ -40,5 +40,5 @@ func (a *app) tellWait(why *pg.Error) {
 		w.log.Warn("waiting for PostgreSQL", zap.Error(why), zap.String("hint", why.HintText))
 		return
 	}
-	a.warn(why.Text, why.HintText)
+	a.Warn(why.Text, why.HintText)
 }

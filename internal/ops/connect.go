@@ -39,3 +39,8 @@ func Server(ctx context.Context, cfg *config.Config, purpose string, lead Lead) 
 	application = "walpost/" + cfg.Postgres.Slot + "/" + purpose
 	return lead(ctx, at, cfg.Postgres.Slot, application), application, nil
 }
+
+// operatorConn connects to the newest primary, for a command that writes.
+func (a *App) operatorConn(ctx context.Context, cfg *config.Config, purpose string) (*pgx.Conn, error) {
+	return Connect(ctx, cfg, purpose, pg.Writable)
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -50,4 +51,21 @@ func StoreExit(err error, conn *pgx.Conn) error {
 		return Exit(err)
 	}
 	return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
+}
+
+// StartExit gives a fault of the start its exit code: what only a person can
+// decide about the slot is a decision. What else PostgreSQL says may change, and so may the addresses of this machine:
+// another start can do better. The rest is the configuration's fault.
+func StartExit(err error) error {
+	code := cli.Usage
+	e, typed := errors.AsType[*slot.Error](err)
+	_, refused := errors.AsType[*pg.Error](err)
+	_, unheard := errors.AsType[*admin.ListenError](err)
+	switch {
+	case typed && (e.Kind == slot.ErrPublication || e.Kind == slot.ErrUnfit):
+		code = cli.Decision
+	case typed, refused, unheard, pg.SQLState(err) != "":
+		code = cli.Failure
+	}
+	return &cli.Exit{Code: code, Err: err}
 }

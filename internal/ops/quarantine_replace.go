@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"bytes"
@@ -22,9 +22,11 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
+// "walpost quarantine replace" gives events another topic, key or payload.
+
 // replacing makes the new forms of events. What is nil stays.
 type replacing struct {
-	run        *quarantineRun
+	run        *QuarantineRun
 	topic, key *string
 	payload    []byte
 	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
@@ -35,8 +37,8 @@ type replacing struct {
 	rekeyed string // the topic in which an event comes to another key, or behind newer ones of its own
 }
 
-func (r *quarantineRun) replace(ctx context.Context) error {
-	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
+func (r *QuarantineRun) Replace(ctx context.Context) error {
+	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	f := &replacing{run: r}
@@ -56,17 +58,17 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
 		}
 	}
-	if op.plan, err = f.plan(ctx); err != nil {
+	if op.Plan, err = f.plan(ctx); err != nil {
 		return err
 	}
 	if err := f.refuseTopic(ctx); err != nil {
 		return err
 	}
-	op.givesUp = true // what they were
+	op.GivesUp = true // what they were
 	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
 			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
-				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.reason)
+				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.Reason)
 				numbers = append(numbers, done...)
 				return err
 			})
@@ -76,7 +78,7 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 			return "", err
 		}
 		outcome, err := r.await(ctx, numbers)
-		if other, _ := checkpoint.ReplacedAgain(ctx, r.conn, r.slot, numbers, r.flags.reason); other > 0 { // where it cannot be read, the outcome stands
+		if other, _ := checkpoint.ReplacedAgain(ctx, r.conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
 			return "", &cli.Exit{
 				Code: cli.Findings, Err: fmt.Errorf("another command has replaced event %d again meanwhile: the later form counts", other),
 				HintText: fmt.Sprintf(`"walpost quarantine show %d" tells that form, and whether it is published`, other),
@@ -92,21 +94,21 @@ func (r *quarantineRun) replace(ctx context.Context) error {
 // read takes the flags.
 func (f *replacing) read() (err error) {
 	r := f.run
-	if r.flags.hasToTopic {
-		f.topic = &r.flags.toTopic
+	if r.flags.HasToTopic {
+		f.topic = &r.flags.ToTopic
 		if bad := route.Refused(r.cfg.Topics.Allow, *f.topic); bad != nil {
 			return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
 		}
 	}
-	if r.flags.hasKey {
-		f.key = &r.flags.key
+	if r.flags.HasKey {
+		f.key = &r.flags.Key
 	}
-	if r.flags.hasPayload {
-		if f.payload, err = os.ReadFile(r.flags.payload); err != nil {
+	if r.flags.HasPayload {
+		if f.payload, err = os.ReadFile(r.flags.Payload); err != nil {
 			return cli.UsageError(err.Error(), "name a file that can be read")
 		}
 		if looksCutOff(f.payload) {
-			r.app.warn(r.flags.payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
+			r.app.Warn(r.flags.Payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
 		}
 	}
 	switch {
@@ -142,7 +144,7 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 }
 
 // describeTopics is nil where Kafka does not answer, or is not configured.
-func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
+func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
 	if len(names) == 0 || len(r.cfg.Kafka.Brokers) == 0 {
 		return nil
 	}
@@ -153,16 +155,16 @@ func (r *quarantineRun) describeTopics(ctx context.Context, names ...string) (to
 		topics, err = k.DescribeTopics(ctx, names)
 	}
 	if err != nil {
-		r.app.warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
+		r.app.Warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
 		return nil
 	}
 	return topics
 }
 
 // refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
-func (r *quarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
+func (r *QuarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
 	switch {
-	case r.flags.overwrite || t.Empty:
+	case r.flags.Overwrite || t.Empty:
 	case t.Compacted:
 		return &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
@@ -250,7 +252,7 @@ func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement
 		for i := range found {
 			sel.After = found[i].ID
 			switch one, err := f.form(ctx, &found[i]); {
-			case err == nil && f.run.flags.ofType != "" && aggregateType(&one.Quarantined) != f.run.flags.ofType:
+			case err == nil && f.run.flags.OfType != "" && aggregateType(&one.Quarantined) != f.run.flags.OfType:
 			case err == nil:
 				list, size = append(list, one), size+len(one.Value)
 			case errors.Is(err, errNoTranslation):
@@ -357,14 +359,14 @@ func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 	}
 	if f.topic != nil {
 		cfg.Topic, cfg.Topics.Allow = *f.topic, nil
-		if was := app.connector; was != nil {
-			defer func() { app.connector = was }()
+		if was := app.Connector; was != nil {
+			defer func() { app.Connector = was }()
 			spec := *was
 			spec.Router.TopicRegex, spec.Router.TopicReplace = "(?s).*", *f.topic
-			app.connector = &spec
+			app.Connector = &spec
 		}
 	}
-	t, err := app.readOnlyTranslation(ctx, &cfg, f.run.conn.Config())
+	t, err := app.ReadOnlyTranslation(ctx, &cfg, f.run.conn.Config())
 	if err != nil {
 		return nil, err
 	}

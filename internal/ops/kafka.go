@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -12,21 +12,23 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/status"
+	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
+// How commands reach Kafka, and check that it is the relay's cluster.
+
 // kafkaPatience is how long Kafka may take to say which cluster it is.
 const kafkaPatience = 2 * time.Second
 
-// refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
-func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
+// RefuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
+func (a *App) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
 	live := status.FetchLive(ctx, cfg.Admin.Listen, info)
 	if live != nil && live.Streaming {
@@ -37,7 +39,7 @@ func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 	}
 	ours, err := a.kafkaCluster(ctx, cfg, kafkaPatience)
 	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
-		cli.PrintNote(a.stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
+		cli.PrintNote(a.Stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
 	}
 	if f := health.OtherKafka(info, theirs, ours); f != nil {
 		return &cli.Exit{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
@@ -50,12 +52,12 @@ func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
 	if left == nil || left.KafkaCluster == "" {
 		return nil
 	}
-	ours, _ := a.kafkaCluster(ctx, cfg, ops.PublishPatience)
+	ours, _ := a.kafkaCluster(ctx, cfg, PublishPatience)
 	if ours == "" || ours == left.KafkaCluster {
 		return nil
 	}
@@ -67,14 +69,44 @@ func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 
 // kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
 func (a *App) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
-	kafka, err := a.kafkaToAsk(cfg)
+	kafka, err := a.KafkaToAsk(cfg)
 	if err != nil {
 		return "", err
 	}
 	return kafka.Reach(ctx, patience)
 }
 
-// kafkaToAsk is a sink that publishes nothing.
-func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
-	return status.KafkaToAsk(cfg, a.readFile)
+// KafkaToAsk is a sink that publishes nothing.
+func (a *App) KafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
+	return status.KafkaToAsk(cfg, a.ReadFile)
+}
+
+// commandSink makes a sink whose client id names the command. acked may be nil.
+func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+	opt, err := wire.SinkOptions(cfg, a.ReadFile)
+	if err != nil {
+		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	opt.ClientID += "-" + command
+	opt.Acked = acked
+	if acked == nil {
+		opt.Acked = func([]sink.Ack) {}
+	}
+	return sink.New(opt)
+}
+
+// ReadTopic reads a compacted topic with the relay's own connection to Kafka.
+func (a *App) ReadTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
+	return func(ctx context.Context, topic string, keep func([]byte) bool) (map[string][]byte, error) {
+		if len(cfg.Kafka.Brokers) == 0 {
+			return nil, errors.New("no brokers are named")
+		}
+		security, err := wire.Security(cfg, a.ReadFile)
+		if err != nil {
+			return nil, err
+		}
+		return sink.LastValues(ctx, sink.Options{
+			Brokers: cfg.Kafka.Brokers, ClientID: cfg.Kafka.ClientID, RequestTimeout: cfg.Kafka.RequestTimeout, Security: security,
+		}, topic, keep)
+	}
 }

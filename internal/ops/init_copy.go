@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -10,10 +10,11 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
+
+// "walpost init --copy" declares a database a clone.
 
 // leaveToOriginal is for "init --copy", after which nothing is published any more that waits here in quarantine or
 // in a gap. On the wrong database that would be lost. So it refuses while a relay publishes from this one, and wants
@@ -30,9 +31,9 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 			closeConn()
 		}
 	}()
-	info, err := ops.Inspect(ctx, conn, cfg)
+	info, err := Inspect(ctx, conn, cfg)
 	if err != nil {
-		return nil, ops.Exit(err)
+		return nil, Exit(err)
 	}
 	if info.Database != "" && info.Database != conn.Config().Database { // a relay of that slot is the original's
 		return nil, &cli.Exit{
@@ -43,7 +44,7 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 	var users []slot.User
 	for range 50 { // the server notices after a moment that a relay has gone
 		if users, err = slot.Users(ctx, conn, name); err != nil {
-			return nil, ops.Exit(err)
+			return nil, Exit(err)
 		}
 		if len(users) == 0 {
 			break
@@ -66,7 +67,7 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 		return func(error) {}, nil
 	}
 	if err != nil {
-		return nil, ops.Exit(pg.Describe(err))
+		return nil, Exit(pg.Describe(err))
 	}
 	if len(gaps) == 0 && q.Events == 0 {
 		closeConn()
@@ -79,13 +80,13 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 			HintText: `if it is the copy, say why: --reason "staging"; if it is the original: "walpost init --original"`,
 		}
 	}
-	op := operation{reason: reason, plan: []string{"leave to the original, and never publish from here: " + given}}
+	op := Operation{Reason: reason, Plan: []string{"leave to the original, and never publish from here: " + given}}
 	entry := op.entry(a, name)
 	if err := entry.Log(ctx, conn, ""); errors.Is(err, checkpoint.ErrNoStore) {
 		closeConn()
 		return func(error) {}, nil // an older release has left no log, which init makes now
 	} else if err != nil {
-		return nil, ops.Exit(pg.Describe(err))
+		return nil, Exit(pg.Describe(err))
 	}
 	return func(failed error) {
 		defer closeConn()

@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"cmp"
@@ -15,6 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/logging"
 )
+
+// The client of Kafka Connect's REST API, for a connector that is named by its address.
 
 // isAddress says that a connector is named by its address in Kafka Connect.
 func isAddress(name string) bool {
@@ -84,7 +86,7 @@ func fetchConnector(ctx context.Context, address string) (*fetched, error) {
 	return f, nil
 }
 
-// connectorState puts Connect's answer into words. Of a stack trace it takes the last cause.
+// ConnectorState puts Connect's answer into words. Of a stack trace it takes the last cause.
 func connectorState(answer []byte) string {
 	type part struct{ State, Trace string }
 	var status struct {

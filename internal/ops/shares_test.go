@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 // TestShareWithNothingSelected: that is an error only where all shares have nothing.
 func TestShareWithNothingSelected(t *testing.T) {
 	t.Parallel()
-	nothing := error(&cli.Exit{Code: cli.Findings, Err: errNothingSelected})
+	nothing := error(&cli.Exit{Code: cli.Findings, Err: ErrNothingSelected})
 	for _, c := range []struct {
 		results []error
 		errors  int

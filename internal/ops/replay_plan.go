@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -11,16 +11,15 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
+
+// The plan of a replay: what it publishes, what it leaves out, and why it is refused.
 
 // replayPlan says what a run publishes.
 type replayPlan struct {
@@ -78,7 +77,7 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 		return nil // each event that is named has its row
 	}
 	if found > 0 && found < named {
-		r.app.warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
+		r.app.Warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
 	}
 	tables := make([]string, len(r.source.Tables))
 	for i, def := range r.source.Tables {
@@ -86,7 +85,7 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 	}
 	lines, err := checkpoint.CleanedOf(ctx, r.conn, r.cfg.Postgres.Slot, tables, sel.From, sel.To)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
 	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
 		return nil
@@ -162,13 +161,13 @@ const mostSearched = 2_000_000
 func (r *replaying) count(ctx context.Context) error {
 	p := &r.plan
 	p.Topics, p.Left, p.quarantined, p.oldest = map[string]int64{}, map[string]int64{}, map[string]bool{}, time.Now()
-	if r.flags.plan {
+	if r.flags.Plan {
 		p.search = sink.NewSearch(mostSearched)
 	}
 	if !r.sel.From.IsZero() {
 		p.oldest = r.sel.From
 	}
-	show := cli.NewProgress(r.app.stderr, nil)
+	show := cli.NewProgress(r.app.Stderr, nil)
 	defer show.End()
 	var done, total int64
 	err := r.source.Read(ctx, r.place(), replay.Reader{
@@ -210,12 +209,12 @@ func (r *replaying) count(ctx context.Context) error {
 		},
 	})
 	if err != nil {
-		return ops.Exit(err)
+		return Exit(err)
 	}
 	if p.Newer != nil && !p.Behind {
 		info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
 		if err != nil {
-			return ops.Exit(err)
+			return Exit(err)
 		}
 		if open := info.RestartPinner; open != nil {
 			p.Newer.open = health.Pinner(open) + "; to end it: " + open.End()
@@ -260,7 +259,7 @@ func (r *replaying) lookAtTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(r.flags.wait, time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(r.flags.Wait, time.Second))
 	defer cancel()
 	if r.plan.topics, err = k.DescribeTopics(ctx, slices.Collect(maps.Keys(r.plan.Topics))); err == nil {
 		return nil
@@ -278,20 +277,6 @@ func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
 	return r.app.commandSink(r.cfg, "replay", acked)
 }
 
-// commandSink makes a sink whose client id names the command. acked may be nil.
-func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
-	opt, err := wire.SinkOptions(cfg, a.readFile)
-	if err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
-	}
-	opt.ClientID += "-" + command
-	opt.Acked = acked
-	if acked == nil {
-		opt.Acked = func([]sink.Ack) {}
-	}
-	return sink.New(opt)
-}
-
 // steps are the plan for people.
 func (r *replaying) steps() []string {
 	p := &r.plan
@@ -306,7 +291,7 @@ func (r *replaying) steps() []string {
 	if len(where) > 0 {
 		first += " to " + strings.Join(where, ", ")
 	}
-	if rate := r.flags.rate; rate > 0 && p.Events > 0 {
+	if rate := r.flags.Rate; rate > 0 && p.Events > 0 {
 		first += fmt.Sprintf(", %g in a second: %s", rate, time.Duration(float64(p.Events)/rate*float64(time.Second)).Round(time.Second))
 	}
 	steps := append([]string{first}, p.orders...)
@@ -365,7 +350,7 @@ func (r *replaying) steps() []string {
 // refused says why the run must not begin; nil: it may.
 func (r *replaying) refused() error {
 	p := &r.plan
-	if n := len(p.quarantined); n > 0 && !r.flags.withoutQuarantined && !r.sel.WithoutQuarantined {
+	if n := len(p.quarantined); n > 0 && !r.flags.WithoutQuarantined && !r.sel.WithoutQuarantined {
 		return &cli.Exit{
 			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s, or their whole topic has: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
 			HintText: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
@@ -381,7 +366,7 @@ func (r *replaying) refused() error {
 		}
 		return e
 	}
-	if r.flags.overwrite || r.before != nil {
+	if r.flags.Overwrite || r.before != nil {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
@@ -421,7 +406,7 @@ func (r *replaying) relayWrites(topic string) bool {
 func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
 	users, err := slot.KnownUsers(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
 	if err != nil {
-		return false, ops.Exit(err)
+		return false, Exit(err)
 	}
 	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error has come where the published events are counted
 	return len(users) > 0 || cursor != nil && cursor.Held, nil
@@ -430,7 +415,7 @@ func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
 // alone refuses to fill a compacted topic beside a relay: an old event would take the place of a new one. begun says that
 // events of this run are in Kafka.
 func (r *replaying) alone(ctx context.Context, begun bool) error {
-	if r.sel.Fills == "" || r.flags.overwrite {
+	if r.sel.Fills == "" || r.flags.Overwrite {
 		return nil
 	}
 	if runs, err := r.relayRuns(ctx); err != nil || !runs {
@@ -458,7 +443,7 @@ func (r *replaying) stillThere(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.flags.wait)
+	ctx, cancel := context.WithTimeout(ctx, r.flags.Wait)
 	defer cancel()
 	sought := p.search.Len()
 	const clocks = 5 * time.Minute // the clocks of PostgreSQL and of the brokers may differ by this
@@ -470,14 +455,14 @@ func (r *replaying) stillThere(ctx context.Context) {
 	p.There, p.ThereAll = new(int64(found)), all && int64(sought) == p.Events
 	text := fmt.Sprintf("%d of them are still in the topics to which the relay has published them", found)
 	if !p.ThereAll {
-		text = "at least " + text + "; there may be more, for not all could be read in " + r.flags.wait.String()
+		text = "at least " + text + "; there may be more, for not all could be read in " + r.flags.Wait.String()
 	}
 	p.Plan = append(p.Plan, text)
 }
 
 func (p *replayPlan) print(a *App) error {
-	if a.json() {
-		return cli.WriteJSON(a.stdout, p)
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, p)
 	}
-	return a.printSteps(p.Plan)
+	return a.PrintSteps(p.Plan)
 }

@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -14,10 +14,11 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/verify"
 )
+
+// "walpost verify --daily" compares whole days, and keeps the results in a file.
 
 const oneDay = 24 * time.Hour
 
@@ -34,22 +35,22 @@ type dayLine struct {
 	Text        string    `json:"text"`
 }
 
-// verifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
+// VerifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
 // --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
-func (a *App) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
+func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
 	const hint = "name a file that this user may write, and that only --daily has written"
 	ours, err := whoseDays(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	file, err := os.OpenFile(f.daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
+	file, err := os.OpenFile(f.Daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
 	if err != nil {
 		return cli.UsageError("--daily: "+err.Error(), hint)
 	}
 	defer file.Close() // each line was synced
 	known, err := readDays(file, &ours)
 	if err != nil {
-		return cli.UsageError("--daily: "+f.daily+": "+err.Error(), hint)
+		return cli.UsageError("--daily: "+f.Daily+": "+err.Error(), hint)
 	}
 	end := opt.To.UTC().Truncate(oneDay)
 	first := end.Add(-oneDay)
@@ -82,17 +83,17 @@ func (a *App) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 			continue
 		}
 		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
-		report, gaps, failed := a.verifyWindow(ctx, cfg, f, opt)
+		report, gaps, failed := a.VerifyWindow(ctx, cfg, f, opt)
 		line := ours
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {
-			line.Proven = isProven(report, gaps)
+			line.Proven = IsProven(report, gaps)
 			// A proven day is not compared again, so the file would never tell what has become of these events.
 			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
 				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
 			}
-			line.Events, line.Fingerprint = report.Events, fingerprint(report)
-			line.Text, failed = show(report, gaps, mendPending(ctx, cfg, report))
+			line.Events, line.Fingerprint = report.Events, Fingerprint(report)
+			line.Text, failed = show(report, gaps, MendPending(ctx, cfg, report))
 		}
 		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
 		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
@@ -113,7 +114,7 @@ func (a *App) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 		if failed != nil {
 			return failed
 		}
-		if isUncomparable(report, gaps) {
+		if IsUncomparable(report, gaps) {
 			uncomparable++
 		} else if !line.Proven {
 			open++
@@ -129,13 +130,13 @@ func (a *App) verifyDays(ctx context.Context, cfg *config.Config, f *verifyFlags
 	if uncomparable > 0 {
 		return cli.SilentExit(cli.Usage)
 	}
-	cli.PrintNote(a.stderr, "all days from "+days+" are proven; "+f.daily+" has their fingerprints")
+	cli.PrintNote(a.Stderr, "all days from "+days+" are proven; "+f.Daily+" has their fingerprints")
 	return nil
 }
 
 // whoseDays gives the beginning of a line.
 func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
-	conn, err := ops.Connect(ctx, cfg, "verify", pg.Newest)
+	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
 	if err != nil {
 		return dayLine{}, err
 	}
@@ -143,7 +144,7 @@ func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
 	line := dayLine{Database: conn.Config().Database, Slot: cfg.Postgres.Slot}
 	left, err := checkpoint.Read(ctx, conn, line.Slot)
 	if err != nil {
-		return line, ops.StoreExit(err, conn)
+		return line, StoreExit(err, conn)
 	}
 	if left != nil {
 		line.DatabaseID = left.DatabaseID + left.Installation
@@ -181,5 +182,5 @@ func readDays(file io.Reader, ours *dayLine) (knownDays, error) {
 	}
 }
 
-// fingerprint formats the hash of the events' ids.
-func fingerprint(r *verify.Report) string { return fmt.Sprintf("%016x", r.Fingerprint) }
+// Fingerprint formats the hash of the events' ids.
+func Fingerprint(r *verify.Report) string { return fmt.Sprintf("%016x", r.Fingerprint) }

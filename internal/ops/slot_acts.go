@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -11,15 +11,16 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/slot"
 )
 
+// "walpost slot advance" and "walpost slot drop".
+
 // outbox says whether the rows of a relation are events, and names its table.
-func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
+func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
 	if oid == 0 {
 		return "logical messages", true, nil
 	}
@@ -41,7 +42,7 @@ func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 }
 
 // givenUp says what is given up; empty: nothing.
-func (r *slotRun) givenUp(ctx context.Context) string {
+func (r *SlotRun) givenUp(ctx context.Context) string {
 	waiting := r.waiting(ctx)
 	if r.passed == nil {
 		return waiting
@@ -54,7 +55,7 @@ func (r *slotRun) givenUp(ctx context.Context) string {
 }
 
 // waiting says which events the slot would still send; empty: none.
-func (r *slotRun) waiting(ctx context.Context) string {
+func (r *SlotRun) waiting(ctx context.Context) string {
 	switch {
 	case r.events > 0:
 		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
@@ -67,10 +68,10 @@ func (r *slotRun) waiting(ctx context.Context) string {
 		since = left.PublishedBefore
 	}
 	for i, t := range r.cfg.Postgres.Tables {
-		_, rows := ops.WrittenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
+		_, rows := WrittenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
-	why := "the server could not count them within " + r.flags.wait.String() + ", or cannot read a part of them"
+	why := "the server could not count them within " + r.flags.Wait.String() + ", or cannot read a part of them"
 	if r.noPublication {
 		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.cfg.Postgres.Publication)
 	}
@@ -84,8 +85,8 @@ func (r *slotRun) waiting(ctx context.Context) string {
 }
 
 // refuse keeps events from being given up by mistake.
-func (r *slotRun) refuse(given string) error {
-	if given == "" || r.flags.skip || r.flags.gap || r.flags.plan {
+func (r *SlotRun) refuse(given string) error {
+	if given == "" || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return nil
 	}
 	hint := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
@@ -102,21 +103,21 @@ func (r *slotRun) refuse(given string) error {
 	return &cli.Exit{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
 }
 
-func (r *slotRun) advance(ctx context.Context) error {
+func (r *SlotRun) Advance(ctx context.Context) error {
 	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-		return ops.Exit(err)
+		return Exit(err)
 	}
 	if err := r.look(ctx); err != nil {
 		return err
 	}
 	if r.to <= r.from {
-		return r.app.say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
+		return r.app.Say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
 	}
 	given := r.givenUp(ctx)
 	if err := r.refuse(given); err != nil {
 		return err
 	}
-	op := operation{reason: r.flags.reason, plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
+	op := Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
 	return r.skip(ctx, op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
 		now, err := slot.Advance(ctx, r.conn, r.info.Name, r.to)
 		return fmt.Sprintf("slot %q is at %s", r.info.Name, now), err
@@ -124,15 +125,15 @@ func (r *slotRun) advance(ctx context.Context) error {
 }
 
 // quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
-func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
+func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
 	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, ops.Exit(pg.Describe(err))
+		return 0, Exit(pg.Describe(err))
 	}
-	if events = int(q.Events); events == 0 || r.flags.skip || r.flags.gap || r.flags.plan {
+	if events = int(q.Events); events == 0 || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return events, nil
 	}
 	return events, &cli.Exit{
@@ -149,14 +150,14 @@ func leaving(events int) []string {
 	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, health.Plural(int64(events), "event"))}
 }
 
-func (r *slotRun) drop(ctx context.Context) error {
+func (r *SlotRun) Drop(ctx context.Context) error {
 	switch err := slot.CheckSlot(r.info, r.conn.Config().Database); {
 	case errors.Is(err, slot.ErrLost):
 		return r.dropLost(ctx)
 	case errors.Is(err, slot.ErrNotFound):
 		return r.dropped(ctx, err)
 	case err != nil:
-		return ops.Exit(err)
+		return Exit(err)
 	}
 	if err := r.look(ctx); err != nil {
 		return err
@@ -166,7 +167,7 @@ func (r *slotRun) drop(ctx context.Context) error {
 		return err
 	}
 	publish := `mend their reasons, and publish them with "walpost quarantine retry --all --offline"`
-	next, err := ops.ReplacedBy(ctx, r.checkpointConn, r.info)
+	next, err := ReplacedBy(ctx, r.checkpointConn, r.info)
 	if err != nil {
 		return err
 	}
@@ -178,32 +179,32 @@ func (r *slotRun) drop(ctx context.Context) error {
 		return err
 	}
 	// With a gap nothing is given up. A reason would also accept events that are lost for good: see acceptLoss.
-	if err := needReason(r.flags.reason, r.flags.plan || r.flags.gap); err != nil {
+	if err := needReason(r.flags.Reason, r.flags.Plan || r.flags.Gap); err != nil {
 		return err
 	}
 	r.skipped.Dropped = true
 	r.warnOfPatroni(ctx)
-	op := operation{reason: r.flags.reason, plan: append([]string{r.dropping()}, leaving(waiting)...)}
+	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping()}, leaving(waiting)...)}
 	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
 		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.conn, r.info.Name)
 	})
 }
 
 // warnOfPatroni says that Patroni makes the slots of its configuration again.
-func (r *slotRun) warnOfPatroni(ctx context.Context) {
-	if ops.PatroniRuns(ctx, r.conn) {
-		r.app.warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
+func (r *SlotRun) warnOfPatroni(ctx context.Context) {
+	if PatroniRuns(ctx, r.conn) {
+		r.app.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
 			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
 	}
 }
 
-func (r *slotRun) dropping() string {
+func (r *SlotRun) dropping() string {
 	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
 }
 
 // dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
 // whether it is dropped or not.
-func (r *slotRun) dropLost(ctx context.Context) error {
+func (r *SlotRun) dropLost(ctx context.Context) error {
 	if err := r.checkOwner(ctx); err != nil {
 		return err
 	}
@@ -214,23 +215,23 @@ func (r *slotRun) dropLost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	op := operation{reason: r.flags.reason, plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
+	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
 	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
 		func(ctx context.Context) error { return slot.Drop(ctx, r.conn, r.info.Name) })
 }
 
 // dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
 // has in quarantine.
-func (r *slotRun) dropped(ctx context.Context, missing error) error {
+func (r *SlotRun) dropped(ctx context.Context, missing error) error {
 	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
 	if left == nil {
-		return ops.Exit(missing)
+		return Exit(missing)
 	}
 	if left.Publication == "" { // it is noted
-		return r.app.say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
+		return r.app.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
 	}
 	if err := r.checkOwner(ctx); err != nil {
 		return err
@@ -238,34 +239,34 @@ func (r *slotRun) dropped(ctx context.Context, missing error) error {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
-	op := operation{reason: r.flags.reason, plan: []string{fmt.Sprintf("note that slot %q, which does not exist, is gone for good", r.info.Name)}}
+	op := Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("note that slot %q, which does not exist, is gone for good", r.info.Name)}}
 	return r.end(ctx, op, fmt.Sprintf(`slot %q did not exist any more; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name),
 		func(context.Context) error { return nil })
 }
 
 // end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
-func (r *slotRun) end(ctx context.Context, op operation, outcome string, drop func(context.Context) error) error {
-	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
+func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop func(context.Context) error) error {
+	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
-	if r.flags.plan {
-		return r.app.printSteps(op.plan)
+	if r.flags.Plan {
+		return r.app.PrintSteps(op.Plan)
 	}
 	other, err := checkpoint.Elsewhere(ctx, r.checkpointConn, r.info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
-	if other != "" && !r.flags.skip {
+	if other != "" && !r.flags.Skip {
 		return &cli.Exit{
 			Code:     cli.Decision,
 			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
 			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
 		}
 	}
-	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	return r.app.Operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
 		if err != nil {
-			return "", ops.Exit(err)
+			return "", Exit(err)
 		}
 		return outcome, nil
 	})
@@ -273,11 +274,11 @@ func (r *slotRun) end(ctx context.Context, op operation, outcome string, drop fu
 
 // lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
 // is known of.
-func (r *slotRun) lost(ctx context.Context) (string, error) {
-	if r.cfg.Messages() && !r.counted && r.flags.to == "" {
+func (r *SlotRun) lost(ctx context.Context) (string, error) {
+	if r.cfg.Messages() && !r.counted && r.flags.To == "" {
 		return "these events are lost for good: logical messages are in no table", nil
 	}
-	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.app.Tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
 		return "", err
 	}
@@ -290,7 +291,7 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 		if lacking <= 0 {
 			break
 		}
-		rows, _, counted := ops.CountWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
+		rows, _, counted := CountWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
 		if lacking -= rows; !counted {
 			lacking = 0
 		}
@@ -306,16 +307,16 @@ func (r *slotRun) lost(ctx context.Context) (string, error) {
 }
 
 // acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
-func (r *slotRun) acceptLoss(ctx context.Context, op *operation) error {
+func (r *SlotRun) acceptLoss(ctx context.Context, op *Operation) error {
 	lost, err := r.lost(ctx)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
-		return ops.Exit(pg.Describe(err))
+		return Exit(pg.Describe(err))
 	}
 	if lost == "" {
 		return nil
 	}
-	op.plan, op.givesUp = append(op.plan, "accept that "+lost), true
-	if r.flags.plan || r.flags.reason != "" {
+	op.Plan, op.GivesUp = append(op.Plan, "accept that "+lost), true
+	if r.flags.Plan || r.flags.Reason != "" {
 		return nil
 	}
 	return &cli.Exit{
@@ -326,36 +327,36 @@ func (r *slotRun) acceptLoss(ctx context.Context, op *operation) error {
 }
 
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
-func (r *slotRun) skip(ctx context.Context, op operation, given, reason, detail string, act func(context.Context) (string, error)) error {
+func (r *SlotRun) skip(ctx context.Context, op Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
+		op.Plan = append(op.Plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
 	}
 	// "walpost init" makes no tables for a note before this slot is gone.
-	first := r.bare && r.noPublication && !r.flags.gap
+	first := r.bare && r.noPublication && !r.flags.Gap
 	if given != "" {
-		if r.skipped.Open = r.flags.gap; r.skipped.Open {
-			op.plan = append(op.plan, "leave a gap: "+given)
+		if r.skipped.Open = r.flags.Gap; r.skipped.Open {
+			op.Plan = append(op.Plan, "leave a gap: "+given)
 			if err := r.acceptLoss(ctx, &op); err != nil {
 				return err
 			}
 		} else {
-			op.plan = append(append(op.plan, "give up "+given), ops.DeletesGivenUp(r.cfg)...)
-			op.givesUp = !first
+			op.Plan = append(append(op.Plan, "give up "+given), DeletesGivenUp(r.cfg)...)
+			op.GivesUp = !first
 			if gaps, _, _ := status.OpenGaps(ctx, r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
-				op.plan = append(op.plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
+				op.Plan = append(op.Plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
 			}
 		}
 		if !first {
 			r.skipped.Reason, r.skipped.Detail = reason, detail+" past "+given
 		}
 	}
-	if r.flags.plan {
-		return r.app.printSteps(op.plan)
+	if r.flags.Plan {
+		return r.app.PrintSteps(op.Plan)
 	}
-	if err := needReason(r.flags.reason, given == "" || r.skipped.Open); err != nil {
+	if err := needReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
 		return err
 	}
-	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+	return r.app.Operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
 		from := r.from
 		if r.passed != nil {
 			from = r.passed.From
@@ -365,7 +366,7 @@ func (r *slotRun) skip(ctx context.Context, op operation, given, reason, detail 
 			return err
 		})
 		if err != nil {
-			return "", ops.Exit(err)
+			return "", Exit(err)
 		}
 		return outcome, nil
 	})

@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -8,11 +8,12 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/replay"
 	"github.com/walpost/walpost/internal/shell"
 )
+
+// The publishing of a replay, with progress that is saved for --resume.
 
 // publish does what the plan says.
 func (r *replaying) publish(ctx context.Context, name string) (string, error) {
@@ -24,21 +25,21 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if r.before != nil {
 		state = *r.before
 	}
-	if err := ops.LockRun(ctx, r.source.Conn, name); err != nil {
+	if err := LockRun(ctx, r.source.Conn, name); err != nil {
 		return "", err
 	}
 	resumable := true
 	if err := state.Save(ctx, r.conn); errors.Is(err, checkpoint.ErrNoStore) {
 		resumable = false
-		r.app.warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
+		r.app.Warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
 	} else if err != nil {
-		return "", ops.Exit(pg.Describe(err))
+		return "", Exit(pg.Describe(err))
 	}
-	cli.PrintNote(r.app.stderr, "run "+name)
-	progress := cli.NewProgress(r.app.stderr, nil)
+	cli.PrintNote(r.app.Stderr, "run "+name)
+	progress := cli.NewProgress(r.app.Stderr, nil)
 	defer progress.End()
 	run := &replay.Run{
-		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.rate, From: r.place(), Events: state.Events,
+		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.Rate, From: r.place(), Events: state.Events,
 		Save: func(ctx context.Context, at replay.Place, events int64, finished bool) error {
 			if err := r.alone(ctx, true); err != nil {
 				return err

@@ -1,4 +1,4 @@
-package main
+package ops
 
 import (
 	"context"
@@ -11,17 +11,18 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 )
 
+// "walpost quarantine retry" and "discard", and the wait for the relay that carries them out.
+
 // chosen plans what becomes of the selected events, and refuses to act on everything by
 // mistake. events is how many of them are refused now.
-func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation, events int64, err error) {
-	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.all {
+func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op Operation, events int64, err error) {
+	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.All {
 		hint := "name their numbers, --in-topic, --without-topic or --code"
-		if r.flags.offersAll {
+		if r.flags.OffersAll {
 			hint += ", or --all"
 		}
 		return op, 0, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
@@ -30,37 +31,37 @@ func (r *quarantineRun) chosen(ctx context.Context, doing string) (op operation,
 	if err != nil {
 		return op, 0, err
 	}
-	op.plan = []string{fmt.Sprintf("%s %d events", doing, events)}
+	op.Plan = []string{fmt.Sprintf("%s %d events", doing, events)}
 	if named := int64(len(slices.Compact(slices.Sorted(slices.Values(r.sel.Numbers))))); named > events && events > 0 {
-		op.plan[0] += fmt.Sprintf(", of %d that are named: the other numbers are of no event that is refused now", named)
+		op.Plan[0] += fmt.Sprintf(", of %d that are named: the other numbers are of no event that is refused now", named)
 	}
 	if behind > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
+		op.Plan = append(op.Plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}
 	if gaps, _ := checkpoint.OpenGaps(ctx, r.conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
-		r.app.warn(gaps[0].String(), health.GapFirst)
+		r.app.Warn(gaps[0].String(), health.GapFirst)
 	}
 	return op, events, nil
 }
 
 // act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
-func (r *quarantineRun) act(ctx context.Context, op operation, events int64, do func(ctx context.Context) (string, error)) error {
-	if r.flags.plan {
+func (r *QuarantineRun) act(ctx context.Context, op Operation, events int64, do func(ctx context.Context) (string, error)) error {
+	if r.flags.Plan {
 		if events == 0 {
 			return r.nothingSelected(ctx)
 		}
-		return r.app.printSteps(op.plan)
+		return r.app.PrintSteps(op.Plan)
 	}
-	if r.flags.offline { // a refusal comes before the change, so that the corrected command still finds its events
+	if r.flags.Offline { // a refusal comes before the change, so that the corrected command still finds its events
 		if _, err := r.app.ownRelay(ctx, r.conn); err != nil {
 			return err
 		}
 	}
-	op.reason = r.flags.reason
-	return r.app.operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
+	op.Reason = r.flags.Reason
+	return r.app.Operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }
 
-func (r *quarantineRun) retry(ctx context.Context) error {
+func (r *QuarantineRun) Retry(ctx context.Context) error {
 	op, refused, err := r.chosen(ctx, "try again")
 	if err != nil {
 		return err
@@ -78,8 +79,8 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		if left == refused {
 			return &cli.Exit{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
 		}
-		op.plan = append(op.plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
-		r.app.warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
+		op.Plan = append(op.Plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
+		r.app.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
 	}
 	late, topics, err := checkpoint.CountDiscarded(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
@@ -95,12 +96,12 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 		if overtaken > 0 {
 			had = "may have been"
 		}
-		op.plan = append(op.plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", health.Plural(late, "event"), had, checkpoint.LateHeader))
+		op.Plan = append(op.Plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", health.Plural(late, "event"), had, checkpoint.LateHeader))
 		more, err := r.withoutPayload(ctx)
 		if err != nil {
 			return err
 		}
-		op.plan = append(op.plan, more...)
+		op.Plan = append(op.Plan, more...)
 	}
 	return r.act(ctx, op, refused+late, func(ctx context.Context) (string, error) {
 		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
@@ -123,7 +124,7 @@ func (r *quarantineRun) retry(ctx context.Context) error {
 }
 
 // countWith counts the selected events that have a reason.
-func (r *quarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
+func (r *QuarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
 	if sel := r.sel; sel.Reason == "" || sel.Reason == reason {
 		sel.Reason = reason
 		events, _, err = checkpoint.CountQuarantined(ctx, r.conn, r.slot, sel)
@@ -132,20 +133,20 @@ func (r *quarantineRun) countWith(ctx context.Context, reason string) (events in
 }
 
 // finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
-func (r *quarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
+func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
 	list, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, int(events))
 	if err != nil {
 		return "", err
 	}
-	if r.flags.offline {
-		if _, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+	if r.flags.Offline {
+		if _, _, err := r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
 			return "", err
 		}
 	}
 	var numbers []int64
 	topics := make(map[string]bool) // that took nothing: the oldest event tells how it went, and the others follow it
 	for i := range list {
-		if q := &list[i]; q.State != checkpoint.StateTopic || !topics[q.Topic] || r.flags.offline {
+		if q := &list[i]; q.State != checkpoint.StateTopic || !topics[q.Topic] || r.flags.Offline {
 			numbers = append(numbers, q.Number)
 			topics[q.Topic] = topics[q.Topic] || q.State == checkpoint.StateTopic
 		}
@@ -154,7 +155,7 @@ func (r *quarantineRun) finishTry(ctx context.Context, events int64) (string, er
 }
 
 // withoutPayload plans what becomes of discarded events that were kept by reference, and whose rows are gone since.
-func (r *quarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
+func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
 	for _, number := range r.sel.Numbers {
 		q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, number)
 		if err == nil && q != nil && q.State == checkpoint.StateDiscarded {
@@ -169,8 +170,8 @@ func (r *quarantineRun) withoutPayload(ctx context.Context) (plan []string, err 
 	return plan, nil
 }
 
-func (r *quarantineRun) discard(ctx context.Context) error {
-	if err := needReason(r.flags.reason, r.flags.plan); err != nil {
+func (r *QuarantineRun) Discard(ctx context.Context) error {
+	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	op, events, err := r.chosen(ctx, "never publish")
@@ -182,12 +183,12 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		return err
 	}
 	if large > 0 {
-		op.plan = append(op.plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", health.Plural(large, "row")))
+		op.Plan = append(op.Plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", health.Plural(large, "row")))
 	}
-	op.givesUp = true
+	op.GivesUp = true
 	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
 		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
-			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.reason)
+			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.Reason)
 		})
 		if err != nil {
 			return "", err
@@ -195,16 +196,16 @@ func (r *quarantineRun) discard(ctx context.Context) error {
 		if len(numbers) == 0 {
 			return "", r.nothingSelected(ctx)
 		}
-		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.reason)
-		if r.flags.offline {
-			_, _, err = r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
+		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.Reason)
+		if r.flags.Offline {
+			_, _, err = r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}
 		return outcome, err
 	})
 }
 
 // betweenTries changes the selected events. Where the relay is trying some, it waits for the end of that try first.
-func (r *quarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
+func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
 	tried, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel)
 	if err != nil {
 		return nil, err
@@ -212,11 +213,11 @@ func (r *quarantineRun) betweenTries(ctx context.Context, done string, change fu
 	if tried == 0 {
 		return change(r.conn)
 	}
-	wait := r.flags.wait
-	if r.flags.offline {
+	wait := r.flags.Wait
+	if r.flags.Offline {
 		wait = 0 // no relay runs that could end the try
 	} else {
-		fmt.Fprintf(r.app.stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
+		fmt.Fprintf(r.app.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
 	}
 	tried, err = checkpoint.BetweenTries(ctx, r.conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
 		numbers, err = change(db)
@@ -237,9 +238,9 @@ func beingTried(before string, n int64) error {
 	}
 }
 
-var errNothingSelected = errors.New("no such event is refused")
+var ErrNothingSelected = errors.New("no such event is refused")
 
-func (r *quarantineRun) nothingSelected(ctx context.Context) error {
+func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
 	switch n, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel); {
 	case err != nil:
 		return err
@@ -249,23 +250,23 @@ func (r *quarantineRun) nothingSelected(ctx context.Context) error {
 	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
 		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
 			if hint, _ := r.hintFor(ctx, q); hint != "" {
-				return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: hint}
+				return &cli.Exit{Code: cli.Findings, Err: ErrNothingSelected, HintText: hint}
 			}
 		}
 	}
-	return &cli.Exit{Code: cli.Findings, Err: errNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
+	return &cli.Exit{Code: cli.Findings, Err: ErrNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this
 // process, which also publishes what is held behind them.
-func (r *quarantineRun) await(ctx context.Context, numbers []int64) (string, error) {
+func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, error) {
 	if len(numbers) == 0 {
 		return "", r.nothingSelected(ctx)
 	}
-	if !r.flags.offline {
+	if !r.flags.Offline {
 		return r.tried(ctx, numbers)
 	}
-	outcome, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
+	outcome, _, err := r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
 		outcome, failed := r.tried(ctx, numbers)
 		if err := r.released(ctx); err != nil {
 			return "", err
@@ -275,8 +276,8 @@ func (r *quarantineRun) await(ctx context.Context, numbers []int64) (string, err
 	return outcome, err
 }
 
-func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, error) {
-	p := cli.NewProgress(r.app.stderr, nil)
+func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, error) {
+	p := cli.NewProgress(r.app.Stderr, nil)
 	defer p.End()
 	var outcome string
 	err := r.waitUntilNone(ctx, func() (left int64, err error) {
@@ -317,8 +318,8 @@ func (r *quarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 }
 
 // released waits until the relay has published everything that can be.
-func (r *quarantineRun) released(ctx context.Context) error {
-	p := cli.NewProgress(r.app.stderr, nil)
+func (r *QuarantineRun) released(ctx context.Context) error {
+	p := cli.NewProgress(r.app.Stderr, nil)
 	defer p.End()
 	most := int64(0)
 	return r.waitUntilNone(ctx, func() (left int64, err error) {
@@ -330,7 +331,7 @@ func (r *quarantineRun) released(ctx context.Context) error {
 }
 
 // waitUntilNone calls look until nothing is left, or for --wait nothing has moved.
-func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
+func (r *QuarantineRun) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
 	least, moved := int64(-1), time.Now()
 	for {
 		left, err := look()
@@ -340,8 +341,8 @@ func (r *quarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 		if least < 0 || left < least {
 			least, moved = left, time.Now()
 		}
-		if time.Since(moved) > r.flags.wait {
-			return ops.NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
+		if time.Since(moved) > r.flags.Wait {
+			return NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.app.RelayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err
