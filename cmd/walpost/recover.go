@@ -1,12 +1,10 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -63,37 +61,8 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 			return cli.UsageError("--from: "+from.UTC().Format(time.RFC3339)+" has not come yet, so nothing would be published", "a time without a zone is in UTC: add the zone, or say how long ago: 90m")
 		}
 	}
-	cfg, err := a.load(cmd, config.NeedPostgres)
-	if err != nil {
-		return err
-	}
-	if cfg.Postgres.Shares > 1 {
-		return a.recoverShares(cmd, cfg, f)
-	}
 	f.Wanted = wanted
-	return ops.Recover(cmd.Context(), cfg, f.RecoverOptions, a.recoverHost(cmd, cfg))
-}
-
-func (a *app) recoverHost(cmd *cobra.Command, cfg *config.Config) ops.RecoverHost {
-	host := ops.RecoverHost{
-		Stderr: a.Stderr, Warn: a.Warn, Say: a.Say, WithFlags: a.WithFlags, PrintPlan: a.printRecoveryPlan,
-		ReadFile: a.ReadFile, Tables: a.Tables, IDColumn: a.IDColumn, ReadOnlyTranslation: a.ReadOnlyTranslation, Compared: a.Compared,
-		OwnSlot: a.OwnSlot, ForgottenSource: a.ForgottenSource, RefuseOtherKafka: a.RefuseOtherKafka, WarnOfDeleting: a.WarnOfDeleting,
-		KafkaToAsk: a.KafkaToAsk, RelayHeld: a.RelayHeld,
-		LoadWithSink: func() (*config.Config, error) { return a.load(cmd, config.NeedPostgres|config.NeedSink) },
-		RunsRelay:    func() bool { return a.Running != nil },
-		WithRelay: func(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (string, error) {
-			outcome, _, err := a.WithRelay(ctx, conn, f)
-			return outcome, err
-		},
-		Operate: func(conn *pgx.Conn, plan []string, giveUp string, do func(context.Context, string) (string, error)) error {
-			return a.Operate(cmd.Context(), conn, cfg.Postgres.Slot, ops.Operation{Plan: plan, Reason: giveUp, GivesUp: giveUp != ""}, do)
-		},
-	}
-	if a.Connector != nil {
-		host.ConnectorSetup = a.ConnectorSetup
-	}
-	return host
+	return a.Recover(cmd.Context(), f.RecoverOptions, a.printRecoveryPlan)
 }
 
 func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {

@@ -5,13 +5,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
@@ -67,29 +64,4 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 		return err
 	}
 	return cmp.Or(cli.WriteJSON(stdout, all), err)
-}
-
-// recoverShares gives gaps up in the shares that have them.
-func (a *app) recoverShares(cmd *cobra.Command, cfg *config.Config, f recoverFlags) error {
-	owners := make(map[int64]string)
-	shares, err := a.Concerned(cmd.Context(), cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
-		gaps, err := checkpoint.OpenGaps(cmd.Context(), conn, share)
-		for _, g := range gaps {
-			owners[g.ID], named = share, named || len(f.Gaps) == 0 || slices.Contains(f.Gaps, g.ID)
-		}
-		return named, err
-	})
-	if err != nil {
-		return err
-	}
-	for _, id := range f.Gaps {
-		if owners[id] == "" {
-			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
-		}
-	}
-	return a.InShares(shares, func() error {
-		own := f
-		own.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != a.Share })
-		return a.recover(cmd, own)
-	})
 }

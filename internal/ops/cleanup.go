@@ -47,11 +47,11 @@ func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []s
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if cfg.Source != config.SourcePoll { // a cursor names its table
-		if err := a.OwnSlot(ctx, conn, cfg); err != nil {
+		if err := a.ownSlot(ctx, conn, cfg); err != nil {
 			return err
 		}
 	}
-	translation, err := a.ReadOnlyTranslation(ctx, cfg, conn.Config())
+	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
 	if err != nil {
 		return StartExit(err)
 	}
@@ -94,7 +94,7 @@ func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []s
 		return blocked(planned)
 	}
 	done := planned
-	err = a.Operate(ctx, conn, cfg.Postgres.Slot, Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
+	err = a.operate(ctx, conn, cfg.Postgres.Slot, Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
 		if done, err = sweep(ctx, false); err != nil {
 			return "", err
 		}
@@ -132,7 +132,7 @@ func (a *App) forgetTopic(ctx context.Context, cfg *config.Config, f CleanupOpti
 	if f.Plan {
 		return a.PrintSteps(op.Plan)
 	}
-	return a.Operate(ctx, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.operate(ctx, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
 		if err := retention.ForgetTopic(ctx, conn, slot, f.Forget); err != nil {
 			return "", Exit(pg.Describe(err))
 		}

@@ -57,7 +57,7 @@ func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 		cli.PrintNote(a.Stderr, "no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
 		return found, nil
 	}
-	kafka, err := a.KafkaToAsk(cfg)
+	kafka, err := a.kafkaToAsk(cfg)
 	if err != nil {
 		return found, err
 	}

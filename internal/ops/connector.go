@@ -103,9 +103,9 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 	}
 }
 
-// ConnectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
+// connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication.
-func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
 	conn, err := wire.Postgres(cfg)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 // deletingTables names the outbox tables whose rows the application deletes. The answer is only advice, so a failed
 // query yields none.
 func (a *App) deletingTables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) []string {
-	tables, err := a.Tables(ctx, conn, cfg)
+	tables, err := a.tables(ctx, conn, cfg)
 	if err != nil || len(tables) == 0 {
 		return nil
 	}
@@ -38,7 +38,7 @@ func IsUncomparable(r *verify.Report, gaps []checkpoint.Gap) bool {
 	return len(r.Deleting) > 0 && len(gaps) == 0 && !r.Wrong()
 }
 
-func (a *App) WarnOfDeleting(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
+func (a *App) warnOfDeleting(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	if tables := a.deletingTables(ctx, conn, cfg); len(tables) > 0 {
 		a.Warn(LostSlotText(tables), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
 	}

@@ -43,12 +43,12 @@ func (a *App) Drain(ctx context.Context, wait time.Duration, plan bool) error {
 	if plan {
 		return a.PrintSteps(op.Plan)
 	}
-	if err := a.RefuseOtherKafka(ctx, r.conn, r.cfg, r.info); err != nil {
+	if err := a.refuseOtherKafka(ctx, r.conn, r.cfg, r.info); err != nil {
 		return err
 	}
 	alone := false
-	err = a.Operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
-		outcome, alone, err = a.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
+	err = a.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		outcome, alone, err = a.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
 		return outcome, err
 	})
 	if err == nil && alone {

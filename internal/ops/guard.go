@@ -86,7 +86,7 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + health.Size(r.info.RetainedBytes) + " of WAL go",
 	}}
 	// A relay that begins to stop does not interrupt its release.
-	return r.app.Operate(context.WithoutCancel(ctx), r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	return r.app.operate(context.WithoutCancel(ctx), r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		if err := plan.Release(ctx, v); err != nil {
 			return "", exit(err)
 		}

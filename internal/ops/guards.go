@@ -32,8 +32,8 @@ func (a *App) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 	}
 }
 
-func (a *App) OwnSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	tables, err := a.Tables(ctx, conn, cfg)
+func (a *App) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	tables, err := a.tables(ctx, conn, cfg)
 	if err == nil {
 		err = wire.CheckOwner(ctx, conn, cfg, tables)
 	}
@@ -62,8 +62,8 @@ func (a *App) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 	}
 }
 
-// ForgottenSource is status.ForgottenSource. A connector always has a slot.
-func (a *App) ForgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+// forgottenSource is status.ForgottenSource. A connector always has a slot.
+func (a *App) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	if a.Connector != nil {
 		return nil
 	}

@@ -83,7 +83,7 @@ func (a *App) AddHold(ctx context.Context, f *HoldOptions) error {
 		return a.PrintSteps(op.Plan)
 	}
 	return a.OnHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.Operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			id, err := checkpoint.AddRetentionHold(ctx, conn, h)
 			if errors.Is(err, checkpoint.ErrNoStore) {
 				return "", err
@@ -111,7 +111,7 @@ const mostHeld = 1000
 
 // countHeld counts them, and one more.
 func (a *App) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config, id int64) (int, error) {
-	translation, err := a.ReadOnlyTranslation(ctx, cfg, conn.Config())
+	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
 	if err != nil {
 		return 0, err
 	}
@@ -155,7 +155,7 @@ func (a *App) RemoveHold(ctx context.Context, f *HoldOptions, number string) err
 		return a.PrintSteps(op.Plan)
 	}
 	return a.OnHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.Operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
 			if err == nil && !removed {
 				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}

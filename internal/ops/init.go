@@ -30,7 +30,7 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 		return nil, nil, Exit(err)
 	}
 	if a.Connector != nil {
-		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
 			return nil, nil, Exit(err)
 		}
 	}
@@ -143,7 +143,7 @@ func (a *App) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error 
 	if pg.CheckSchemaOwners(ctx, conn.PgConn()) != nil {
 		return nil // the tables of another role are not read; the set-up refuses them, and says why
 	}
-	forgotten := a.ForgottenSource(ctx, conn, cfg)
+	forgotten := a.forgottenSource(ctx, conn, cfg)
 	if forgotten != nil {
 		if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && info.Exists {
 			return nil
@@ -155,7 +155,7 @@ func (a *App) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
 func (a *App) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
-	idColumn, err := a.IDColumn(cfg)
+	idColumn, err := a.idColumn(cfg)
 	if err != nil {
 		return
 	}

@@ -24,8 +24,8 @@ import (
 // kafkaPatience is how long Kafka may take to say which cluster it is.
 const kafkaPatience = 2 * time.Second
 
-// RefuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
-func (a *App) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
+// refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
+func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return Exit(pg.Describe(err))
@@ -69,15 +69,15 @@ func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 
 // kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
 func (a *App) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
-	kafka, err := a.KafkaToAsk(cfg)
+	kafka, err := a.kafkaToAsk(cfg)
 	if err != nil {
 		return "", err
 	}
 	return kafka.Reach(ctx, patience)
 }
 
-// KafkaToAsk is a sink that publishes nothing.
-func (a *App) KafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
+// kafkaToAsk is a sink that publishes nothing.
+func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
 	return status.KafkaToAsk(cfg, a.ReadFile)
 }
 

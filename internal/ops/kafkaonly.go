@@ -23,7 +23,7 @@ func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func
 		return err
 	}
 	if cfg.Postgres.Shares > 1 {
-		shares, err := a.Concerned(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		shares, err := a.concerned(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
 			sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
 			return sum.Events > 0, err
 		})
@@ -59,7 +59,7 @@ func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func
 		if plan {
 			return a.PrintSteps(op.Plan)
 		}
-		return a.Operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			if err := checkpoint.CloseKafkaOnly(ctx, conn, cfg.Postgres.Slot, reason); err != nil {
 				return "", Exit(pg.Describe(err))
 			}
@@ -84,11 +84,11 @@ func (a *App) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.
 	if len(ids) == 0 {
 		return list, nil
 	}
-	tables, err := a.Tables(ctx, conn, cfg)
+	tables, err := a.tables(ctx, conn, cfg)
 	if err != nil {
 		return nil, err
 	}
-	idColumn, err := a.IDColumn(cfg)
+	idColumn, err := a.idColumn(cfg)
 	if err != nil {
 		return nil, err
 	}

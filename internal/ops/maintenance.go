@@ -102,7 +102,7 @@ func (a *App) onMaintenance(ctx context.Context, op Operation, do func(ctx conte
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfUnknownSlot(ctx, conn, cfg)
-	return a.Operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
+	return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}

@@ -72,9 +72,9 @@ func (op *Operation) entry(a *App, slot string) *checkpoint.Operation {
 	}
 }
 
-// Operate says what is planned, writes it into walpost.operator_log, does it, and writes
+// operate says what is planned, writes it into walpost.operator_log, does it, and writes
 // and prints the outcome. The first signal ends the context of do.
-func (a *App) Operate(ctx context.Context, conn *pgx.Conn, slot string, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
+func (a *App) operate(ctx context.Context, conn *pgx.Conn, slot string, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	entry := op.entry(a, slot)

@@ -155,7 +155,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) error {
 	reading, cancel := context.WithTimeout(ctx, p.flags.Wait)
 	defer cancel()
-	translation, err := p.app.ReadOnlyTranslation(reading, p.cfg, at)
+	translation, err := p.app.readOnlyTranslation(reading, p.cfg, at)
 	if err != nil {
 		return err
 	}

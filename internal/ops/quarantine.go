@@ -156,7 +156,7 @@ func headerLines(q *checkpoint.Quarantined) (lines []string) {
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
 func (r *QuarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error) {
-	tables, err := r.app.Tables(ctx, r.conn, r.cfg)
+	tables, err := r.app.tables(ctx, r.conn, r.cfg)
 	if err == nil {
 		list, err = setup.Stranded(ctx, r.conn, r.slot, tables)
 	}
@@ -216,7 +216,7 @@ func (r *QuarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) 
 		return q.Value, nil
 	}
 	if r.values == nil {
-		t, err := r.app.ReadOnlyTranslation(ctx, r.cfg, r.conn.Config())
+		t, err := r.app.readOnlyTranslation(ctx, r.cfg, r.conn.Config())
 		if err != nil {
 			return nil, err
 		}

@@ -58,7 +58,7 @@ func (r *QuarantineRun) act(ctx context.Context, op Operation, events int64, do 
 		}
 	}
 	op.Reason = r.flags.Reason
-	return r.app.Operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
+	return r.app.operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }
 
 func (r *QuarantineRun) Retry(ctx context.Context) error {
@@ -139,7 +139,7 @@ func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, er
 		return "", err
 	}
 	if r.flags.Offline {
-		if _, _, err := r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+		if _, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
 			return "", err
 		}
 	}
@@ -198,7 +198,7 @@ func (r *QuarantineRun) Discard(ctx context.Context) error {
 		}
 		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.Reason)
 		if r.flags.Offline {
-			_, _, err = r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
+			_, _, err = r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}
 		return outcome, err
 	})
@@ -266,7 +266,7 @@ func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, err
 	if !r.flags.Offline {
 		return r.tried(ctx, numbers)
 	}
-	outcome, _, err := r.app.WithRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
+	outcome, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
 		outcome, failed := r.tried(ctx, numbers)
 		if err := r.released(ctx); err != nil {
 			return "", err
@@ -342,7 +342,7 @@ func (r *QuarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 			least, moved = left, time.Now()
 		}
 		if time.Since(moved) > r.flags.Wait {
-			return NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.app.RelayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
+			return NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err

@@ -366,7 +366,7 @@ func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 			app.Connector = &spec
 		}
 	}
-	t, err := app.ReadOnlyTranslation(ctx, &cfg, f.run.conn.Config())
+	t, err := app.readOnlyTranslation(ctx, &cfg, f.run.conn.Config())
 	if err != nil {
 		return nil, err
 	}

@@ -36,8 +36,24 @@ type RecoverOptions struct {
 	Offline bool
 }
 
-// Recover fills or gives up the gaps of one slot or cursor, or shows the plan.
-func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host RecoverHost) error {
+// RecoveryPlan is the result of "recover --plan".
+type RecoveryPlan struct {
+	Gaps        []checkpoint.Gap
+	Lacking     string
+	Steps       []string
+	Cost        *Cost // nil: CostUnknown says why
+	CostUnknown string
+}
+
+// Recover fills or gives up gaps, or shows the plan.
+func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryPlan) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	if cfg.Postgres.Shares > 1 {
+		return a.recoverShares(ctx, cfg, f, show)
+	}
 	config, err := wire.Postgres(cfg)
 	if err != nil {
 		return Exit(err)
@@ -49,7 +65,7 @@ func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host Rec
 		return Exit(err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	r := &recovering{app: host, cfg: cfg, config: config, given: given, conn: conn, books: conn, flags: f, wanted: f.Wanted}
+	r := &recovering{app: a, show: show, cfg: cfg, config: config, given: given, conn: conn, books: conn, flags: f, wanted: f.Wanted}
 	if r.info, err = Inspect(ctx, conn, cfg); err != nil {
 		return Exit(err)
 	}
@@ -66,20 +82,20 @@ func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host Rec
 	if err := r.look(ctx); err != nil {
 		return Exit(err)
 	}
-	if err := r.app.OwnSlot(ctx, r.books, cfg); err != nil {
+	if err := r.app.ownSlot(ctx, r.books, cfg); err != nil {
 		return err
 	}
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
 		if two := slot.OnOlderPrimary(ctx, given, cfg.Postgres.Slot, name); two != nil {
 			return &cli.Exit{Code: cli.Decision, Err: two}
 		}
-		if err := RefuseClone(ctx, r.books, cfg, r.app.KafkaToAsk); err != nil {
+		if err := a.refuseClone(ctx, r.books, cfg); err != nil {
 			return err
 		}
-		if err := r.app.ForgottenSource(ctx, r.books, cfg); err != nil {
+		if err := r.app.forgottenSource(ctx, r.books, cfg); err != nil {
 			return err
 		}
-		tables, err := r.app.Tables(ctx, r.books, cfg)
+		tables, err := r.app.tables(ctx, r.books, cfg)
 		if err == nil {
 			err = setup.CheckKnown(ctx, r.books, cfg.Postgres.Slot, tables)
 		}
@@ -91,12 +107,12 @@ func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host Rec
 		if _, err := RefuseInDoubt(ctx, r.books, cfg); err != nil { // no relay would come to fill the gap
 			return err
 		}
-		if err := r.app.RefuseOtherKafka(ctx, r.books, cfg, r.info); err != nil {
+		if err := r.app.refuseOtherKafka(ctx, r.books, cfg, r.info); err != nil {
 			return err
 		}
 	}
 	if f.Plan {
-		r.app.WarnOfDeleting(ctx, r.books, cfg)
+		r.app.warnOfDeleting(ctx, r.books, cfg)
 	}
 	if len(r.gaps) == 0 && !r.lacksSlot() {
 		return r.noGap(ctx)
@@ -116,13 +132,13 @@ func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host Rec
 	case f.Plan:
 		return r.print(ctx)
 	case f.GiveUp != "":
-		return r.app.Operate(r.books, r.givingUp(), f.GiveUp, r.giveUp)
+		return r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
 	}
 	if hint := r.grants(); hint != "" {
 		return &cli.Exit{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
 	}
 	before := r.quarantined(ctx)
-	if err := r.app.Operate(r.books, r.steps(ctx), "", r.do); err != nil {
+	if err := r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.steps(ctx)}, r.do); err != nil {
 		return err
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
@@ -133,7 +149,8 @@ func Recover(ctx context.Context, cfg *config.Config, f RecoverOptions, host Rec
 
 // recovering is one run of recover.
 type recovering struct {
-	app     RecoverHost
+	app     *App
+	show    func(RecoveryPlan) error
 	cfg     *config.Config
 	config  *pgx.ConnConfig
 	given   *pgx.ConnConfig // all hosts of the DSN
@@ -188,7 +205,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 }
 
 func (r *recovering) findTables(ctx context.Context) error {
-	tables, err := r.app.Tables(ctx, r.books, r.cfg)
+	tables, err := r.app.tables(ctx, r.books, r.cfg)
 	for _, t := range tables {
 		r.tables = append(r.tables, config.Table{Schema: t.Schema, Name: t.Name})
 	}
@@ -318,7 +335,8 @@ func (r *recovering) do(ctx context.Context, _ string) (string, error) {
 	if !r.flags.Offline {
 		return r.await(ctx)
 	}
-	return r.app.WithRelay(ctx, r.conn, r.await)
+	outcome, _, err := r.app.withRelay(ctx, r.conn, r.await)
+	return outcome, err
 }
 
 // open says of logical messages that nothing can be published again.
@@ -368,8 +386,8 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.cfg.Messages(),
 		Wait: max(r.flags.Wait, slot.DefaultWait),
 	}
-	if r.app.ConnectorSetup != nil {
-		if err := r.app.ConnectorSetup(ctx, r.cfg, &opt); err != nil {
+	if r.app.Connector != nil {
+		if err := r.app.connectorSetup(ctx, r.cfg, &opt); err != nil {
 			return err
 		}
 		opt.LaterSlot = false // what is missing comes from the table, and not with a first snapshot
@@ -407,7 +425,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			return said, err
 		}
 		if time.Since(asked) > pg.LongWait {
-			held, asked = r.app.RelayHeld(ctx, r.cfg, r.conn), time.Now()
+			held, asked = r.app.relayHeld(ctx, r.cfg, r.conn), time.Now()
 		}
 		if held != nil {
 			said = held.Error() + "; " + r.app.WithFlags(cli.Hint(held))
@@ -418,7 +436,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		case <-deadline.C:
-			return "", NotDone(fmt.Sprintf("the gaps are still open after %s", r.flags.Wait), r.app.RelayHeld(ctx, r.cfg, r.conn), "")
+			return "", NotDone(fmt.Sprintf("the gaps are still open after %s", r.flags.Wait), r.app.relayHeld(ctx, r.cfg, r.conn), "")
 		}
 	}
 }
@@ -426,7 +444,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 // awaitStream waits until the relay that has filled the gaps streams again. It gave the slot back while it read the
 // table, and "walpost status" would say in that moment that no relay runs.
 func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
-	if r.app.RunsRelay() || r.cfg.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
+	if r.app.Running != nil || r.cfg.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, betweenSessions)
@@ -525,7 +543,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
 		return "nothing is published from the table yet. " + health.UnagedText(p), false, nil
 	}
-	if r.app.RunsRelay() || info.Active || strings.Contains(info.HolderApplication, "walpost") {
+	if r.app.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil
 	}
 	if r.relayRuns(ctx, info) {

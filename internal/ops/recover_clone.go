@@ -12,20 +12,18 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/topology"
-	"github.com/walpost/walpost/sink"
 )
 
-// RefuseClone is an error if a relay has marked the database as a possible clone, or if the original's relay is
+// refuseClone is an error if a relay has marked the database as a possible clone, or if the original's relay is
 // streaming from another server. A clone has no slot, so this comes before any advice on a missing slot.
-// newKafka is called only if the configuration names brokers.
-func RefuseClone(ctx context.Context, conn *pgx.Conn, cfg *config.Config, newKafka func(*config.Config) (*sink.Kafka, error)) error {
+func (a *App) refuseClone(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	stored, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return Exit(pg.Describe(err))
 	}
 	clone := relay.InDoubt(stored)
 	if clone == nil && stored != nil && cfg.Sink == config.SinkKafka && len(cfg.Kafka.Brokers) > 0 {
-		kafka, err := newKafka(cfg)
+		kafka, err := a.kafkaToAsk(cfg)
 		if err != nil {
 			return err
 		}

@@ -87,7 +87,7 @@ func (r *recovering) refuseFrom() error {
 
 // renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
 func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
-	idColumn, err := r.app.IDColumn(r.cfg)
+	idColumn, err := r.app.idColumn(r.cfg)
 	if err != nil {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (r *recovering) lacking(ctx context.Context) string {
 	}) {
 		return ""
 	}
-	cfg, err := r.app.LoadWithSink()
+	cfg, err := r.app.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil || len(cfg.Kafka.Brokers) == 0 {
 		return ""
 	}
@@ -137,7 +137,7 @@ func (r *recovering) lacking(ctx context.Context) string {
 	if err := conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
 		return ""
 	}
-	report, err := r.app.Compared(ctx, cfg, conn, opt)
+	report, err := r.app.compared(ctx, cfg, conn, opt)
 	if sink.IsDenied(err) {
 		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + pg.Hint(err, `"walpost verify" names the right`)
 	}
@@ -174,7 +174,7 @@ func (r *recovering) print(ctx context.Context) error {
 	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
-	return r.app.PrintPlan(RecoveryPlan{r.gaps, lacking, steps, cost, unknown})
+	return r.show(RecoveryPlan{r.gaps, lacking, steps, cost, unknown})
 }
 
 // cost estimates what recover would send, or says why that is not known.
@@ -211,7 +211,7 @@ func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost 
 	for i := range gaps {
 		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
 	}
-	if e.Translation, err = r.app.ReadOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
+	if e.Translation, err = r.app.readOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
 		return cost, err
 	}
 	if e.Translation.NoID {

@@ -27,7 +27,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 		}
 		return r.app.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
 	}
-	tables, err := r.app.Tables(ctx, r.conn, r.cfg)
+	tables, err := r.app.tables(ctx, r.conn, r.cfg)
 	if err == nil {
 		_, err = slot.CheckPublication(ctx, r.conn, r.cfg.Postgres.Publication, tables)
 	}

@@ -44,7 +44,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 		cli.PrintNote(r.app.Stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
 		return r.unavailable(ctx)
 	}
-	kafka, err := r.app.KafkaToAsk(r.cfg)
+	kafka, err := r.app.kafkaToAsk(r.cfg)
 	if err != nil {
 		return err
 	}

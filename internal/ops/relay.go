@@ -48,8 +48,8 @@ func (a *App) askRelay(ctx context.Context, cfg *config.Config, info *slot.Info)
 // heldReasons are those of a relay that cannot do what a command has asked for.
 var heldReasons = []string{"standby_missing", "standby_behind", "kafka_unreachable", "kafka_refuses", "kafka_silent", sink.Unavailable, sink.NotKept}
 
-// RelayHeld names what the relay waits for: a standby, a fault of Kafka, or room in the quarantine. Nil: there is none, or the relay cannot be asked.
-func (a *App) RelayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn) error {
+// relayHeld names what the relay waits for: a standby, a fault of Kafka, or room in the quarantine. Nil: there is none, or the relay cannot be asked.
+func (a *App) relayHeld(ctx context.Context, cfg *config.Config, conn *pgx.Conn) error {
 	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
 	if err != nil {
 		return nil
@@ -106,10 +106,10 @@ func (a *App) ownRelay(ctx context.Context, conn *pgx.Conn) (*config.Config, err
 	return cfg, nil
 }
 
-// WithRelay calls f, which waits for something that a relay does, while one runs: the one that
+// withRelay calls f, which waits for something that a relay does, while one runs: the one that
 // is there, or else one in this process, which is stopped when f returns. alone says that
 // it was this one.
-func (a *App) WithRelay(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
+func (a *App) withRelay(ctx context.Context, conn *pgx.Conn, f func(context.Context) (string, error)) (outcome string, alone bool, err error) {
 	cfg, err := a.ownRelay(ctx, conn)
 	if err != nil {
 		return "", false, err

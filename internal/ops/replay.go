@@ -159,7 +159,7 @@ func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
 	if r.before != nil {
 		op.run = r.before.Run
 	}
-	if err := a.Operate(ctx, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
+	if err := a.operate(ctx, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return err
 	}
 	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
@@ -217,7 +217,7 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 // prepare finds out what makes the records, and what must not be published.
 func (r *replaying) prepare(ctx context.Context) error {
 	cfg, slotName := r.cfg, r.cfg.Postgres.Slot
-	translation, err := r.app.ReadOnlyTranslation(ctx, cfg, r.conn.Config())
+	translation, err := r.app.readOnlyTranslation(ctx, cfg, r.conn.Config())
 	if err != nil {
 		return StartExit(err)
 	}
@@ -289,7 +289,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 	if runs, err := r.relayRuns(ctx); err != nil || runs {
 		return err
 	}
-	kafka, err := r.app.KafkaToAsk(r.cfg)
+	kafka, err := r.app.kafkaToAsk(r.cfg)
 	if err != nil {
 		return err
 	}
@@ -307,7 +307,7 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 	if r.sel.ToTopic != "" {
 		return nil // the operator has said where the events go
 	}
-	kafka, err := r.app.KafkaToAsk(r.cfg)
+	kafka, err := r.app.kafkaToAsk(r.cfg)
 	if err != nil {
 		return err
 	}

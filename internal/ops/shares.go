@@ -21,8 +21,8 @@ func SharesOf(cfg *config.Config) []string {
 	return checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares)
 }
 
-// Concerned are the shares for which has is true. Where there is none, the first one tells that there is nothing to do.
-func (a *App) Concerned(ctx context.Context, cfg *config.Config, has func(conn *pgx.Conn, share string) (bool, error)) (shares []string, err error) {
+// concerned are the shares for which has is true. Where there is none, the first one tells that there is nothing to do.
+func (a *App) concerned(ctx context.Context, cfg *config.Config, has func(conn *pgx.Conn, share string) (bool, error)) (shares []string, err error) {
 	conn, err := a.operatorConn(ctx, cfg, "shares")
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func InShare(name string) string {
 
 // InShares does what a command on the quarantine asks for in the shares that have the selected events. list and export read all shares themselves.
 func (r *QuarantineRun) inShares(ctx context.Context, do func() error) error {
-	shares, err := r.app.Concerned(ctx, r.cfg, func(conn *pgx.Conn, share string) (bool, error) {
+	shares, err := r.app.concerned(ctx, r.cfg, func(conn *pgx.Conn, share string) (bool, error) {
 		for _, number := range r.sel.Numbers { // also one that is held behind another, or discarded
 			if q, err := checkpoint.ReadQuarantined(ctx, conn, share, number); q != nil || err != nil {
 				return true, err
@@ -116,4 +116,29 @@ func (a *App) warnOfOtherShares(ctx context.Context, conn *pgx.Conn, name string
 		}
 	}
 	return false
+}
+
+// recoverShares gives gaps up in the shares that have them.
+func (a *App) recoverShares(ctx context.Context, cfg *config.Config, f RecoverOptions, show func(RecoveryPlan) error) error {
+	owners := make(map[int64]string)
+	shares, err := a.concerned(ctx, cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
+		gaps, err := checkpoint.OpenGaps(ctx, conn, share)
+		for _, g := range gaps {
+			owners[g.ID], named = share, named || len(f.Gaps) == 0 || slices.Contains(f.Gaps, g.ID)
+		}
+		return named, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range f.Gaps {
+		if owners[id] == "" {
+			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
+		}
+	}
+	return a.InShares(shares, func() error {
+		own := f
+		own.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != a.Share })
+		return a.Recover(ctx, own, show)
+	})
 }

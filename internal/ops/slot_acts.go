@@ -263,7 +263,7 @@ func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop fu
 			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
 		}
 	}
-	return r.app.Operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
 		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
 		if err != nil {
 			return "", Exit(err)
@@ -278,7 +278,7 @@ func (r *SlotRun) lost(ctx context.Context) (string, error) {
 	if r.cfg.Messages() && !r.counted && r.flags.To == "" {
 		return "these events are lost for good: logical messages are in no table", nil
 	}
-	tables, err := r.app.Tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
 		return "", err
 	}
@@ -356,7 +356,7 @@ func (r *SlotRun) skip(ctx context.Context, op Operation, given, reason, detail 
 	if err := needReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
 		return err
 	}
-	return r.app.Operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
 		from := r.from
 		if r.passed != nil {
 			from = r.passed.From

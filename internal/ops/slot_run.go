@@ -106,7 +106,7 @@ func (a *App) onSlot(ctx context.Context, f *SlotOptions) (r *SlotRun, done func
 
 // checkOwner refuses the slot of another outbox: this command would not count its events.
 func (r *SlotRun) checkOwner(ctx context.Context) error {
-	return r.app.OwnSlot(ctx, r.checkpointConn, r.cfg)
+	return r.app.ownSlot(ctx, r.checkpointConn, r.cfg)
 }
 
 // idle refuses while a relay is there.
@@ -239,7 +239,7 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 			since[c.OID] = c.Events
 		}
 	}
-	tables, err := r.app.Tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
 		return Exit(err)
 	}
@@ -269,7 +269,7 @@ func (r *SlotRun) publicationSince(ctx context.Context, publication *slot.Public
 	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
 		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
 	}
-	tables, err := r.app.Tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
 	if err != nil {
 		return nil, Exit(err)
 	}

@@ -22,9 +22,9 @@ import (
 
 // Which tables are the outbox and how their rows become records, with or without a connector.
 
-// ReadOnlyTranslation makes the same records as a relay with this configuration. Nothing is
+// readOnlyTranslation makes the same records as a relay with this configuration. Nothing is
 // made in the database, and nothing waited for.
-func (a *App) ReadOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
+func (a *App) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
 	if a.Connector == nil {
 		return rows.OwnTranslation(cfg)
 	}
@@ -50,9 +50,9 @@ func (a *App) NamedTables(cfg *config.Config) []slot.Table {
 	return nil
 }
 
-// Tables are the outbox tables: the configured ones, or those that a connector
+// tables are the outbox tables: the configured ones, or those that a connector
 // selects.
-func (a *App) Tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]slot.Table, error) {
+func (a *App) tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]slot.Table, error) {
 	if named := a.NamedTables(cfg); named != nil {
 		return named, nil
 	}
@@ -60,8 +60,8 @@ func (a *App) Tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([
 	return start.Tables(ctx, conn, a.Connector)
 }
 
-// IDColumn finds the column of the event's id.
-func (a *App) IDColumn(cfg *config.Config) (func(*decoder.Relation) string, error) {
+// idColumn finds the column of the event's id.
+func (a *App) idColumn(cfg *config.Config) (func(*decoder.Relation) string, error) {
 	if a.Connector != nil {
 		return a.Connector.Router.IDColumn, nil
 	}
@@ -83,7 +83,7 @@ func (a *App) CheckTables(ctx context.Context, cfg *config.Config) error {
 	}
 	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
 	if a.Connector != nil {
-		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
 			return Exit(err)
 		}
 	}

@@ -149,7 +149,7 @@ func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOpt
 			return WhileActive(ctx, conn, cfg.Postgres.Slot, f.Wait, slot.ConfirmedSeen)
 		}
 	}
-	report, err := a.Compared(ctx, cfg, conn, opt)
+	report, err := a.compared(ctx, cfg, conn, opt)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -166,9 +166,9 @@ func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOpt
 	return report, gaps, nil
 }
 
-// Compared reads the tables and the topics. The connection is for it alone.
-func (a *App) Compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
-	translation, err := a.ReadOnlyTranslation(ctx, cfg, conn.Config())
+// compared reads the tables and the topics. The connection is for it alone.
+func (a *App) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
+	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
 	if err != nil {
 		return nil, StartExit(err)
 	}
