@@ -129,18 +129,18 @@ func (a *app) printReference(entries []config.Entry) error {
 	for _, e := range entries {
 		if e.Group != group {
 			group = e.Group
-			fmt.Fprintf(a.Stdout, "## %s\n\n", group)
+			_, _ = fmt.Fprintf(a.Stdout, "## %s\n\n", group)
 		}
-		fmt.Fprintf(a.Stdout, "%s (%s)\n    %s\n    ", e.Name, e.Kind, e.Help)
+		_, _ = fmt.Fprintf(a.Stdout, "%s (%s)\n    %s\n    ", e.Name, e.Kind, e.Help)
 		if len(e.Values) > 0 {
-			fmt.Fprintf(a.Stdout, "one of %s\n    ", strings.Join(e.Values, ", "))
+			_, _ = fmt.Fprintf(a.Stdout, "one of %s\n    ", strings.Join(e.Values, ", "))
 		}
 		if e.Flag != "" {
-			fmt.Fprintf(a.Stdout, "%s, ", e.Flag)
+			_, _ = fmt.Fprintf(a.Stdout, "%s, ", e.Flag)
 		}
-		fmt.Fprintf(a.Stdout, "%s", e.Env)
+		_, _ = fmt.Fprintf(a.Stdout, "%s", e.Env)
 		if e.Default != "" {
-			fmt.Fprintf(a.Stdout, ", default %s", e.Default)
+			_, _ = fmt.Fprintf(a.Stdout, ", default %s", e.Default)
 		}
 		if _, err := fmt.Fprint(a.Stdout, "\n\n"); err != nil {
 			return err

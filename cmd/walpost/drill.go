@@ -231,7 +231,7 @@ func (a *app) drillClean(cmd *cobra.Command) error {
 			return fmt.Errorf("clean up %s: %w", name, err)
 		}
 		if !a.JSON() {
-			fmt.Fprintln(a.Stdout, "removed", name)
+			_, _ = fmt.Fprintln(a.Stdout, "removed", name)
 		}
 	}
 	if a.JSON() {

@@ -103,7 +103,7 @@ func (a *app) printKafkaOnly(sum checkpoint.KafkaOnlySummary, list []checkpoint.
 	if _, err := fmt.Fprintln(a.Stdout, sum); err != nil || len(versions) == 0 {
 		return err
 	}
-	fmt.Fprintln(a.Stdout, "\nConsumers drop new events of these aggregates as stale, if their version is below this one:")
+	_, _ = fmt.Fprintln(a.Stdout, "\nConsumers drop new events of these aggregates as stale, if their version is below this one:")
 	table = cli.NewTable(a.Stdout)
 	table.Row("TOPIC", "KEY", "NEXT VERSION")
 	for _, v := range versions {

@@ -145,7 +145,7 @@ func request(ctx context.Context, method string, u *url.URL, body string) ([]byt
 		}
 		return nil, cli.UsageError(u.Redacted()+": "+err.Error(), connectorHint)
 	}
-	defer answer.Body.Close()
+	defer func() { _ = answer.Body.Close() }()
 	content, err := io.ReadAll(io.LimitReader(answer.Body, 8<<20))
 	if err != nil {
 		return nil, err

@@ -217,7 +217,7 @@ func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change fu
 	if r.flags.Offline {
 		wait = 0 // no relay runs that could end the try
 	} else {
-		fmt.Fprintf(r.app.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
+		_, _ = fmt.Fprintf(r.app.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
 	}
 	tried, err = checkpoint.BetweenTries(ctx, r.conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
 		numbers, err = change(db)

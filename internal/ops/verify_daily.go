@@ -47,7 +47,7 @@ func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptio
 	if err != nil {
 		return cli.UsageError("--daily: "+err.Error(), hint)
 	}
-	defer file.Close() // each line was synced
+	defer func() { _ = file.Close() }() // each line was synced
 	known, err := readDays(file, &ours)
 	if err != nil {
 		return cli.UsageError("--daily: "+f.Daily+": "+err.Error(), hint)
