@@ -31,13 +31,6 @@ func limit(n *int64) string {
 	return health.Size(n) + " allowed"
 }
 
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
 func moment(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
