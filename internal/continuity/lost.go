@@ -45,6 +45,18 @@ func KafkaMoved(before, now string, to pglogrepl.LSN, open []checkpoint.Gap) che
 	}
 }
 
+// RecreatedTopics returns, sorted, the topics whose id differs from the one that the checkpoint has kept. Such a
+// topic has lost its records, wherever its partitions end. A topic that lacks either id does not count.
+func RecreatedTopics(kept, now map[string]string) (topics []string) {
+	for name, id := range now {
+		if was, known := kept[name]; known && id != was {
+			topics = append(topics, name)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
 // KafkaLost returns the gap for partitions that lack acknowledged records. An operator decides on it: a
 // topic can be recreated on purpose. It joins an open gap of the same reason, so it names that gap's topics too.
 func KafkaLost(lost map[checkpoint.Partition]int64, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {

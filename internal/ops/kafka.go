@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/status"
@@ -58,7 +59,7 @@ func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 		return nil
 	}
 	ours, _ := a.kafkaCluster(ctx, cfg, PublishPatience)
-	if ours == "" || ours == left.KafkaCluster {
+	if !continuity.AnotherKafka(left.KafkaCluster, ours) {
 		return nil
 	}
 	return &cli.Exit{

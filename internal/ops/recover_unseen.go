@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/sink"
@@ -81,10 +82,8 @@ func LostTopic(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]in
 		return short.Topic, nil
 	}
 	ids, err := kafka.TopicIDs(ctx, TopicsOf(had))
-	for name, id := range ids {
-		if was, known := hadIDs[name]; known && id != was {
-			return name, nil
-		}
+	if recreated := continuity.RecreatedTopics(hadIDs, ids); len(recreated) > 0 {
+		return recreated[0], nil
 	}
 	return "", err
 }

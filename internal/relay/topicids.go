@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/continuity"
 )
 
 // The end of a partition tells of a loss only until new records have filled it again. Other producers can do that while no
@@ -39,11 +41,9 @@ func (p *parts) compareTopicIDs(ctx context.Context, kept map[string]string) {
 	if err != nil {
 		p.log.Debug("the ids of the topics are not compared", zap.Error(err))
 	}
-	for name, id := range ids {
-		if was := kept[name]; id != was {
-			p.log.Warn("a topic was deleted and made again", zap.String("topic", name), zap.String("id_before", was), zap.String("id", id))
-			p.kafka.MadeAnew(name)
-		}
+	for _, name := range continuity.RecreatedTopics(kept, ids) {
+		p.log.Warn("a topic was deleted and made again", zap.String("topic", name), zap.String("id_before", kept[name]), zap.String("id", ids[name]))
+		p.kafka.MadeAnew(name)
 	}
 }
 
