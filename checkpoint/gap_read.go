@@ -1,0 +1,115 @@
+package checkpoint
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+)
+
+// youngerSQL compares when a table was made, or renamed, with the end of its predecessor's name: a
+// row type is rewritten with the name, and system columns are written once.
+const youngerSQL = `
+       array(select distinct was.name from unnest(tables) t, lateral (select split_part(t, ' ', 1) as oid, regexp_replace(t, '^[0-9]+ ', '') as name) was
+               join pg_namespace n on n.nspname = (parse_ident(was.name))[1] join pg_class c on c.relnamespace = n.oid and c.relname = (parse_ident(was.name))[2]
+               join pg_type y on y.oid = c.reltype join pg_attribute a on a.attrelid = c.oid and a.attnum = -1
+              where t ~ '^[1-9][0-9]* ' and reason not in ('publication_changed', 'table_unknown')
+                and not exists (select from unnest(tables) known where split_part(known, ' ', 1) = c.oid::text)
+                and not exists (select from unnest(tables) other join pg_class o on o.oid::text = split_part(other, ' ', 1) join pg_type oy on oy.oid = o.reltype
+                                 where regexp_replace(other, '^[0-9]+ ', '') = was.name and oy.xmin in (y.xmin, a.xmin)))`
+
+// openGaps also gives the partitions that were first written since: all that is in them
+// from then on may come from the table again.
+var openGaps = `
+select id, slot, from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, detail, coalesce(published_before::text, ''), noted_at,
+       requested_at is not null, problem, coalesce((to_jsonb(g) ->> 'rows_read')::bigint, 0), (to_jsonb(g) ->> 'deleted')::bigint,
+       coalesce(to_jsonb(g) ->> 'counted_in', ''), coalesce((to_jsonb(g) ->> 'deletes')::boolean, true), coalesce((to_jsonb(g) ->> 'dropped')::boolean, true), recent,
+       coalesce(offsets, '[]') || coalesce((
+         select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(first_offset, older_offset, log_offset)))
+           from walpost.checkpoint_offset o
+          where o.slot = g.slot and g.reason <> 'kafka_lost' and not coalesce(g.offsets, '[]') @> jsonb_build_array(jsonb_build_object('Topic', topic, 'Number', partition))), '[]'),
+       reason <> 'table_unknown' and exists (select from unnest(tables) t where t like '00 %'), tables,
+       array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t where t not like '0 %'),
+       array(select substr(t, 3) from unnest(tables) t where t like '0 %'),
+       array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t
+              where t ~ '^[1-9][0-9]* ' and not exists (select from pg_class where oid::text = split_part(t, ' ', 1))),` + youngerSQL + `,` + namesakesSQL + `
+  from walpost.gap g where slot = $1 and closed_at is null order by id`
+
+// Gaps are those that are open.
+func (s *Store) Gaps(ctx context.Context) (gaps []Gap, err error) {
+	err = s.do(ctx, "read the gaps", func(conn *pgx.Conn) error {
+		gaps, err = OpenGaps(ctx, conn, s.slot)
+		return err
+	})
+	return gaps, err
+}
+
+// OpenGaps are the open gaps of a slot. A database without the table has none that
+// are known: ErrNoStore.
+func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
+	rows, err := db.Query(ctx, openGaps, slot)
+	if err != nil {
+		return nil, noStore(err)
+	}
+	gaps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Gap, err error) {
+		var from, to string
+		var offsets []offsetOf
+		if err = row.Scan(&g.ID, &g.Slot, &from, &to, &g.Reason, &g.Detail, &g.PublishedBefore, &g.NotedAt,
+			&g.Requested, &g.Problem, &g.Read, &g.Deleted, &g.CountedIn, &g.Deletes, &g.PartitionsDropped, &g.Recent, &offsets, &g.Copied, &g.Entries, &g.Tables, &g.Replaced, &g.Dropped, &g.Younger, &g.Others); err != nil {
+			return g, err
+		}
+		if err = g.takeEntries(); err != nil {
+			return g, err
+		}
+		if g.Polled = IsCursor(g.Slot); g.Reason == KafkaLost {
+			g.Losses = len(offsets)
+		}
+		g.Offsets = make(map[Partition]int64, len(offsets))
+		for _, o := range offsets {
+			g.Offsets[o.Partition] = o.Offset
+		}
+		if g.From, err = pglogrepl.ParseLSN(from); err != nil {
+			return g, err
+		}
+		g.To, err = pglogrepl.ParseLSN(to)
+		return g, err
+	})
+	for i, is := 0, apart(gaps); i < len(gaps); i++ {
+		gaps[i].Apart = is
+	}
+	return gaps, noStore(err)
+}
+
+// Filled is when what was missing in a gap was published from the table, also where the gap stayed
+// open. The records of that have times between From and To, and so have copies of events that
+// Kafka had already.
+type Filled struct{ Noted, From, To time.Time }
+
+// backfilled matches how a backfill begins closed_because and problem, which is a stored format. An operator's
+// reason cannot match: it follows "given up: ".
+const backfilled = `'^[0-9]+ events are published from the table'`
+
+// filled says of a gap that it is closed, and that the relay has published what was missing.
+const filled = `coalesce(g.closed_because ~ ` + backfilled + `, false)`
+
+// FilledGaps reads that. It knows the gaps by what the relay writes when it has published.
+func FilledGaps(ctx context.Context, db Executor, slot string) ([]Filled, error) {
+	rows, err := db.Query(ctx, `select noted_at, coalesce(requested_at, noted_at), coalesce(closed_at, now()) from walpost.gap
+    where slot = $1 and (closed_because ~ `+backfilled+` or problem ~ `+backfilled+`) order by id`, slot)
+	if err != nil {
+		return nil, noStore(err)
+	}
+	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Filled])
+	return list, noStore(err)
+}
+
+// ClosedBecause tells how the newest gap was closed.
+func ClosedBecause(ctx context.Context, db Executor, slot string) (because string, err error) {
+	rows, err := db.Query(ctx, "select closed_because from walpost.gap where slot = $1 and closed_at is not null order by closed_at desc limit 1", slot)
+	if err != nil {
+		return "", noStore(err)
+	}
+	because, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[string])
+	return because, noStore(err)
+}
