@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -113,8 +114,8 @@ type GivenUp struct {
 
 // GivenUpSince gives the gaps that were given up at a time, or later.
 func GivenUpSince(ctx context.Context, db Executor, slot string, since time.Time) ([]GivenUp, error) {
-	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), regexp_replace(closed_because, '^given up: ', '') from walpost.gap
-    where slot = $1 and closed_at >= $2 and closed_because like 'given up%' order by id`, slot, since)
+	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), substr(closed_because, length($3::text) + 1) from walpost.gap
+    where slot = $1 and closed_at >= $2 and starts_with(closed_because, $3) order by id`, slot, since, gapkind.GivenUp)
 	if err != nil {
 		return nil, noStore(err)
 	}

@@ -2,10 +2,11 @@ package checkpoint
 
 import (
 	"context"
-	"strings"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/gapkind"
 )
 
 // refilled leaves a gap open to which a loss was added since the refill read it. That an operator has
@@ -39,7 +40,7 @@ func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error 
 }
 
 // NoRows begins the part of Problem that names lost topics to which no row belongs any more.
-const NoRows = "no row belongs to "
+const NoRows = gapkind.NoRows
 
 // NeedsReplay says that another refill would publish nothing: the events belong to other topics now.
-func (g Gap) NeedsReplay() bool { return strings.Contains(g.Problem, NoRows) }
+func (g Gap) NeedsReplay() bool { return gapkind.DecodeProblem(g.Problem).NoRows }

@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"context"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -12,7 +11,7 @@ import (
 // HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their
 // records, and no backfill has published for the gap. One that has ended in a doubt has done what it can.
 func (g Gap) HoldsTopics() bool {
-	return gapkind.Of(g.Reason).WasPublished && !strings.Contains(g.Problem, " published from the table")
+	return gapkind.Of(g.Reason).WasPublished && !gapkind.DecodeProblem(g.Problem).Published
 }
 
 // waitHint is what a gap's hint says of the wait.

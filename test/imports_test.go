@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"internal/route":         {"decoder", "internal/event", "sink"},
 	"internal/gapkind":       {},
 	"internal/ctxlock":       {},
-	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock"},
+	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock", "internal/gapkind"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
 	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/quarantine":    {"checkpoint", "decoder", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
@@ -88,7 +88,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {
 		"checkpoint", "decoder", "internal/admin", "internal/backfill", "internal/cleanup", "internal/cli", "internal/config", "internal/continuity",
-		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/event", "internal/guard",
+		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/event", "internal/gapkind", "internal/guard",
 		"internal/health", "internal/logging", "internal/pg", "internal/quarantine", "internal/relay", "internal/replay", "internal/retention",
 		"internal/retry", "internal/route", "internal/rows", "internal/setup", "internal/shell", "internal/snapshot", "internal/status",
 		"internal/tablecheck", "internal/topology", "internal/verify", "internal/wire", "sink", "slot",

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/slot"
@@ -70,7 +71,7 @@ func (j *Job) droppedTables() *slot.Error {
 		switch {
 		case gap.Reason != checkpoint.PublicationChanged:
 			waited = append(waited, gap.Dropped...)
-		case strings.HasPrefix(gap.Detail, "publication "): // more than the table has changed
+		case gapkind.OfPublication(gap.Detail): // more than the table has changed
 			unpublished = append(unpublished, gap.Dropped...)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package gapkind is the one table that says what each reason of a gap means for recovery.
+// Package gapkind says what a stored gap means for recovery: one table for its reasons, and one codec for its sentences.
 package gapkind
 
 // Kind is what follows from a gap's reason.

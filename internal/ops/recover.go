@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
@@ -287,7 +288,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 		}
 	}
 	for _, g := range r.gaps {
-		if _, err := checkpoint.CloseGap(ctx, r.books, r.cfg.Postgres.Slot, g.ID, "given up: "+r.flags.GiveUp); err != nil {
+		if _, err := checkpoint.CloseGap(ctx, r.books, r.cfg.Postgres.Slot, g.ID, gapkind.GivenUp+r.flags.GiveUp); err != nil {
 			return "", Exit(pg.Describe(err))
 		}
 	}

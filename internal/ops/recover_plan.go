@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/verify"
@@ -75,7 +76,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 // refuseFrom refuses a time where it would give up rows that are known as never published.
 func (r *recovering) refuseFrom() error {
 	tells := func(g checkpoint.Gap) bool {
-		asked := g.Wanted != checkpoint.Wanted{} || strings.Contains(g.Problem, "--from TIME")
+		asked := g.Wanted != checkpoint.Wanted{} || gapkind.DecodeProblem(g.Problem).NeedsFrom
 		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 	}
 	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -162,7 +163,7 @@ func (r *SlotRun) look(ctx context.Context) (err error) {
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = SentBefore(r.info, left, end)
-	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: "given up: " + r.flags.Reason}
+	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: gapkind.GivenUp + r.flags.Reason}
 	if err := r.lookBehind(ctx, left); err != nil {
 		return err
 	}
