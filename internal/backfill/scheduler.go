@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/ctxlock"
 	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
@@ -65,16 +65,16 @@ type Scheduler struct {
 	underWay  atomic.Bool               // a backfill has its snapshot, or is about to take it
 	requestAt atomic.Pointer[time.Time] // the earliest time for the next request; nil: at once
 
-	turn        sync.Mutex // admits one caller to the Source at a time; guards the rest
-	lastErr     string     // why the last request failed
-	interrupted bool       // that fault passes
-	olderThan   string     // the awaited transactions are older than this one
-	olderEnded  time.Time  // when they were found to have ended
-	waitedLong  bool       // untilEndedAtStart is used up
+	turn        ctxlock.Mutex // admits one caller to the Source at a time; guards the rest
+	lastErr     string        // why the last request failed
+	interrupted bool          // that fault passes
+	olderThan   string        // the awaited transactions are older than this one
+	olderEnded  time.Time     // when they were found to have ended
+	waitedLong  bool          // untilEndedAtStart is used up
 }
 
 // NewScheduler returns a scheduler.
-func NewScheduler(opt SchedulerOptions) *Scheduler { return &Scheduler{opt: opt} }
+func NewScheduler(opt SchedulerOptions) *Scheduler { return &Scheduler{opt: opt, turn: ctxlock.New()} }
 
 // Due returns the gaps to fill now.
 func (s *Scheduler) Due() []checkpoint.Gap {
@@ -170,7 +170,9 @@ func (s *Scheduler) Request(ctx context.Context) { _ = s.request(ctx, false) }
 // request returns the error of an attempt that may succeed a moment later. After such an attempt, an
 // urgent one does not wait for retryInterval.
 func (s *Scheduler) request(ctx context.Context, urgent bool) (interrupted error) {
-	s.turn.Lock()
+	if err := s.turn.LockContext(ctx); err != nil {
+		return err
+	}
 	defer s.turn.Unlock()
 	if s.opt.Source == nil || !s.mayRequest() && (!urgent || !s.interrupted) {
 		return nil
@@ -222,7 +224,9 @@ func (s *Scheduler) waitsLong() bool {
 // AwaitOlder waits until a snapshot of the tables can be taken. After ErrOlder the stream goes on, and
 // Poll checks again.
 func (s *Scheduler) AwaitOlder(ctx context.Context, wait time.Duration) error {
-	s.turn.Lock()
+	if err := s.turn.LockContext(ctx); err != nil {
+		return err
+	}
 	defer s.turn.Unlock()
 	if s.opt.Now().Sub(s.olderEnded) < retryInterval {
 		return nil

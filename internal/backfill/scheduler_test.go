@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -97,4 +98,31 @@ func TestI2GapComesFirstAfterAFailedRequest(t *testing.T) {
 	if err := s.Check(t.Context()); !errors.Is(err, ErrDue) {
 		t.Errorf("got %v, want %v", err, ErrDue)
 	}
+}
+
+// stuckSource answers only when the caller gives up.
+type stuckSource struct{ Source }
+
+func (stuckSource) Small(ctx context.Context) (bool, error) {
+	<-ctx.Done()
+	return false, ctx.Err()
+}
+
+// TestWaitForTheSourceCanBeCancelled: a background request that hangs does not delay the end of a session.
+func TestWaitForTheSourceCanBeCancelled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := withGap(0, nil)
+		s.opt.Source = stuckSource{}
+		go s.Request(t.Context())
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.Check(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Check: got %v, want the context's error", err)
+		}
+		if err := s.AwaitOlder(ctx, 0); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("AwaitOlder: got %v, want the context's error", err)
+		}
+	})
 }
