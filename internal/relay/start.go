@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
 
 	"github.com/jackc/pglogrepl"
 
@@ -94,17 +93,22 @@ func (t *term) start(ctx context.Context, from origin) error {
 
 // fenceAndScan runs the sink's recovery. The quarantine is read meanwhile, so a full one hardly delays a start.
 func (t *term) fenceAndScan(ctx context.Context, plan sink.Recovery, from origin) (*checkpoint.InQuarantine, error) {
-	var forSink sink.Quarantine
-	prepared := sync.OnceValues(func() (*checkpoint.InQuarantine, error) {
-		return t.quarantine.Prepare(ctx, from.history.LSN, from.walEnd, &forSink)
-	})
-	go func() { _, _ = prepared() }()
+	var (
+		forSink sink.Quarantine
+		aside   *checkpoint.InQuarantine
+		err     error
+	)
+	prepared := make(chan struct{})
+	go func() {
+		defer close(prepared)
+		aside, err = t.quarantine.Prepare(ctx, from.history.LSN, from.walEnd, &forSink)
+	}()
 	plan.Quarantine = func() (sink.Quarantine, error) {
-		_, err := prepared()
+		<-prepared
 		return forSink, err
 	}
 	failed := t.kafka.Recover(ctx, plan)
-	aside, err := prepared()
+	<-prepared
 	switch {
 	case err != nil && !sink.IsFenced(failed):
 		return nil, err

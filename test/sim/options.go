@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/quarantine"
 	"github.com/walpost/walpost/internal/relay"
@@ -44,7 +43,7 @@ func (i *instance) options() relay.Options {
 	if w.plan.NoStore {
 		return opt
 	}
-	s := instantStore{w.postgres.connect(i)}
+	s := w.postgres.connect(i)
 	opt.Store, opt.Backfill, opt.KeepRows, opt.InDatabase = s, source{i}, i.keepRows, i.inDatabase
 	opt.WaitOnLoss = !w.plan.Continue
 	if !w.plan.NoTail {
@@ -57,26 +56,6 @@ func (i *instance) options() relay.Options {
 		opt.Quarantine = quarantine.Options{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: true}
 	}
 	return opt
-}
-
-// instantStore answers at once where the relay holds a lock that another goroutine may wait for: the sync.Once in
-// which it reads the quarantine, and the sync.Mutex of backfill.Scheduler.
-type instantStore struct{ *store }
-
-func (s instantStore) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
-	return s.instantly().InQuarantine(ctx, from)
-}
-
-func (s instantStore) NoteGap(ctx context.Context, g checkpoint.Gap) error {
-	return s.instantly().NoteGap(ctx, g)
-}
-
-func (s instantStore) Gaps(ctx context.Context) ([]checkpoint.Gap, error) {
-	return s.instantly().Gaps(ctx)
-}
-
-func (s instantStore) RequestAutoRefill(ctx context.Context) error {
-	return s.instantly().RequestAutoRefill(ctx)
 }
 
 func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published) (relay.Stream, error) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -23,9 +22,8 @@ type store struct {
 	who *instance
 
 	// Guarded by the server.
-	life      int       // of the server that it is connected to
-	epoch     int64     // of our claim
-	instantAt time.Time // see instantly
+	life  int   // of the server that it is connected to
+	epoch int64 // of our claim
 	// The last that it wrote to the quarantine. A database that lacks it was restored.
 	kept      [16]byte
 	published int64
@@ -50,18 +48,12 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 		return net.ErrClosed
 	}
 	s.pg.mu.Lock()
-	life, instant := s.life, s.instantAt.Equal(time.Now())
+	life := s.life
 	s.life = s.pg.life
 	s.pg.mu.Unlock()
 	travel := func() error {
-		switch {
-		case !instant:
-			time.Sleep(latency)
-			return s.who.postgres.reach(context.Background())
-		case s.who.postgres.isHeld():
-			return &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
-		}
-		return nil
+		time.Sleep(latency)
+		return s.who.postgres.reach(context.Background())
 	}
 	done := make(chan error, 1)
 	s.who.world.spawn(func() {
@@ -128,16 +120,6 @@ func (s *store) mine() error {
 		return checkpoint.ErrTakenOver
 	}
 	return nil
-}
-
-// instantly makes the statements take no virtual time that follow in this same instant.
-// Virtual time stands still while a goroutine waits for a sync.Mutex, so a caller that holds
-// one during a statement would hang the simulation.
-func (s *store) instantly() *store {
-	s.pg.mu.Lock()
-	defer s.pg.mu.Unlock()
-	s.instantAt = time.Now()
-	return s
 }
 
 // load is the checkpoint as checkpoint.Store reads it.
