@@ -34,7 +34,7 @@ var mayImport = map[string][]string{
 	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock", "internal/gapkind"},
 	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/ctxlock", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
 	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
-	"internal/quarantine":    {"checkpoint", "decoder", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
+	"internal/quarantine":    {"checkpoint", "decoder", "internal/continuity", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/replay":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/rows", "internal/retry"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -70,4 +71,4 @@ type Kafka interface {
 }
 
 // storeTimeout bounds a call of the store.
-const storeTimeout = 10 * time.Second
+const storeTimeout = continuity.StoreTimeout

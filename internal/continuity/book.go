@@ -26,9 +26,10 @@ const (
 	readInterval = 2 * time.Second
 	// idleReadInterval replaces it for a polling relay without gaps, which should query little.
 	idleReadInterval = 30 * time.Second
-	// storeTimeout bounds one synchronization with the store.
-	storeTimeout = 10 * time.Second
 )
+
+// StoreTimeout bounds a call of the store by any part of the relay, and one synchronization of the Book.
+const StoreTimeout = 10 * time.Second
 
 // BookOptions configure a Book.
 type BookOptions struct {
@@ -132,7 +133,7 @@ func (b *Book) Unwritten() bool {
 
 // Sync writes the unwritten gaps, and reads the open ones if that is due.
 func (b *Book) Sync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, StoreTimeout)
 	defer cancel()
 	if err := b.writer.LockContext(ctx); err != nil {
 		return err
@@ -163,7 +164,7 @@ func (b *Book) Invalidate() {
 
 // Change runs a call that changes stored gaps, then reloads them.
 func (b *Book) Change(ctx context.Context, call func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, storeTimeout)
+	limited, cancel := context.WithTimeout(ctx, StoreTimeout)
 	defer cancel()
 	if err := call(limited); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/continuity"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -55,7 +56,7 @@ type Store interface {
 }
 
 // storeTimeout bounds a call of the Store.
-const storeTimeout = 10 * time.Second
+const storeTimeout = continuity.StoreTimeout
 
 func callStore(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)

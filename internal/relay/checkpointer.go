@@ -29,7 +29,7 @@ const (
 	// waitingInterval is how often it is written while Kafka takes no events, to record how old they are.
 	waitingInterval = time.Minute
 	// checkpointTimeout bounds a call of the store.
-	checkpointTimeout = 10 * time.Second
+	checkpointTimeout = continuity.StoreTimeout
 	// checkpointPatience is how long delivery waits for a checkpoint that cannot be written.
 	checkpointPatience = 30 * time.Second
 	// regainInterval is how often the relay checks whether a disabled checkpoint is usable again.
