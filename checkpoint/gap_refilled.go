@@ -27,13 +27,17 @@ update walpost.gap g set closed_at = now(), closed_by = session_user, closed_bec
  where g.slot <> $1 and g.closed_at is null and (g.noted_at, g.from_lsn, g.reason) = (closed.noted_at, closed.from_lsn, closed.reason)
    and c.slot = g.slot and c.publication = ''`
 
-// Refilled closes gaps: what was missing is published. They must have been requested.
+// Refilled closes gaps: what was missing is published. They must have been requested. It fails on another
+// server than that of the claim: a restored one can have other rows, and lack what the backfill has quarantined.
 func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
 	var end pglogrepl.LSN
 	for _, g := range gaps {
 		end = max(end, g.To)
 	}
 	return s.do(ctx, "close the gaps", func(conn *pgx.Conn) error {
+		if err := s.onClaimedServer(ctx, conn); err != nil {
+			return err
+		}
 		_, err := run(ctx, conn, refilled, s.slot, because, idsOf(gaps), end.String(), column(gaps, func(g *Gap) int { return g.Losses }))
 		return err
 	})

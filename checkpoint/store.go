@@ -160,7 +160,7 @@ on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoc
   kafka_cluster = coalesce(nullif(checkpoint.kafka_cluster, ''), excluded.kafka_cluster),
   ahead = excluded.ahead, ahead_epoch = checkpoint.epoch + 1,
   ` + setWrittenBy + `
-returning epoch`
+returning epoch, ` + pg.ServerSQL
 
 // walFile begins with the timeline of the server that is written to. Some managed services refuse the function.
 const walFile = `pg_walfile_name(pg_current_wal_insert_lsn())`
@@ -306,7 +306,9 @@ type Store struct {
 	mu        sync.Mutex
 	conn      *pgx.Conn
 	at        *pgx.ConnConfig // what conn was made with
-	epoch     int64           // 0: nothing is claimed
+	epoch     int64           // 0: nothing is claimed; see also lostClaim
+	owner     string          // of that claim
+	claimedOn string          // the server that took it, as pg.ServerSQL names it
 	noWALFile bool            // see refusesWALFile
 	server    string          // see Stay; empty: any
 	// The last that was written to the quarantine since then. A database that does not have
@@ -368,9 +370,10 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (c *Chec
 		if err != nil && !errors.Is(err, ErrNoStore) {
 			return err
 		}
-		if err := conn.QueryRow(ctx, claim, s.slot, of.SystemID, of.Timeline, of.KafkaCluster, owner, of.Ahead).Scan(&s.epoch); err != nil {
+		if err := conn.QueryRow(ctx, claim, s.slot, of.SystemID, of.Timeline, of.KafkaCluster, owner, of.Ahead).Scan(&s.epoch, &s.claimedOn); err != nil {
 			return err
 		}
+		s.owner = owner
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return err
 		}
@@ -522,6 +525,8 @@ func (s *Store) takenOver(ctx context.Context, conn *pgx.Conn) error {
 		return ErrGone
 	case err != nil:
 		return err
+	case s.epoch == lostClaim:
+		return fmt.Errorf("%w: the database lacks our claim, as after a restore, and %s has claimed it as number %d", ErrTakenOver, owner, epoch)
 	}
 	return fmt.Errorf("%w: %s has claimed it as number %d, after our %d", ErrTakenOver, owner, epoch, s.epoch)
 }
@@ -620,6 +625,10 @@ func (s *Store) connect(ctx context.Context) error {
 			_ = conn.Close(context.WithoutCancel(ctx))
 			return fmt.Errorf("prepare the checkpoint's connection: %w", pg.Describe(err))
 		}
+	}
+	if err := s.checkClaim(ctx, conn); err != nil {
+		_ = conn.Close(context.WithoutCancel(ctx))
+		return fmt.Errorf("check the claim of the checkpoint: %w", pg.Describe(err))
 	}
 	s.conn, s.at, s.noWALFile = conn, at, s.polls || refusesWALFile(ctx, conn)
 	return nil
