@@ -206,7 +206,7 @@ delete from walpost.quarantine q using walpost.checkpoint c
  where c.slot = $1 and c.epoch = $2 and q.slot = c.slot and q.commit_lsn = '0/0' and q.state = 'published' and not (` + changed + `) and q.digest = any ($3::text[]::uuid[])`
 
 // keepAgainSQL is for events that were to be released, and are refused once more. A row that
-// makes a record by now is kept as that.
+// makes a record by now is kept as that. Only marked events change: a restored database can give their IDs to others.
 const keepAgainSQL = `
 with mine as (
   update walpost.checkpoint set releasing = ` + without3 + `, ` + setWrittenBy + ` where slot = $1 and epoch = $2 returning slot),
@@ -219,7 +219,8 @@ kept as (
     from mine, unnest($3::bigint[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::text[], $9::integer[], $10::bytea[], $11::bytea[], $12::boolean[],
                       $13::text[], $14::timestamptz[])
                with ordinality as g (id, state, reason, detail, retry_at, topic, partition, key, value, is_row, headers, record_time, n)
-   where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + openStates + `)
+   where q.slot = mine.slot and q.id = any ($3) and q.id = g.id and q.` + openStates + `
+     and q.id in (select unnest(releasing) from walpost.checkpoint where slot = $1))
 select count(*) from mine`
 
 // Keep makes events durable in quarantine, also on a synchronous standby: the slot passes
