@@ -41,6 +41,9 @@ type InQuarantine struct {
 	Groups []Group // a topic or a key of more than 64 bytes is its SHA-256, because there may be very many
 	// Known are the positions from the slot's on: these events are dealt with.
 	Known map[Position]struct{}
+	// Committed has the commit times of the events at these positions; a zero time is not known. A restored
+	// database can keep events of the WAL that it has lost, and write other events at the same positions.
+	Committed map[Position][]time.Time
 	// Decided are the digests of events that an operator has discarded or replaced: the
 	// table has them as they were. Each has the ID for Changed, or 0: it is not to be published.
 	Decided map[[16]byte]int64
@@ -119,7 +122,7 @@ const shortGroupsSQL = `select distinct topic, case when state = 'topic' then nu
 
 const groupsSQL = `select distinct topic, case when state <> 'topic' then key end, state = 'topic' from walpost.quarantine where slot = $1 and topic <> '' and ` + openStates
 
-const knownSQL = `select commit_lsn::text, ordinal from walpost.quarantine where slot = $1 and commit_lsn >= $2::pg_lsn and commit_lsn <> '0/0'`
+const knownSQL = `select commit_lsn::text, ordinal, coalesce(committed_at, '0001-01-01 00:00Z') from walpost.quarantine where slot = $1 and commit_lsn >= $2::pg_lsn and commit_lsn <> '0/0'`
 
 // openSQL knows a row that makes a record by now, and was refused as that, by its attempts alone.
 const openSQL = `select id, digest, topic, partition, key, is_row or resolved_by is not null or attempts > 1,
@@ -129,7 +132,7 @@ const openSQL = `select id, digest, topic, partition, key, is_row or resolved_by
 // InQuarantine reads it, as of the slot's position from.
 func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuarantine, err error) {
 	err = s.do(ctx, "read the quarantine", func(conn *pgx.Conn) error {
-		q = &InQuarantine{Known: make(map[Position]struct{})}
+		q = &InQuarantine{Known: make(map[Position]struct{}), Committed: make(map[Position][]time.Time)}
 		rows, err := conn.Query(ctx, shortGroupsSQL, s.slot)
 		if err != nil {
 			return err
@@ -152,9 +155,11 @@ func (s *Store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (q *InQuar
 		}
 		var lsn string
 		var ordinal int64
-		if _, err = pgx.ForEachRow(rows, []any{&lsn, &ordinal}, func() error {
-			at, err := pglogrepl.ParseLSN(lsn)
-			q.Known[Position{at, uint32(ordinal)}] = struct{}{}
+		var committed time.Time
+		if _, err = pgx.ForEachRow(rows, []any{&lsn, &ordinal, &committed}, func() error {
+			commit, err := pglogrepl.ParseLSN(lsn)
+			at := Position{commit, uint32(ordinal)}
+			q.Known[at], q.Committed[at] = struct{}{}, append(q.Committed[at], committed)
 			return err
 		}); err != nil {
 			return err

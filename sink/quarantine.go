@@ -415,6 +415,13 @@ func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
 	return k.replay.open() && k.there(digest)
 }
 
+// HasDigest is DeliveredDigest for an event that may still be submitted: it leaves the record for that to find.
+func (k *Kafka) HasDigest(digest [16]byte) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.replay.open() && k.replay.there.has(digest)
+}
+
 // there leaves the record to be found by the row that is still to come. The mutex is held.
 func (k *Kafka) there(c content) bool {
 	if k.recovery.Rows {

@@ -139,6 +139,8 @@ func (h *has) SendBehind(is func(*sink.Record) bool) { h.behind = is }
 
 func (h *has) DeliveredDigest(digest [16]byte) bool { return slices.Contains(h.digests, digest[0]) }
 
+func (h *has) HasDigest(digest [16]byte) bool { return h.DeliveredDigest(digest) }
+
 func (*has) HoldBack(sink.Group) bool { return true }
 
 func (*has) Free(sink.Group, ...sink.Group) bool { return true }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/route"
 	"github.com/walpost/walpost/sink"
 )
@@ -48,7 +49,7 @@ type Keeper struct {
 	table      atomic.Uint32 // see SetTableTransaction
 
 	// Only the pump's goroutine uses these.
-	handled      map[checkpoint.Position]struct{} // see Handled
+	handled      map[checkpoint.Position][]time.Time // see Handled
 	decisions    Decisions
 	fromTable    map[[16]byte]bool          // digests of decided events that have no position
 	lostReplaces map[string][]sink.Replaced // by event id, until the replay is over; see TakeReplaced
@@ -101,11 +102,16 @@ func (q *Keeper) Full() bool { return q.full.Load() }
 func (q *Keeper) ReplayOver() { q.lostReplaces, q.fromTable = nil, nil }
 
 // Handled reports whether the event at a position is or was in quarantine. Such an event comes again if the slot
-// is older.
-func (q *Keeper) Handled(commit pglogrepl.LSN, ordinal uint32) bool {
+// is older. After a restore another event can have the same position, and its commit time tells it apart.
+func (q *Keeper) Handled(t *decoder.Transaction, ordinal uint32) bool {
 	if len(q.handled) == 0 {
 		return false
 	}
-	_, there := q.handled[checkpoint.Position{Commit: commit, Ordinal: ordinal}]
-	return there
+	timed := !q.polls && t.XID != 0 // polled rows and messages outside a transaction have the time of their session
+	for _, committed := range q.handled[checkpoint.Position{Commit: t.CommitLSN, Ordinal: ordinal}] {
+		if !timed || committed.IsZero() || committed.Sub(t.CommitTime).Abs() <= time.Microsecond { // Keep may add one
+			return true
+		}
+	}
+	return false
 }

@@ -53,7 +53,7 @@ func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSin
 	if err != nil {
 		return nil, err
 	}
-	q.handled, q.decisions, q.fromTable = in.Known, NewDecisions(in), in.FromTable
+	q.handled, q.decisions, q.fromTable = in.Committed, NewDecisions(in), in.FromTable
 	q.mu.Lock()
 	q.passed = checkpoint.Position{Commit: walEnd} // older events may come again
 	q.mu.Unlock()
@@ -139,7 +139,11 @@ func (q *Keeper) Begin(ctx context.Context, in *checkpoint.InQuarantine) error {
 	}
 	wentBack := q.restored() || len(replaced) > 0 // else no release was forgotten
 	for _, o := range in.Open {
-		delivered, needed := q.sink.DeliveredDigest(o.Digest), true
+		find := q.sink.DeliveredDigest
+		if o.At.Commit == 0 { // it came from the table, and the stream may bring it too
+			find = q.sink.HasDigest
+		}
+		delivered, needed := find(o.Digest), true
 		if !delivered && (o.Remade || replaced[o.ID]) && wentBack {
 			var was *checkpoint.Quarantined
 			err := callStore(ctx, func(ctx context.Context) (err error) {

@@ -54,6 +54,7 @@ type Sink interface {
 	Refuse(ctx context.Context, r *sink.Record, reason, detail string) error
 	Delivered([]*sink.Record) []bool
 	DeliveredDigest(digest [16]byte) bool
+	HasDigest(digest [16]byte) bool
 	SendBehind(func(*sink.Record) bool)
 	Reserve(context.Context)
 	Unreserve()

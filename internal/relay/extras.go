@@ -55,7 +55,7 @@ func (p *pump) submitExtras(waiting, delivery context.Context, c *decoder.Change
 			return p.hold(waiting, c, err)
 		case !made:
 			return nil
-		case p.submitted(t.CommitLSN, at), p.quarantine.Handled(t.CommitLSN, at.ordinal()):
+		case p.submitted(t.CommitLSN, at), p.quarantine.Handled(t, at.ordinal()):
 		default:
 			if err := p.submit(delivery, t, at, p.send); err != nil {
 				return err

@@ -101,7 +101,7 @@ func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
 	}
 	t := c.Transaction
 	if c.Kind != decoder.KindInsert || c.Relation == nil || t == nil ||
-		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t.CommitLSN, c.Ordinal) {
+		p.submitted(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t, c.Ordinal) {
 		return false, nil
 	}
 	plan, err := p.planOf(ctx, c)

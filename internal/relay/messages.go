@@ -22,7 +22,7 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	if p.submitted(t.CommitLSN, at) {
 		return nil
 	}
-	if p.quarantine.Handled(t.CommitLSN, ordinal) {
+	if p.quarantine.Handled(t, ordinal) {
 		p.status.ignore("in_quarantine")
 		return nil
 	}

@@ -357,7 +357,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	if p.submitted(t.CommitLSN, at) {
 		return nil
 	}
-	if p.quarantine.Handled(t.CommitLSN, c.Ordinal) {
+	if p.quarantine.Handled(t, c.Ordinal) {
 		p.status.ignore("in_quarantine")
 		return nil
 	}
