@@ -223,6 +223,9 @@ func (b *Prior) reconnect(found slot.Found) (Start, error) {
 	case found.Slot > b.MaxConfirmed:
 		return Start{}, &StartOverError{Moved: true, Why: fmt.Sprintf(
 			"the slot is at %s, beyond %s which this process confirmed last: another instance, or an operator, moved it or made it anew", found.Slot, b.MaxConfirmed)}
+	case b.Last.Commit == 0 && b.Stored == nil && b.Claim.Instance != "" && found.Slot < b.MaxConfirmed:
+		return Start{}, &StartOverError{SlotKnown: true, Why: fmt.Sprintf(
+			"the slot went back to %s, and only the checkpoint, which could not be read, shows what is published", found.Slot)}
 	case b.Last.Commit == 0 || known > b.Last.Commit:
 		return Start{From: known, Delivered: true}, nil
 	case found.WALEnd <= b.Last.Commit:

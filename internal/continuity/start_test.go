@@ -102,6 +102,10 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "reconnected after a crash", before: streamed(0x300, 0x400), found: found(0x100), want: Start{From: 0x300, Proof: true}},
 		{name: "reconnected after a crash, and the checkpoint is newer than the last event", before: streamed(0x150, 0x400), found: found(0x100), want: Start{From: 0x200, Delivered: true}},
 		{name: "reconnected without an event", before: streamed(0, 0x400), found: found(0x300), want: Start{From: 0x300, Delivered: true}},
+		{
+			name:   "reconnected after a crash, without an event or the checkpoint",
+			before: Prior{SystemID: "a", Timeline: 1, MaxConfirmed: 0x400, Claim: Claim{Instance: "me"}}, found: found(0x100), startOver: true,
+		},
 		{name: "reconnected after a promotion, with the slot", before: streamed(0x300, 0x6000), found: with(found(0x5000), promoted), want: Start{From: 0x5000, Delivered: true}},
 		{name: "reconnected after a promotion, the slot is younger", before: streamed(0x300, 0x6000), found: with(found(0x5001), promoted), startOver: true},
 		{
