@@ -31,15 +31,21 @@ func (t *term) begin(ctx context.Context, from origin) error {
 		t.started.Store(true)
 		return nil
 	}
-	if err := t.copies.check(ctx, from.history, from.stored); err != nil || t.started.Load() {
+	if err := t.copies.check(ctx, from.history, from.stored); err != nil {
 		return err
+	}
+	if t.started.Load() {
+		if !t.opt.Source.Polls { // a server that was restored during the start may not reach the earlier end for long
+			t.replayEnd.Store(min(t.replayEnd.Load(), uint64(from.walEnd)))
+		}
+		return nil
 	}
 	t.attempted = true
 	if err := t.start(ctx, from); err != nil {
 		return err
 	}
 	failpoint.Hit("relay.recovered")
-	t.replayEnd = from.walEnd
+	t.replayEnd.Store(uint64(from.walEnd))
 	t.started.Store(true)
 	return nil
 }

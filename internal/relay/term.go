@@ -30,9 +30,8 @@ type term struct {
 
 	started           atomic.Bool // start has succeeded
 	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
-	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already. It is
-	// written before started, and read after it.
-	replayEnd        pglogrepl.LSN
+	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already.
+	replayEnd        atomic.Uint64
 	replayed         atomic.Bool   // the stream has passed replayEnd
 	found            atomic.Bool   // Kafka had an event already
 	taken            atomic.Uint64 // the stream has brought everything below
@@ -148,18 +147,18 @@ func (t *term) took(lsn pglogrepl.LSN) { t.taken.Store(max(t.taken.Load(), uint6
 
 // reached is called by the pump with the stream's position. It notices the end of the replay.
 func (t *term) reached(lsn pglogrepl.LSN) {
-	if t.replayed.Load() || t.kafka == nil || !t.started.Load() || lsn < t.replayEnd {
+	if t.replayed.Load() || t.kafka == nil || !t.started.Load() || uint64(lsn) < t.replayEnd.Load() {
 		return
 	}
 	t.replayed.Store(true)
 	t.quarantine.ReplayOver()
-	t.kafka.ReplayOver(uint64(t.replayEnd))
+	t.kafka.ReplayOver(t.replayEnd.Load())
 	failpoint.Hit("relay.replay-over")
 }
 
 // replaying reports whether events committed before the start are still to come, or in flight.
 func (t *term) replaying() bool {
-	return !t.replayed.Load() || t.pending() && t.tracker.Mark() < t.replayEnd
+	return !t.replayed.Load() || t.pending() && uint64(t.tracker.Mark()) < t.replayEnd.Load()
 }
 
 // settleAll is settle before a term ends for good. Without a stream nothing leaves the quarantine, so a
