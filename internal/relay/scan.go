@@ -46,7 +46,7 @@ func planScan(f scanFacts) scanPlan {
 		plan.InVain.Topics = c.MissingTopics()
 	}
 	switch {
-	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID:
+	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID && !c.Original:
 		plan.otherHistory = true
 	case c != nil:
 		for p, offset := range c.Offsets {
@@ -54,7 +54,8 @@ func planScan(f scanFacts) scanPlan {
 		}
 		plan.producers = c.Producers
 		// A position that the server does not have must not stay until the WAL has grown to it.
-		plan.otherHistory = c.LSN > f.history.LSN
+		// After pg_upgrade the offsets still show what Kafka has lost meanwhile.
+		plan.otherHistory = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
 		plan.keepOffsets = plan.otherHistory
 	}
 	for _, p := range slices.Concat(plan.producers, f.unstored) {
@@ -80,7 +81,7 @@ func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(contex
 		facts.unstored = c.producers
 	}
 	plan := planScan(facts)
-	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID {
+	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
 		t.log.Warn("the checkpoint is of another database cluster and not used", zap.String("system_id", stored.SystemID))
 	}
 	c.otherHistory = c.otherHistory || plan.otherHistory
