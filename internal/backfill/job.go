@@ -280,10 +280,12 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 
 // foundRowsAreOlder reports whether a row that Kafka has already must be from before the gaps, because neither
 // the stream nor an earlier backfill has published since. That is the only anchor where the checkpoint does not
-// name the rows published last. With several tables it would not say which one still has such rows.
+// name the rows published last. With several tables it would not say which one still has such rows. Gaps without
+// offsets began before the first record, so what Kafka has is from a backfill that a restore has forgotten.
 func (j *Job) foundRowsAreOlder() bool {
 	publishedSince := func(g checkpoint.Gap) bool { return g.Read > 0 || j.rows.Start() > g.To }
-	return len(j.tables) == 1 && j.tables[0].NeverTruncated && !j.Scan.AnyProducer && !slices.ContainsFunc(j.Gaps, publishedSince)
+	named := len(j.oldest().Recent) > 0 && !j.fromDump()
+	return !named && len(j.offsets()) > 0 && len(j.tables) == 1 && j.tables[0].NeverTruncated && !j.Scan.AnyProducer && !slices.ContainsFunc(j.Gaps, publishedSince)
 }
 
 // topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.
