@@ -420,6 +420,9 @@ func (c *caller) showQuarantine() {
 	must.OK(c.t, err)
 	c.say("groups", groups(in.Groups), groups(held), ids(in.Releasing), len(in.Named))
 	c.say("known", in.Known)
+	for _, at := range slices.SortedFunc(maps.Keys(in.Committed), checkpoint.Position.Compare) {
+		c.say("committed", at, len(in.Committed[at]), in.Committed[at][0].IsZero())
+	}
 	for _, o := range in.Open {
 		c.say("unpublished", o.Digest[1], o.At, o.Remade, o.NoTable)
 	}

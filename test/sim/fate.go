@@ -13,7 +13,7 @@ type cause uint8
 
 const (
 	slotRecreated cause = 1 << iota // the slot was lost, and the relay backfills before it streams
-	slotTooLarge                    // the slot was lost, and the table is too large for an automatic backfill
+	slotTooLarge                    // the slot was lost, and there is no automatic backfill: the table is too large, or the gap has no beginning
 	slotAdvanced                    // an operator has advanced or recreated the slot behind walpost's back
 	slotAhead                       // after a failover the slot has passed it, and the quarantine lacks it
 	topicLost                       // its topic was recreated
@@ -84,6 +84,11 @@ func (pg *postgres) wiped(ids []string, why cause) {
 	for _, id := range ids {
 		pg.fate(id).missed |= why
 	}
+	pg.loseProofs()
+}
+
+// loseProofs undoes the decisions that a restore has lost, because the records or positions that prove them go too.
+func (pg *postgres) loseProofs() {
 	for _, f := range pg.fates {
 		if f.decisionLost {
 			f.undo()
@@ -112,6 +117,8 @@ func (g *gapRow) covers(t *committed, e *row) bool {
 func (pg *postgres) gaveUp(g *gapRow) {
 	pg.events(func(t *committed, e *row) {
 		if f := pg.fate(e.ID); f.missed != 0 && g.covers(t, e) {
+			f.givenUp = true
+		} else if g.Read > 0 && g.Requested && pg.keeps(e.ID) { // an interrupted backfill has queued some of them anew
 			f.givenUp = true
 		}
 	})
@@ -181,10 +188,11 @@ func (pg *postgres) loseDecisions() {
 		var proven bool
 		switch {
 		case f.discarded && k.State != checkpoint.StateDiscarded:
-			f.mayRepeat = true // what was released after the discard waits for the operator again
-			proven = k.refusedItself() && !k.decided && !k.releasing && k.Commit > 0 && pg.ofKey(k, func(o *kept) bool { return o.keyed() && o.ID > k.ID && c.retains(o.EventID) })
+			scanned := !f.mayRepeat // see losePartitions
+			f.mayRepeat = true      // what was released after the discard waits for the operator again
+			proven = scanned && k.refusedItself() && !k.decided && !k.releasing && k.Commit > 0 && pg.ofKey(k, func(o *kept) bool { return o.keyed() && o.ID > k.ID && c.retains(o.EventID) })
 		case !f.discarded && f.replaced && !k.decided:
-			proven = c.retains(id) && !f.mayRepeat
+			proven = c.retains(id) && !f.mayRepeat && !k.releasing
 		default:
 			continue
 		}
@@ -194,8 +202,34 @@ func (pg *postgres) loseDecisions() {
 	}
 }
 
-// mirrored notes that a mirror may have copied records whose acknowledgement the relay never got.
-func (pg *postgres) mirrored() {
+// keptForgotten notes events in flight at a restore that removed their rows. They can follow a backfill or
+// lose a decision, and then the later events of their keys repeat.
+func (pg *postgres) keptForgotten(list []*kept) {
+	for _, k := range list {
+		if e := pg.forgotten[k.EventID]; e != nil {
+			pg.repeating[[2]string{e.Topic, e.Aggregate}] = true
+		}
+	}
+}
+
+// scansLostOffsets notes a backfill into a recreated topic that does not wait, for a gap whose offsets count its lost records.
+func (pg *postgres) scansLostOffsets(g *gapRow) {
+	for _, lost := range pg.gaps {
+		stale := g.Reason == checkpoint.SlotMoved || g.Reason != checkpoint.KafkaLost && g.ID < lost.ID
+		if flows := lost.closed || !pg.waitsFor(lost); lost.Reason != checkpoint.KafkaLost || !flows || !stale {
+			continue
+		}
+		pg.events(func(t *committed, e *row) {
+			if lost.covers(t, e) {
+				pg.fate(e.ID).mayRepeat = true
+			}
+		})
+	}
+}
+
+// unconfirmedMayRepeat is for a new cluster: a mirror may have copied records whose acknowledgement the relay never
+// got, and no relay has fenced another one off there.
+func (pg *postgres) unconfirmedMayRepeat() {
 	pg.events(func(t *committed, e *row) {
 		if t.commit >= pg.confirmed {
 			pg.fate(e.ID).mayRepeat = true
@@ -216,10 +250,11 @@ func (pg *postgres) losePartitions() {
 	named := pg.checkpoint.Producers
 	stranger := len(named) > 0 && newest >= 0 && !slices.ContainsFunc(named, func(p checkpoint.Producer) bool { return p.ID == newest })
 	pg.events(func(_ *committed, e *row) {
-		last := checkpoint.Partition{Topic: e.Topic, Number: int32(max(len(c.topics[e.Topic])-1, 0))}
-		o, known := pg.checkpoint.offsets[last]
-		if recreated := o.topicID != "" && o.topicID != c.topicID(e.Topic); !known || recreated || stranger || pg.checkpoint.SystemID != pg.systemID {
-			pg.fate(e.ID).mayRepeat = true
+		for n := range max(len(c.topics[e.Topic]), 1) {
+			o, known := pg.checkpoint.offsets[checkpoint.Partition{Topic: e.Topic, Number: int32(n)}]
+			if recreated := o.topicID != "" && o.topicID != c.topicID(e.Topic); !known || recreated || stranger || pg.checkpoint.SystemID != pg.systemID {
+				pg.fate(e.ID).mayRepeat = true
+			}
 		}
 	})
 }

@@ -169,6 +169,7 @@ func (s *store) Refilling(ctx context.Context, rows int64) error {
 		for _, row := range s.pg.openGapRows() {
 			if row.Requested {
 				row.Read = rows
+				s.pg.scansLostOffsets(row)
 			}
 		}
 		return nil
@@ -183,6 +184,9 @@ func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because str
 		end, losses[g.ID] = max(end, g.To), g.Losses
 	}
 	return s.do(ctx, "close the gaps", func() error {
+		if s.epoch != 0 && s.claimedOn != s.pg.runs {
+			return errReset
+		}
 		for _, row := range s.pg.among(gaps) {
 			lostAgain := (row.Reason == checkpoint.SlotMissing || row.Reason == checkpoint.SlotLost) && (row.To > end || row.To == 0 && end > 0)
 			if row.Requested && row.Losses == losses[row.ID] && !lostAgain {

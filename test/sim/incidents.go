@@ -109,6 +109,8 @@ func (w *world) upgrade(s step) {
 		pg.dropSlot(slot.ErrNotFound)
 		pg.reading = nil
 		pg.server = server{systemID: fmt.Sprint(7001 + pg.life), timeline: 1, life: pg.life + 1, startedAt: time.Now()}
+		pg.runs++
+		pg.loseProofs()
 		pg.resetStatistics()
 		w.log("postgres", "upgraded")
 	})
@@ -244,9 +246,13 @@ func (w *world) replaceCluster(s step) {
 	replaced := w.when(known, func() {
 		w.disturbed.Store(true)
 		var lost []string
-		c.with(func() { lost = c.replace(s.Flag) })
-		if pg.wiped(lost, clusterLost); s.Flag {
-			pg.mirrored()
+		c.with(func() {
+			if lost = c.replace(s.Flag); s.Flag && w.plan.has("compact") {
+				lost = slices.Collect(maps.Keys(c.copies)) // the mirror lacks first copies, which the order is judged by
+			}
+		})
+		if pg.wiped(lost, clusterLost); s.Flag || w.plan.has("freeze", "second", "pg-hold", "kafka-hold") {
+			pg.unconfirmedMayRepeat()
 		}
 	})
 	if replaced && s.N%2 == 0 {

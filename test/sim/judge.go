@@ -44,7 +44,7 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 	case e == nil:
 		w.failEvent("uncommitted", id, "%s is in Kafka and was never committed", id)
 	case have.key != e.Aggregate || have.topic != e.Topic || have.value != e.payload() && !replaced:
-		w.failEvent("I8", id, "%s is in Kafka as %s %s %q", id, have.topic, have.key, have.value)
+		w.failEvent("I8", id, "%s is in Kafka as %s %s %q, and was committed as %s %s %q", id, have.topic, have.key, have.value, e.Topic, e.Aggregate, e.payload())
 	case f.undone || have.order < f.decidedAt:
 	case f.discarded:
 		w.failEvent("decision", id, "%s was published after an operator had discarded it", id)
@@ -57,7 +57,7 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 // is exempt, and so are the later ones, which are repeated after it.
 func (w *world) judgeOrder(events []*row) {
 	var before *copyOf
-	once := w.plan.protected()
+	once := w.plan.protected() && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
 		if f.mayComeLate(w.mustWait(e.Topic)) {

@@ -21,6 +21,7 @@ func (w *world) mustWait(topic string) bool {
 	switch {
 	case p.Continue, w.cluster.overtaken[topic]:
 	case losses > 1: // the second may fall into the backfill of the first
+	case p.has("compact") && p.has("kafka-moved"): // a mirror has the newer events, and lacks the older ones
 	case p.has("restore"): // the database may forget the gap
 	case p.has("delay", "slow", "freeze", "kafka-hold", "list", "lose-request", "lose-answer"): // a batch arrives long after its check, or the check fails
 	default:
@@ -31,7 +32,7 @@ func (w *world) mustWait(topic string) bool {
 
 // waits says that an open gap holds a topic. The server's mutex is held.
 func (pg *postgres) waits(topic string) bool {
-	return !pg.world.plan.Continue && slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool {
-		return g.HoldsTopics() && g.covers(nil, &row{Topic: topic})
-	})
+	return slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return pg.waitsFor(g) && g.covers(nil, &row{Topic: topic}) })
 }
+
+func (pg *postgres) waitsFor(g *gapRow) bool { return !pg.world.plan.Continue && g.HoldsTopics() }

@@ -143,6 +143,7 @@ func (w *world) play(s step) {
 	case "trap":
 		w.arm(traps[s.N%len(traps)])
 	case "compact":
+		pg.with(pg.loseProofs)
 		c.with(func() {
 			for _, p := range c.all() {
 				p.compact()

@@ -35,6 +35,7 @@ type postgres struct {
 	replicationSlot
 
 	down        int // faults that keep it down
+	runs        int // counts its starts
 	stopping    bool
 	active      *session
 	reading     *instance   // it has a snapshot of the table
@@ -49,13 +50,14 @@ type postgres struct {
 	written            int // transactions that were committed
 	proven             int // those in the WAL that were found in Kafka
 	fates              map[string]*fate
-	forgotten          map[string]*row // events that a restore has taken
+	forgotten          map[string]*row    // events that a restore has taken
+	repeating          map[[2]string]bool // by topic and key; see keptForgotten
 	applicationDeletes bool
 }
 
 func newPostgres(w *world) *postgres {
 	return &postgres{
-		world: w, changed: make(chan struct{}), fates: map[string]*fate{}, forgotten: map[string]*row{},
+		world: w, changed: make(chan struct{}), fates: map[string]*fate{}, forgotten: map[string]*row{}, repeating: map[[2]string]bool{},
 		server:          server{systemID: "7000", timeline: 1},
 		database:        database{end: walStart, kafkaOnly: map[recordAt]checkpoint.KafkaOnly{}, snapshotDone: true},
 		replicationSlot: replicationSlot{confirmed: walStart, saved: walStart},
@@ -152,6 +154,7 @@ func (pg *postgres) stop() {
 		}
 	}
 	if !pg.stopping { // it crashed meanwhile
+		pg.down++ // the caller starts it too
 		pg.mu.Unlock()
 		return
 	}
@@ -168,7 +171,9 @@ func (pg *postgres) stop() {
 	pg.mu.Unlock()
 }
 
-func (pg *postgres) start() { pg.with(func() { pg.down, pg.startedAt = pg.down-1, time.Now() }) }
+func (pg *postgres) start() {
+	pg.with(func() { pg.down, pg.runs, pg.startedAt = pg.down-1, pg.runs+1, time.Now() })
+}
 
 // save makes the slot's position durable, as the server does now and then.
 func (pg *postgres) save() { pg.with(func() { pg.saved = pg.confirmed }) }

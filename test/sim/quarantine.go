@@ -175,6 +175,7 @@ func (s *store) Keep(ctx context.Context, list []checkpoint.Quarantined) error {
 			s.checkWritten()
 		}
 		s.keep(fresh)
+		s.pg.keptForgotten(fresh)
 		s.changed("keep %v", names)
 	})
 	if err == nil {
@@ -237,7 +238,8 @@ func (s *store) keep(fresh []*kept) {
 func (d *database) keepAgain(list []*kept) {
 	for _, q := range list {
 		k := d.byID(q.ID)
-		if k.releasing = false; k.open() {
+		marked := k.releasing
+		if k.releasing = false; marked && k.open() {
 			k.State, k.Reason, k.Detail, k.Topic, k.Partition, k.Key, k.RetryAt = q.State, q.Reason, q.Detail, q.Topic, q.Partition, q.Key, q.RetryAt
 			k.Attempts++
 		}
@@ -257,11 +259,12 @@ func (d *database) groups(wanted func(*kept) bool) (list []checkpoint.Group) {
 // InQuarantine implements quarantine.Store.
 func (s *store) InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error) {
 	return query(ctx, s, "read the quarantine", func() *checkpoint.InQuarantine {
-		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}, Groups: s.pg.groups((*kept).open)}
+		in := &checkpoint.InQuarantine{Known: map[checkpoint.Position]struct{}{}, Committed: map[checkpoint.Position][]time.Time{}, Groups: s.pg.groups((*kept).open)}
 		s.pg.addDecisions(in)
 		for _, k := range s.pg.quarantine {
 			if k.Commit >= from && k.Commit > 0 {
 				in.Known[k.position()] = struct{}{}
+				in.Committed[k.position()] = append(in.Committed[k.position()], k.Committed)
 			}
 			switch {
 			case !k.open():

@@ -51,6 +51,11 @@ func TestScripted(t *testing.T) {
 			{At: 12 * s, Kind: "retry"},
 			{At: 12*s + 600*ms, For: 100 * ms, Kind: "slot-drop", N: 2},
 		}, 11*s+600*ms),
+		"the stream brings what a backfill has quarantined": script([]step{
+			{At: 8 * s, Kind: "kill"},
+			{At: 8*s + 50*ms, Kind: "topic-lost"},
+			{At: 19 * s, For: 500 * ms, Kind: "slot-drop", N: 1},
+		}),
 		"topics wait on another cluster": script([]step{
 			{At: 10 * s, Kind: "kafka-moved"},
 			{At: 20 * s, Kind: "recover"},

@@ -22,8 +22,10 @@ type store struct {
 	who *instance
 
 	// Guarded by the server.
-	life  int   // of the server that it is connected to
-	epoch int64 // of our claim
+	life      int   // of the server that it is connected to
+	epoch     int64 // of our claim; -1: the database has forgotten it
+	claimedOn int   // the server's run at that time
+	checkedIn int   // the life in which the claim was checked last
 	// The last that it wrote to the quarantine. A database that lacks it was restored.
 	kept      [16]byte
 	published int64
@@ -68,6 +70,7 @@ func (s *store) do(ctx context.Context, doing string, statement func() error) er
 		case s.pg.noTables:
 			err = fmt.Errorf("%s: %w", doing, checkpoint.ErrNoStore)
 		default:
+			s.checkClaim()
 			err = statement()
 			s.pg.notify()
 		}
@@ -108,6 +111,14 @@ func (s *store) guarded(ctx context.Context, doing string, statement func()) err
 		}
 		return err
 	})
+}
+
+// checkClaim is what checkpoint.Store does on a new connection.
+func (s *store) checkClaim() {
+	if c := s.pg.checkpoint; s.checkedIn != s.pg.life && c != nil && (c.Epoch < s.epoch || c.Epoch == s.epoch && c.Owner != s.who.name) {
+		s.epoch = -1
+	}
+	s.checkedIn = s.pg.life
 }
 
 // mine fails for a store that has a successor.
@@ -172,7 +183,9 @@ func (d *database) row() *checkpointRow {
 
 // Claim is checkpoint.Store's.
 func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error) {
+	var run int
 	c, err := query(ctx, s, "claim checkpoint", func() *checkpoint.Checkpoint {
+		run = s.pg.runs
 		c := s.pg.row()
 		s.pg.forgetPositions(of.SystemID)
 		c.SystemID, c.Timeline, c.KafkaCluster = cmp.Or(c.SystemID, of.SystemID), cmp.Or(c.Timeline, of.Timeline), cmp.Or(c.KafkaCluster, of.KafkaCluster)
@@ -183,7 +196,7 @@ func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner strin
 		return s.pg.load()
 	})
 	if err == nil { // a claim whose answer does not arrive is not known to be ours
-		s.pg.with(func() { s.epoch, s.kept, s.published, s.wentBack = c.Epoch, [16]byte{}, 0, false })
+		s.pg.with(func() { s.epoch, s.claimedOn, s.kept, s.published, s.wentBack = c.Epoch, run, [16]byte{}, 0, false })
 	}
 	return c, err
 }
