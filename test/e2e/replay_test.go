@@ -252,7 +252,7 @@ func TestReplayResumes(t *testing.T) {
 	}{"interrupted": {syscall.SIGINT, 0}, "killed": {syscall.SIGKILL, 4000}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			const events = 6000
+			const events = 20000 // 40 s at this rate, so that the replay outlasts the signals on a busy machine
 			o := newOutbox(t, kafkaMajor)
 			o.createTopic("order")
 			o.createTopic("again")
@@ -286,7 +286,7 @@ func TestReplayResumes(t *testing.T) {
 			if repeats > test.repeats {
 				t.Errorf("%d repeats", repeats)
 			}
-			if _, stderr, code := o.run("replay", "--resume", run); code != 2 || !strings.Contains(stderr, "is finished: it has published 6000 events") {
+			if _, stderr, code := o.run("replay", "--resume", run); code != 2 || !strings.Contains(stderr, "is finished: it has published 20000 events") {
 				t.Errorf("once more: exit %d\n%s", code, stderr)
 			}
 			if n := query[int](o, `select count(*) from walpost.operator_log where slot = $1 and run = $2 and command = 'walpost replay'`, o.slot, run); n < 4 {
