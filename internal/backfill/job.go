@@ -284,8 +284,7 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 // offsets began before the first record, so what Kafka has is from a backfill that a restore has forgotten.
 func (j *Job) foundRowsAreOlder() bool {
 	publishedSince := func(g checkpoint.Gap) bool { return g.Read > 0 || j.rows.Start() > g.To }
-	named := len(j.oldest().Recent) > 0 && !j.fromDump()
-	return !named && len(j.offsets()) > 0 && len(j.tables) == 1 && j.tables[0].NeverTruncated && !j.Scan.AnyProducer && !slices.ContainsFunc(j.Gaps, publishedSince)
+	return len(j.offsets()) > 0 && len(j.tables) == 1 && j.tables[0].NeverTruncated && !j.Scan.AnyProducer && !slices.ContainsFunc(j.Gaps, publishedSince)
 }
 
 // topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.

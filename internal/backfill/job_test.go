@@ -124,20 +124,18 @@ func TestI9RowsFoundInKafka(t *testing.T) {
 		to            pglogrepl.LSN
 		read          int64
 		offsets       map[checkpoint.Partition]int64
-		recent        []string
 		found, proven bool
 	}{
-		"published before the gap":         {checkpoint.SlotMissing, 100, 0, written, nil, true, true},
-		"none found":                       {checkpoint.SlotMissing, 100, 0, written, nil, false, false},
-		"by an earlier backfill":           {checkpoint.SlotMissing, 100, 1, written, nil, true, false},
-		"by a forgotten backfill":          {checkpoint.SlotMissing, 100, 0, nil, nil, true, false},
-		"by the stream since":              {checkpoint.SlotMissing, 99, 0, written, nil, true, false},
-		"mirrored to a new cluster":        {checkpoint.AnotherKafka, 100, 0, written, nil, true, false},
-		"the rows published last are gone": {checkpoint.SlotMissing, 100, 0, written, []string{"699 public.outbox_events"}, true, false},
+		"published before the gap":  {checkpoint.SlotMissing, 100, 0, written, true, true},
+		"none found":                {checkpoint.SlotMissing, 100, 0, written, false, false},
+		"by an earlier backfill":    {checkpoint.SlotMissing, 100, 1, written, true, false},
+		"by a forgotten backfill":   {checkpoint.SlotMissing, 100, 0, nil, true, false},
+		"by the stream since":       {checkpoint.SlotMissing, 99, 0, written, true, false},
+		"mirrored to a new cluster": {checkpoint.AnotherKafka, 100, 0, written, true, false},
 	} {
 		rows := outbox()
 		rows.anchors["outbox_events"] = slot.Anchor{NeverTruncated: true}
-		plan, _ := Next([]checkpoint.Gap{{Reason: tt.reason, To: tt.to, Read: tt.read, Offsets: tt.offsets, Recent: tt.recent, PublishedBefore: "700", CountedIn: "before a failover"}})
+		plan, _ := Next([]checkpoint.Gap{{Reason: tt.reason, To: tt.to, Read: tt.read, Offsets: tt.offsets, PublishedBefore: "700", CountedIn: "before a failover"}})
 		job, err := Prepare(t.Context(), plan, rows, Options{Store: &store{}, Log: zap.NewNop(), Now: time.Now})
 		must.OK(t, err)
 		v, err := job.Conclude(t.Context(), Result{Found: tt.found})
