@@ -195,6 +195,7 @@ func (pg *postgres) restore(backup database, then replicationSlot, way int) {
 	pg.world.log("postgres", "restored to %v on timeline %d, slot at %v", pg.end, pg.timeline, pg.confirmed)
 	pg.end += 104
 	pg.losePartitions()
+	pg.restores++
 	pg.loseDecisions()
 	if way == advancedSlot {
 		pg.skipped(pg.confirmed, slotAhead)

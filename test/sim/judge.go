@@ -57,7 +57,8 @@ func (w *world) judgeCopy(have *copyOf, e *row) {
 // is exempt, and so are the later ones, which are repeated after it.
 func (w *world) judgeOrder(events []*row) {
 	var before *copyOf
-	once := w.plan.protected() && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
+	// The guarantees allow repeats after any restore. The relay avoids most of those of a single one.
+	once := w.plan.protected() && w.postgres.restores < 2 && !w.postgres.repeating[[2]string{events[0].Topic, events[0].Aggregate}]
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
 		if f.mayComeLate(w.mustWait(e.Topic)) {

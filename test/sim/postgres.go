@@ -48,6 +48,7 @@ type postgres struct {
 
 	// What the judge knows, and no restore takes back.
 	written            int // transactions that were committed
+	restores           int
 	proven             int // those in the WAL that were found in Kafka
 	fates              map[string]*fate
 	forgotten          map[string]*row    // events that a restore has taken
