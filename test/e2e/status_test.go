@@ -61,7 +61,7 @@ func TestPollStatus(t *testing.T) {
 	r.await("maintenance", func(s admin.Status) bool { return s.Maintenance != nil })
 	line.Refuse()
 	line.Cut()
-	r.await("the outage", func(s admin.Status) bool { return s.Reason == "postgres_unreachable" })
+	r.await("the outage", func(s admin.Status) bool { return s.Reason != nil && *s.Reason == "postgres_unreachable" })
 	out, stderr, code := away.run("status", "--admin-listen", r.Admin())
 	if code != 0 || !strings.Contains(out, "PostgreSQL is unreachable") || !strings.Contains(out, "broker upgrade") || !strings.Contains(stderr, "as announced") {
 		t.Errorf("without PostgreSQL: exit %d\n%s%s", code, out, stderr)
