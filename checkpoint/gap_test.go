@@ -645,3 +645,15 @@ func TestI9ReasonIsNoBackfill(t *testing.T) {
 		}
 	}
 }
+
+// TestI9MovedSlotKeepsItsEnd notes an earlier move after a later one, as a relay does that was frozen meanwhile.
+func TestI9MovedSlotKeepsItsEnd(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, withTables(t), "orders")
+	for _, tt := range []struct{ noted, want pglogrepl.LSN }{{0x300, 0x300}, {0x200, 0x300}, {0x400, 0x400}} {
+		must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{From: 0x100, To: tt.noted, Reason: checkpoint.SlotMoved}))
+		if open := gaps(t, s); len(open) != 1 || open[0].To != tt.want {
+			t.Errorf("after a move to %s: %+v, want one gap up to %s", tt.noted, open, tt.want)
+		}
+	}
+}

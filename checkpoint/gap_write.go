@@ -50,12 +50,14 @@ const (
 // one of other tables, or of all. See Gap.Same.
 //
 // A gap of a slot that is gone has no end, whatever end it had before: the next slot gives it one.
+// That of a moved slot never shrinks: a relay can finish its comparison after another has noted a later move.
 //
 // What the checkpoint does not know as published belongs to the rows of a gap, also where the
 // stream will bring it: older events of an aggregate are published before those of the gap.
 var noteGap = `
 with known as (
-  update walpost.gap set to_lsn = coalesce(nullif($3::pg_lsn, '0/0'), case when reason not in ('slot_missing', 'slot_lost') then to_lsn end), detail = $5,
+  update walpost.gap set to_lsn = case when reason = 'slot_moved' and to_lsn > $3::pg_lsn then to_lsn
+                                       else coalesce(nullif($3::pg_lsn, '0/0'), case when reason not in ('slot_missing', 'slot_lost') then to_lsn end) end, detail = $5,
          problem = case when reason = 'another_kafka' and detail <> $5 then '' else problem end,
          tables = tables || array(select t from unnest($8::text[]) t where t like '0 %' and t <> all (tables))
    where slot = $1 and closed_at is null and from_lsn = $2::pg_lsn and reason = $4

@@ -59,7 +59,9 @@ func (pg *postgres) noteGap(g checkpoint.Gap, by *instance) {
 				row.Problem = ""
 			}
 			known, row.Detail = true, g.Detail
-			if g.To > 0 || g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost {
+			if g.Reason == checkpoint.SlotMoved {
+				row.To = max(row.To, g.To)
+			} else if g.To > 0 || g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost {
 				row.To = g.To
 			}
 		}
