@@ -213,7 +213,7 @@ func (b *Prior) reconnect(found slot.Found) (Start, error) {
 			Text:     fmt.Sprintf("the server is another database cluster: system identifier %s, was %s", found.SystemID, b.SystemID),
 			HintText: "if the database was moved or upgraded on purpose, restart walpost",
 		}
-	case b.Stored != nil && !b.ours() && b.Claim.Instance != "":
+	case b.Stored != nil && (!b.ours() || b.Stored.Epoch < b.Claim.Epoch) && b.Claim.Instance != "":
 		return Start{}, &StartOverError{Moved: b.Stored.Epoch > b.Claim.Epoch, WentBack: b.Stored.Epoch < b.Claim.Epoch, Why: fmt.Sprintf(
 			"the checkpoint is not ours any more: %s has claimed it, or the server was promoted without our claim", b.Stored.Owner)}
 	case b.Stored != nil && b.Stored.WentBack:

@@ -106,6 +106,10 @@ func TestI9WhereASessionBegins(t *testing.T) {
 			name:   "reconnected after a crash, without an event or the checkpoint",
 			before: Prior{SystemID: "a", Timeline: 1, MaxConfirmed: 0x400, Claim: Claim{Instance: "me"}}, found: found(0x100), startOver: true,
 		},
+		{
+			name:   "reconnected to a server that has an earlier claim of ours",
+			before: Prior{SystemID: "a", Timeline: 1, MaxConfirmed: 0x400, Claim: Claim{Instance: "me", Epoch: 9}, Stored: stored(0x200)}, found: found(0x100), startOver: true,
+		},
 		{name: "reconnected after a promotion, with the slot", before: streamed(0x300, 0x6000), found: with(found(0x5000), promoted), want: Start{From: 0x5000, Delivered: true}},
 		{name: "reconnected after a promotion, the slot is younger", before: streamed(0x300, 0x6000), found: with(found(0x5001), promoted), startOver: true},
 		{
