@@ -43,7 +43,7 @@ func TestRecreatedTopicWaits(t *testing.T) {
 			o.says(0, `after "walpost recover"`, "quarantine", "list")
 
 			r.kill() // the wait outlives the process
-			const small = "--quarantine-max-events=15"
+			const small = "--quarantine-max-events=20"
 			r = o.start(small)
 			o.insertMany("order", 21, 10, 3)
 			o.insertMany("user", 2, 4, 1)
