@@ -292,12 +292,12 @@ func (s scheduling) Starting() bool { return s.current().starting() }
 
 func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 	t := s.current()
-	mark := t.tracker.Mark()
-	if g.To > mark && !t.readsReplacement.Load() && replaced(s.tables.entries(), s.publication.current()) {
+	reached := max(t.tracker.Mark(), pglogrepl.LSN(t.taken.Load())) // a new term has no mark yet
+	if g.To > reached && !t.readsReplacement.Load() && replaced(s.tables.entries(), s.publication.current()) {
 		return true // only the stream has the events of the replaced table, which are older
 	}
 	if good := s.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {
 		return false // the gap came with a dump, and this server's WAL may never reach it
 	}
-	return g.Reason == checkpoint.PublicationChanged && (g.From > max(mark, pglogrepl.LSN(t.taken.Load())) || s.publication.passesOver())
+	return g.Reason == checkpoint.PublicationChanged && (g.From > reached || s.publication.passesOver())
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/backfill"
 	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -225,6 +226,29 @@ func TestRefillWaitsForKafka(t *testing.T) {
 		b.kafka.ack(0)
 		b.kafka.ack(1)
 		b.await("the refill", refilled.Load)
+	})
+}
+
+// TestBackfillAfterASwapWithASlowStart checks that a backfill runs when it has interrupted a term's start. With a
+// replaced table, only a session shows that the stream has nothing older.
+func TestBackfillAfterASwapWithASlowStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		stored := leftAt(100)
+		stored.Tables = []string{"1 public.outbox_events"}
+		stored.Gaps = []checkpoint.Gap{{ID: 1, From: 50, To: 100, Reason: checkpoint.SlotMissing, Requested: true}}
+		l := &left{loaded: stored, claimed: stored, gaps: stored.Gaps}
+		l.recovering = func(ctx context.Context) error { return retry.Wait(ctx, 5*time.Second) }
+		b := withLeft(t, l)
+		b.useStore(refilling{l})
+		var opened atomic.Bool
+		b.useRows(func() backfill.Rows {
+			opened.Store(true)
+			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}
+		})
+		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
+		b.start()
+		b.await("the backfill", opened.Load)
 	})
 }
 

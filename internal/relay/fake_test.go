@@ -124,7 +124,7 @@ func (s *server) open(_ context.Context, begin slot.Begin, _ *slot.Published) (S
 	s.mu.Lock()
 	s.opened++
 	err := s.openErr
-	found := slot.Found{SystemID: s.systemID, Timeline: 1, WALEnd: s.lsn, Slot: s.slotAt, Unused: s.unused}
+	found := slot.Found{SystemID: s.systemID, Timeline: 1, WALEnd: s.lsn, Slot: s.slotAt, Unused: s.unused, Published: &s.tables}
 	s.notify()
 	s.mu.Unlock()
 	if err != nil {
