@@ -33,6 +33,14 @@ func TestI9ClaimsAfterARestore(t *testing.T) {
 		t.Fatalf("a backfill from before the restart: %v, open gaps %v", err, gaps(t, old))
 	}
 
+	must.OK(t, old.Keep(ctx, []checkpoint.Quarantined{waits("a1", "refused")}))
+	testkit.Exec(t, dsn, "update walpost.quarantine set state = 'published'", "delete from walpost.quarantine")
+	restart(old)
+	must.OK(t, old.Save(ctx, checkpoint.Checkpoint{SystemID: "7000", LSN: 0x300}, false))
+	if c := load(t, old); c.LSN != 0 {
+		t.Errorf("the checkpoint is at %s, beyond a quarantine entry that the database lacks", c.LSN)
+	}
+
 	testkit.Exec(t, dsn, "update walpost.checkpoint set epoch = 0, owner = ''")
 	restart(old)
 	next := newStore(t, dsn, "orders")

@@ -497,6 +497,15 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		if err := s.hasWAL(ctx, conn, c.LSN); err != nil {
 			return err
 		}
+		if !s.polls && s.keptOn != conn {
+			if err := s.checkWritten(ctx, conn); err != nil {
+				return err
+			}
+			s.keptOn = conn
+		}
+		if s.wentBack && !s.polls && s.onClaimedServer(ctx, conn) != nil {
+			c.LSN = 0 // the position would vouch for quarantine entries that a restore has removed
+		}
 		var mine int
 		err := conn.QueryRow(ctx, s.statement(save), s.slot, s.epoch, c.SystemID, c.Timeline, c.LSN.String(), c.KafkaCluster, fresh,
 			topics, numbers, offsets, formatProducers(c.Producers), c.Publication, c.Tables, c.Ahead, c.Recent, unpublished, foreign, ofForeign).Scan(&mine)

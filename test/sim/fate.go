@@ -243,12 +243,9 @@ func (pg *postgres) losePartitions() {
 	c := pg.world.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	newest := int64(-1)
-	for _, o := range c.producers.ids {
-		newest = max(newest, o.pid)
-	}
+	newest := c.producers.next - 1
 	named := pg.checkpoint.Producers
-	stranger := len(named) > 0 && newest >= 0 && !slices.ContainsFunc(named, func(p checkpoint.Producer) bool { return p.ID == newest })
+	stranger := len(named) > 0 && !slices.ContainsFunc(named, func(p checkpoint.Producer) bool { return p.ID == newest })
 	pg.events(func(_ *committed, e *row) {
 		for n := range max(len(c.topics[e.Topic]), 1) {
 			o, known := pg.checkpoint.offsets[checkpoint.Partition{Topic: e.Topic, Number: int32(n)}]

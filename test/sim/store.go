@@ -206,6 +206,12 @@ func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) e
 	c.Offsets, c.Foreign, c.Producers = maps.Clone(c.Offsets), slices.Clone(c.Foreign), slices.Clone(c.Producers)
 	return s.guarded(ctx, "save checkpoint", func() {
 		pg := s.pg
+		if s.keptIn != pg.life {
+			s.checkWritten()
+		}
+		if s.wentBack && s.claimedOn != pg.runs {
+			c.LSN = 0
+		}
 		if c.Timeline == pg.timeline && c.LSN <= pg.end { // the next relay distrusts any other position
 			pg.check("checkpoint", s.who, c.LSN)
 		}
