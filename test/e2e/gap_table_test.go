@@ -50,7 +50,7 @@ func TestI9RowsThatAreGone(t *testing.T) {
 			})
 			r.stop()
 			o.insertMany("order", 11, 10, 3)
-			o.exec(`delete from ` + o.table + but)
+			testkit.Exec(t, o.dsn, `delete from `+o.table+but) // on PostgreSQL 14, an idle session may not report it
 			o.dropSlot()
 			o.recoverAlone()
 			r = o.start()
