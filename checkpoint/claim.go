@@ -34,12 +34,17 @@ func (s *Store) checkClaim(ctx context.Context, conn *pgx.Conn) error {
 
 // onClaimedServer fails if the server was restarted, restored or replaced since this store's claim.
 func (s *Store) onClaimedServer(ctx context.Context, conn *pgx.Conn) error {
-	if s.claimedOn == "" {
+	return sameServer(ctx, conn, s.claimedOn, "the server was restarted or replaced during the backfill", "nothing is to be done: the relay repeats the backfill")
+}
+
+// sameServer fails with a passing error unless conn leads to want, as pg.ServerSQL names it. An empty want is any server.
+func sameServer(ctx context.Context, conn *pgx.Conn, want, text, hint string) error {
+	if want == "" {
 		return nil
 	}
 	var server string
-	if err := conn.QueryRow(ctx, "select "+pg.ServerSQL).Scan(&server); err != nil || server == s.claimedOn {
+	if err := conn.QueryRow(ctx, "select "+pg.ServerSQL).Scan(&server); err != nil || server == want {
 		return err
 	}
-	return &pg.Error{Text: "the server was restarted or replaced during the backfill", HintText: "nothing is to be done: the relay repeats the backfill", Err: net.ErrClosed}
+	return &pg.Error{Text: text, HintText: hint, Err: net.ErrClosed}
 }

@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"context"
 	"errors"
-	"net"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -191,12 +190,5 @@ func (s *Store) Stay(server string) {
 
 // stays is an error on another server. What follows in the same transaction is written to the same one.
 func (s *Store) stays(ctx context.Context, conn *pgx.Conn) error {
-	if s.server == "" {
-		return nil
-	}
-	var server string
-	if err := conn.QueryRow(ctx, "select "+pg.ServerSQL).Scan(&server); err != nil || server == s.server {
-		return err
-	}
-	return &pg.Error{Text: "the address leads to another server now, or the server was restarted", HintText: "nothing is to be done: the next session goes on there", Err: net.ErrClosed}
+	return sameServer(ctx, conn, s.server, "the address leads to another server now, or the server was restarted", "nothing is to be done: the next session goes on there")
 }
