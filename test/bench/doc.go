@@ -29,6 +29,11 @@
 // and CPU per event against walpost's own routing. Every drain is a first start, with
 // a new slot and an empty topic.
 //
+// -other BINARY compares this build with another one. Both drain each backlog into
+// the same Kafka in every round, and the ratios of their rates and CPU times are
+// printed with a standard error. Use it to judge a change: two separate runs of the
+// bench can differ by more than a tenth on a shared machine.
+//
 // -json writes everything, with the machine; results worth keeping are in
 // test/bench/results. -chart draws them. -quick -baseline FILE runs small backlogs
 // and compares ratios, allocations, CPU per event and memory with FILE; it has no

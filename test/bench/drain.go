@@ -53,6 +53,8 @@ func (r *rig) drain(ctx context.Context, j job) (Drain, error) {
 		err = r.drainDiscard(ctx, j, &d, more...)
 	case byKafka:
 		err = r.drainKafka(ctx, j, &d, func(name string) (*walpost, error) { return r.startWalpost(ctx, j.slot, name) })
+	case byOther:
+		err = r.drainOther(ctx, j, &d)
 	case byDefault:
 		err = r.drainDebezium(ctx, j, &d, nil)
 	case byTuned:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -42,7 +43,7 @@ type options struct {
 	rates                             []int
 	only                              []string
 	json, profile, profiles           string
-	baseline, chart, from             string
+	baseline, chart, from, other      string
 	debezium, converters              bool // of -against
 	ownReader, quick, growth          bool
 	away                              time.Duration
@@ -139,6 +140,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&opt.runs, "repeat", 1, "how often each drains the backlogs, and how many rounds the phases cleanup and verify have; minimum, median and maximum are printed")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
 	flags.StringVar(&against, "against", "", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; converters: walpost does with four connector files; converters,debezium: both do with these files")
+	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; use -repeat 20 or more")
 	flags.BoolVar(&opt.quick, "quick", false, "small backlogs and no latency, for -baseline")
 	flags.BoolVar(&opt.growth, "growth", false, "measure how cost grows with rows, transaction size, aggregates, payload, partitions and topics, and nothing else that -only does not name")
 	flags.BoolVar(&opt.application, "application", false, "measure package outbox, with PostgreSQL alone, and nothing else that -only or -growth does not name; at least 25 rounds")
@@ -178,13 +180,21 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if opt.quick {
 		opt.events, opt.single, opt.big, opt.warmUp, opt.latency = 100_000, 20_000, 200_000, 20_000, 0
 	}
-	for _, path := range []*string{&opt.profile, &opt.profiles} { // our children run in another folder
+	for _, path := range []*string{&opt.profile, &opt.profiles, &opt.other} { // our children run in another folder
 		if *path == "" {
 			continue
 		}
 		var err error
 		if *path, err = filepath.Abs(*path); err != nil {
 			return opt, err
+		}
+	}
+	if opt.other != "" {
+		if _, err := exec.LookPath(opt.other); err != nil {
+			return opt, fmt.Errorf("-other: %w", err)
+		}
+		if opt.runs < 2 {
+			return opt, errors.New("-other needs -repeat 2 or more")
 		}
 	}
 	opt.only = usual
@@ -262,6 +272,9 @@ func bench(ctx context.Context, opt options, stderr io.Writer) (report *Report, 
 		}
 	}
 	drainers := opt.drainers(limit)
+	if opt.other != "" { // apart from byKafka, so that neither follows the deletion of the other's topic
+		drainers = slices.Insert(drainers, 1, byOther)
+	}
 	var drains []Drain
 	for _, p := range []phase{
 		{phaseBacklog, opt.events, rowsPerTx, opt.runs, drainers},

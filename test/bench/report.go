@@ -13,6 +13,7 @@ type Report struct {
 	At      time.Time `json:"at"`
 	Machine Machine   `json:"machine"`
 	Rows    []Row     `json:"rows"`
+	Other   []Paired  `json:"against_other_build,omitempty"`
 	Latency *Latency  `json:"latency,omitempty"`
 	// Latencies are at other rates than the usual one.
 	Latencies []*Latency `json:"latencies,omitempty"`
@@ -69,7 +70,7 @@ type Walpost struct {
 }
 
 func newReport(m Machine, drains []Drain, latency *Latency, crash *Crash) *Report {
-	r := &Report{At: time.Now().UTC(), Machine: m, Rows: summarize(drains), Latency: latency, Crash: crash}
+	r := &Report{At: time.Now().UTC(), Machine: m, Rows: summarize(drains), Other: compareBuilds(drains), Latency: latency, Crash: crash}
 	r.Ratios = Ratios{
 		Discard:       median(r.row(phaseBacklog, byDiscard).Ratio),
 		Kafka:         median(r.row(phaseBacklog, byKafka).Ratio),

@@ -34,6 +34,7 @@ type rig struct {
 	sql      *pgx.Conn
 	offsets  *offsets
 	walpost  string // the product's binary
+	other    string // the binary of -other
 	discard  string // ours
 	loop     string // what people write who have no relay
 	receiver string // pg_recvlogical; empty: our own reader
@@ -47,7 +48,7 @@ type rig struct {
 
 // newRig builds and starts everything. Close it also after an error.
 func newRig(ctx context.Context, opt options, say func(string, ...any)) (*rig, error) {
-	r := &rig{say: say, profile: opt.profile, profiles: opt.profiles}
+	r := &rig{say: say, profile: opt.profile, profiles: opt.profiles, other: opt.other}
 	var err error
 	if r.dir, err = proc.NewDir(ctx, "bench"); err != nil {
 		return r, err

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+)
+
+// byOther is the binary of -other.
+const byOther = "other build, Kafka"
+
+// drainOther is the drain into Kafka with the binary of -other, which has no profiler.
+func (r *rig) drainOther(ctx context.Context, j job, d *Drain) error {
+	other := *r
+	other.walpost, other.profiles = r.other, ""
+	r.runs++
+	return other.drainKafka(ctx, j, d, func(name string) (*walpost, error) { return other.startWalpost(ctx, j.slot, name) })
+}
+
+// Paired is this build against the other one in one phase, compared round by round.
+type Paired struct {
+	Phase  string `json:"phase"`
+	Rounds int    `json:"rounds"`
+	Rate   Factor `json:"rows_per_s_whole"`
+	CPU    Factor `json:"cpu_per_event"`
+}
+
+// Factor is the geometric mean of ratios, with its standard error.
+type Factor struct {
+	Mean  float64 `json:"mean"`
+	Error float64 `json:"standard_error"`
+}
+
+// compareBuilds compares the two builds in each phase that has at least two rounds of both.
+func compareBuilds(drains []Drain) (list []Paired) {
+	for _, phase := range phases {
+		own := make(map[int]*Drain)
+		for i := range drains {
+			if d := &drains[i]; d.Phase == phase && d.Consumer == byKafka {
+				own[d.Round] = d
+			}
+		}
+		var rates, cpus []float64
+		for i := range drains {
+			if d := &drains[i]; d.Phase == phase && d.Consumer == byOther {
+				rates, cpus = append(rates, own[d.Round].wholeRate()/d.wholeRate()), append(cpus, own[d.Round].CPU/d.CPU)
+			}
+		}
+		if len(rates) > 1 {
+			list = append(list, Paired{Phase: phase, Rounds: len(rates), Rate: factorOf(rates), CPU: factorOf(cpus)})
+		}
+	}
+	return list
+}
+
+func factorOf(ratios []float64) Factor {
+	n := float64(len(ratios))
+	var mean, squares float64
+	for _, r := range ratios {
+		mean += math.Log(r) / n
+	}
+	for _, r := range ratios {
+		off := math.Log(r) - mean
+		squares += off * off
+	}
+	return Factor{Mean: math.Exp(mean), Error: math.Exp(mean) * math.Sqrt(squares/(n-1)/n)}
+}
+
+func (f Factor) String() string { return number(f.Mean, 3) + " ± " + number(f.Error, 3) }
+
+func printPaired(w io.Writer, list []Paired) error {
+	if _, err := fmt.Fprintln(w, "\nthis build against the other, round by round: geometric mean ± standard error"); err != nil {
+		return err
+	}
+	t := table{left: 1}
+	t.add("backlog", "rounds", "rows/s, whole", "CPU per event")
+	for _, p := range list {
+		t.add(p.Phase, number(float64(p.Rounds), 0), p.Rate.String(), p.CPU.String())
+	}
+	return t.print(w)
+}
