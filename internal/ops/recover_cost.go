@@ -150,11 +150,15 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 	if err != nil {
 		return pg.Describe(err)
 	}
+	outbox, err := rows.Resolve(ctx, e.Conn, e.Config.Postgres.Slot, e.Translation)
+	if err != nil {
+		return err
+	}
 	for _, def := range tables.Tables() {
 		if !selected.HasTable(def) {
 			continue
 		}
-		maker, err := rows.NewMaker(ctx, translator, def)
+		maker, err := rows.NewMaker(ctx, translator, def, outbox.Were)
 		if err != nil {
 			return err
 		}
@@ -171,10 +175,7 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 			}
 			r := &record
 			if !decisions.Empty() {
-				name := checkpoint.EventName{Table: def.PublishedAs().String(), ID: route.EventID(translator, r.Headers)}
-				if i, ok := translator.Lookup(change.Relation.Namespace, change.Relation.Name); ok {
-					name.Table = translator.Tables()[i]
-				}
+				name := checkpoint.EventName{Table: translator.Tables()[r.Tag.Source], ID: route.EventID(translator, r.Headers)}
 				decision, err := decisions.LookupOrDrop(ctx, store, decisions.Row(name, change, r))
 				if err != nil || decision.Dropped {
 					return err

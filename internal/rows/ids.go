@@ -64,7 +64,7 @@ func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Transl
 		}
 		// The connection may be pg.Pooled.
 		err = pg.InTransaction(ctx, conn, func() error {
-			return eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
+			return o.eachRecord(ctx, conn, translator, def, *c, ids, func(id string, r *sink.Record) { digests[id] = append(digests[id], sink.Digest(r)) })
 		})
 		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return nil, err

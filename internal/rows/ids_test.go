@@ -13,15 +13,19 @@ import (
 )
 
 // An event whose row is in a renamed outbox table is in the database, also where the new table has given its id again.
+// The mapping of the other table fits its columns too, and makes other records.
 func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
 	testkit.Exec(t, dsn, "create table outbox (event_id bigint primary key, aggregate_type text, aggregate_id text, event_type text, payload text)",
+		"create table other (like outbox)",
 		"insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables) values ('s', '7', 1, '0/1', 'k', array['outbox'::regclass::oid || ' public.outbox'])",
 		"insert into outbox values (1, 'order', '1', 'x', 'old'), (2, 'order', '1', 'x', 'old')")
 	cfg := &config.Config{Topic: "<aggregate_type>"}
-	cfg.Postgres.Slot, cfg.Postgres.Tables = "s", []config.Table{{Schema: "public", Name: "outbox"}}
+	cfg.Postgres.Slot, cfg.Postgres.Tables = "s", []config.Table{
+		{Schema: "public", Name: "other", Columns: config.Columns{AggregateID: "event_type"}}, {Schema: "public", Name: "outbox"},
+	}
 	own, err := OwnTranslation(cfg)
 	must.OK(t, err)
 	conn := testkit.Connect(t, dsn)
@@ -29,7 +33,7 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 	must.OK(t, err)
 	var events []sink.Unmatched
 	must.OK(t, pg.InTransaction(t.Context(), conn, func() error {
-		return eachRecord(t.Context(), conn, own.Translator, tables[0], tables[0].Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
+		return Outbox{}.eachRecord(t.Context(), conn, own.Translator, tables[1], tables[1].Columns[0], []string{"1", "2"}, func(id string, r *sink.Record) {
 			events = append(events, sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Digest: sink.Digest(r)})
 		})
 	}))
@@ -37,7 +41,7 @@ func TestInDatabaseFindsRenamedTables(t *testing.T) {
 		sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte("1")}}}, // the same id with other content
 		sink.Unmatched{Headers: []sink.Header{{Name: "id", Value: []byte("3")}}})
 	testkit.Exec(t, dsn, "alter table outbox rename to outbox_old", "create table outbox (like outbox_old including all)",
-		"insert into outbox values (2, 'order', '1', 'x', 'new')")
+		"insert into outbox values (2, 'order', '1', 'x', 'new')", "insert into other values (9, 'order', '1', 'x', 'other')")
 
 	there, certain, err := InDatabase(t.Context(), conn, "s", own, events)
 	must.OK(t, err)

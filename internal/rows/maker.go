@@ -3,6 +3,7 @@ package rows
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/walpost/walpost/decoder"
@@ -11,6 +12,8 @@ import (
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
+
+var errNotConfigured = errors.New("not a configured table")
 
 // Maker turns the rows of one table into the records that the relay makes of them. It is not safe for concurrent use.
 type Maker struct {
@@ -22,9 +25,14 @@ type Maker struct {
 	Snapshot bool
 }
 
-// NewMaker returns a Maker with the plan that Compile finds for the table.
-func NewMaker(ctx context.Context, translator route.Translator, def *slot.Definition) (_ *Maker, err error) {
-	m := &Maker{Change: insertInto(def)}
+// NewMaker is ConfiguredMaker for a table that the translator may not know, such as one that only the stream's
+// translator has adopted. That table gets the plan that Compile finds.
+func NewMaker(ctx context.Context, translator route.Translator, def *slot.Definition, were map[uint32]slot.Table) (*Maker, error) {
+	m, _, err := ConfiguredMaker(ctx, translator, def, were)
+	if !errors.Is(err, errNotConfigured) {
+		return m, err
+	}
+	m = &Maker{Change: insertInto(def)}
 	m.Plan, err = Compile(ctx, translator, m.Change.Relation)
 	return m, err
 }
@@ -32,10 +40,10 @@ func NewMaker(ctx context.Context, translator route.Translator, def *slot.Defini
 // ConfiguredMaker returns a Maker for a table that is configured under its name or, if it was renamed, under its
 // former name in were. index is the table's position in the translator's list.
 func ConfiguredMaker(ctx context.Context, translator route.Translator, def *slot.Definition, were map[uint32]slot.Table) (_ *Maker, index int, err error) {
-	name := cmp.Or(were[def.OID], def.Table)
+	name := cmp.Or(were[def.OID], def.PublishedAs())
 	index, ok := translator.Lookup(name.Schema, name.Name)
 	if !ok {
-		return nil, 0, fmt.Errorf("%s is not a configured table", def)
+		return nil, 0, fmt.Errorf("%s is %w", def, errNotConfigured)
 	}
 	m := &Maker{Change: insertInto(def)}
 	m.Plan, err = translator.Compile(ctx, m.Change.Relation, index)

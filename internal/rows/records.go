@@ -34,8 +34,8 @@ func Compile(ctx context.Context, translator route.Translator, rel *decoder.Rela
 
 // eachRecord calls each with the record of every row that has one of the ids, skipping rows that make none. It
 // needs an open transaction.
-func eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, def *slot.Definition, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
-	maker, err := NewMaker(ctx, translator, def)
+func (o Outbox) eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, def *slot.Definition, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
+	maker, err := NewMaker(ctx, translator, def, o.Were)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func Values(slotName string, t *Translation) checkpoint.Values {
 		}
 		for _, def := range slices.Concat(outbox.Current, outbox.Older) {
 			if id := idColumnIn(def, t.IDColumn); id != nil {
-				if err := eachRecord(ctx, conn, translator, def, *id, ids, func(id string, r *sink.Record) { each(id, r.Value) }); err != nil {
+				if err := outbox.eachRecord(ctx, conn, translator, def, *id, ids, func(id string, r *sink.Record) { each(id, r.Value) }); err != nil {
 					return err
 				}
 			}
