@@ -24,6 +24,9 @@ const (
 type fate struct {
 	missed  cause
 	givenUp bool
+	// cutShort says that its gap was given up while an interrupted backfill had queued only some quarantined events anew.
+	// That excuses disorder, and no loss.
+	cutShort bool
 	// mayRepeat says that the event may be in Kafka twice, and the later ones of its key with it: "When duplicates occur"
 	// in docs/guarantees.md. It keeps its place in the order.
 	mayRepeat bool
@@ -42,7 +45,7 @@ func (f *fate) mayComeLate(waited bool) bool {
 	if !waited {
 		late |= topicLost | clusterLost
 	}
-	return f.missed&late != 0 || f.givenUp || f.undone
+	return f.missed&late != 0 || f.givenUp || f.cutShort || f.undone
 }
 
 // The server's mutex guards the fates, and is held in all of this file.
@@ -118,8 +121,8 @@ func (pg *postgres) gaveUp(g *gapRow) {
 	pg.events(func(t *committed, e *row) {
 		if f := pg.fate(e.ID); f.missed != 0 && g.covers(t, e) {
 			f.givenUp = true
-		} else if g.Read > 0 && g.Requested && pg.keeps(e.ID) { // an interrupted backfill has queued some of them anew
-			f.givenUp = true
+		} else if g.Read > 0 && g.Requested && pg.keeps(e.ID) {
+			f.cutShort = true
 		}
 	})
 }

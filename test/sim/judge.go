@@ -88,7 +88,7 @@ func (w *world) judgeLast(events []*row) {
 	var last *copyOf
 	for _, e := range events {
 		list, f := w.cluster.copies[e.ID], w.postgres.fate(e.ID)
-		if f.givenUp || f.undone || f.discarded && f.mayRepeat {
+		if f.givenUp || f.cutShort || f.undone || f.discarded && f.mayRepeat {
 			return // an operator has cut the repetition short
 		}
 		for _, c := range list {
