@@ -3,7 +3,6 @@ package e2e
 import (
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
@@ -25,7 +24,7 @@ func TestPlanGivesTheCost(t *testing.T) {
 
 	o.makeAnew("doc")
 	r = o.start()
-	r.await("a durable gap", func(s admin.Status) bool { return len(s.Gaps) == 1 && s.Gaps[0].ID > 0 })
+	o.wantGap(r, "kafka_lost")
 	o.says(0, "cost: sends 2 events, 0 of them again (Kafka has them), and 0 behind", "recover", "--plan")
 	r.stop()
 }
