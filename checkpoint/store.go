@@ -315,7 +315,7 @@ type Store struct {
 	// it was restored.
 	kept      string // digest
 	published int64
-	keptOn    *pgx.Conn // the connection that wrote kept
+	keptOn    *pgx.Conn // the connection that wrote kept, or on which Save has checked it
 	wentBack  bool      // see checkWritten
 	keptAgain []int64   // events of the newest release that were refused once more
 
