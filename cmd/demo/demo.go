@@ -163,6 +163,7 @@ func (d *demonstration) relay() (*wire.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.atEnd(func(context.Context) error { logging.Flush(log); return nil })
 	return wire.New(wire.Options{
 		Config: cfg, Version: "demo", Stdout: d.stdout, ReadFile: os.ReadFile, Log: log,
 		Page: page.New(&status.Gatherer{Config: cfg, ReadFile: os.ReadFile}, "demo", nil),

@@ -63,7 +63,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 	return cfg, nil
 }
 
-// logger writes to stderr, in the form that the configuration asks for.
+// logger writes to stderr, in the form that the configuration asks for. The caller defers logging.Flush.
 func (a *app) logger(cfg *config.Config) (*zap.Logger, error) {
 	log, err := logging.New(logging.Options{
 		Writer: a.Stderr, Level: cfg.Log.Level, Format: cfg.Log.Format, Terminal: cli.IsTerminal(a.Stderr), CompleteHint: a.CompleteHint,

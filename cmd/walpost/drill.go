@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/drill"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -302,6 +303,7 @@ func (a *app) drillRelay(intake, hard context.Context, cfg *config.Config, spec 
 	if err != nil {
 		return err
 	}
+	defer logging.Flush(log)
 	instance, err := wire.New(wire.Options{
 		Config: cfg, Stdout: a.Stdout, ReadFile: a.ReadFile, Dial: drill.Via(spec.Proxy), Log: log,
 	})

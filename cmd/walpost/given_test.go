@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -58,6 +59,7 @@ func TestPrintedCommands(t *testing.T) {
 		logger, err := a.logger(cfg)
 		must.OK(t, err)
 		logger.Warn("events wait", zap.String("hint", test.hint))
+		logging.Flush(logger)
 		if !strings.Contains(log.String(), `"hint":`+strconv.Quote(test.want)) {
 			t.Errorf("%v: the log says %s", test.flags, &log)
 		}

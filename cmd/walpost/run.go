@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/page"
 	"github.com/walpost/walpost/internal/pg"
@@ -57,6 +58,7 @@ func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
+	defer logging.Flush(log)
 	if cfg.Sink != config.SinkStdout {
 		// When the reader of the log has ended, a write fails, and the relay goes on.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/shell"
 	"github.com/walpost/walpost/internal/wire"
@@ -95,6 +96,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}
 	}
+	defer logging.Flush(release.Log)
 	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return ops.Exit(err)

@@ -57,6 +57,12 @@ func New(o Options) (*zap.Logger, error) {
 	return zap.New(&scrubbed{zapcore.NewCore(encoder, w, level), o.CompleteHint}, zap.ErrorOutput(w)), nil
 }
 
+// Flush waits until the queued lines are written, but no longer than flushTimeout. Call it before the
+// process exits, or a slow reader misses the last lines.
+func Flush(log *zap.Logger) {
+	_ = log.Sync() // writer.Sync returns no error
+}
+
 func newEncoder(format string, terminal bool) (zapcore.Encoder, error) {
 	keys := zapcore.EncoderConfig{
 		TimeKey: "ts", LevelKey: "level", MessageKey: "msg", NameKey: "logger",

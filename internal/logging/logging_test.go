@@ -17,13 +17,25 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-func setup(t *testing.T, o Options) (*zap.Logger, *bytes.Buffer) {
+// output is what a logger has written. Reading it flushes the logger.
+type output struct {
+	log    *zap.Logger
+	buffer bytes.Buffer
+}
+
+func (o *output) String() string {
+	Flush(o.log)
+	return o.buffer.String()
+}
+
+func setup(t *testing.T, o Options) (*zap.Logger, *output) {
 	t.Helper()
-	var b bytes.Buffer
-	o.Writer = &b
-	log, err := New(o)
+	var out output
+	var err error
+	o.Writer = &out.buffer
+	out.log, err = New(o)
 	must.OK(t, err)
-	return log, &b
+	return out.log, &out
 }
 
 // withDetails prints more with %+v than Error says.
@@ -44,7 +56,7 @@ func TestJSONLine(t *testing.T) {
 	log.Debug("not logged")
 
 	var got map[string]any
-	if err := json.Unmarshal(b.Bytes(), &got); err != nil {
+	if err := json.Unmarshal([]byte(b.String()), &got); err != nil {
 		t.Fatalf("%v in %s", err, b)
 	}
 	ts, _ := got["ts"].(string)

@@ -10,20 +10,22 @@ import (
 const (
 	// patience is how long one line waits for the reader of the log. The next lines do not wait.
 	patience = 100 * time.Millisecond
+	// flushTimeout is how long a reader that has stopped can delay the exit.
+	flushTimeout = 2 * time.Second
 	// waitingLines is how many lines are kept for a reader that does not read.
 	waitingLines = 1000
 )
 
-// writer writes lines one at a time. A line is written when Write returns, so none is lost when
-// the process ends. But where the log is a pipe whose reader has stopped, the relay goes on: the next
-// lines wait in memory, and the newest are dropped when they are too many.
+// writer writes lines one at a time. Normally a line is written when Write returns. If the reader is
+// slow or has stopped, the relay goes on: lines are queued in memory, and the newest are dropped when
+// the queue is full. Sync waits for the queue.
 type writer struct {
 	w    io.Writer
 	note func(dropped int64) []byte // a line that says it
 
 	mu      sync.Mutex
 	lines   []*line
-	writing bool // a goroutine is writing the queued lines
+	writing chan struct{} // closed when the goroutine that writes the queue ends; nil: none runs
 	stuck   bool
 	dropped int64
 }
@@ -42,8 +44,8 @@ func (l *writer) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	l.lines = append(l.lines, next)
-	if !l.writing {
-		l.writing = true
+	if l.writing == nil {
+		l.writing = make(chan struct{})
 		go l.write()
 	}
 	stuck := l.stuck
@@ -57,7 +59,7 @@ func (l *writer) Write(p []byte) (int, error) {
 	case <-next.written:
 	case <-timer.C:
 		l.mu.Lock()
-		l.stuck = l.writing
+		l.stuck = l.writing != nil
 		l.mu.Unlock()
 	}
 	return len(p), nil
@@ -78,7 +80,19 @@ func (l *writer) write() {
 		close(next.written)
 		l.mu.Lock()
 	}
-	l.writing, l.stuck = false, false
+	close(l.writing)
+	l.writing, l.stuck = nil, false
 }
 
-func (*writer) Sync() error { return nil }
+func (l *writer) Sync() error {
+	l.mu.Lock()
+	writing := l.writing
+	l.mu.Unlock()
+	if writing != nil {
+		select {
+		case <-writing:
+		case <-time.After(flushTimeout):
+		}
+	}
+	return nil
+}

@@ -4,7 +4,10 @@ import (
 	"bufio"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -35,4 +38,48 @@ func TestNobodyReads(t *testing.T) {
 		t.Errorf("%q, %v", line, err)
 	}
 	<-written
+}
+
+// slowWriter takes delay for each line.
+type slowWriter struct {
+	delay time.Duration
+	lines atomic.Int32
+}
+
+func (w *slowWriter) Write(p []byte) (int, error) {
+	time.Sleep(w.delay)
+	w.lines.Add(1)
+	return len(p), nil
+}
+
+func TestFlushWaitsForASlowReader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &slowWriter{delay: 3 * patience}
+		log, err := New(Options{Writer: w})
+		must.OK(t, err)
+		log.Info("stopping")
+		log.Info("stopped")
+		Flush(log)
+		if got := w.lines.Load(); got != 2 {
+			t.Errorf("got %d lines, want 2", got)
+		}
+		time.Sleep(time.Minute) // a failure must not leave the writer behind
+	})
+}
+
+func TestFlushGivesUpOnAStoppedReader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read, write := io.Pipe()
+		log, err := New(Options{Writer: write})
+		must.OK(t, err)
+		log.Info("stopped")
+		began := time.Now()
+		Flush(log)
+		if took := time.Since(began); took != flushTimeout {
+			t.Errorf("took %s, want %s", took, flushTimeout)
+		}
+		must.OK(t, read.Close())
+	})
 }
