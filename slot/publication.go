@@ -456,35 +456,6 @@ func (t *PublishedTable) checkPartitions(ctx context.Context, conn *pgx.Conn) er
 	return nil
 }
 
-const childrenSQL = `
-select n.nspname, c.relname
-  from pg_inherits i join pg_class c on c.oid = i.inhrelid join pg_namespace n on n.oid = c.relnamespace
- where i.inhparent = $1::bigint::oid order by 1, 2`
-
-// CheckChildren refuses an outbox table from which others inherit that are not configured.
-// What is written to them looks like rows of the outbox to a query, and not to the stream.
-func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tables []Table) error {
-	rows, err := conn.Query(ctx, childrenSQL, int64(oid))
-	if err != nil {
-		return describe("look for tables that inherit from "+t.String(), err)
-	}
-	children, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Table])
-	if err != nil {
-		return describe("look for tables that inherit from "+t.String(), err)
-	}
-	for _, child := range children {
-		if !slices.Contains(tables, child) {
-			return withWay(&Error{
-				Kind: ErrTable,
-				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
-				HintText: "drop the trigger or rule that writes to it, and then: begin; insert into " + t.quoted() + " overriding system value select * from " + child.quoted() +
-					"; drop table " + child.quoted() + "; commit; if you need partitions, make the outbox a partitioned table",
-			})
-		}
-	}
-	return nil
-}
-
 const unwrittenSQL = `
 select coalesce(sum(pg_relation_size(relid) + pg_stat_get_tuples_inserted(relid)) = 0, false)
   from (select $1::bigint::oid union select relid from pg_partition_tree($1::bigint::regclass)) t (relid)`
