@@ -73,6 +73,7 @@ type Retention struct {
 	Published       time.Duration // 0: for ever
 	Interval        time.Duration // between two times that the relay deletes some
 	TimeColumn      string        // column that tells when a row was written; empty: the table tells
+	Condition       string        // that a row must meet to be deleted, unless its Table has one
 	PartitionsAhead int
 }
 

@@ -281,6 +281,11 @@ func baseOptions() []Option {
 			at:   func(c *Config) any { return &c.Retention.TimeColumn },
 		},
 		{
+			Name: "retention.condition", Flag: "retention-condition", Group: groupRetention,
+			Help: "delete only rows that meet this condition, such as completion_date is not null; required for a table with another tool's state column, where true ignores that state",
+			at:   func(c *Config) any { return &c.Retention.Condition },
+		},
+		{
 			Name: "retention.partitions_ahead", Flag: "retention-partitions-ahead", Group: groupRetention, Default: "0",
 			Help: "number of future partitions to create for an outbox table that is partitioned by time",
 			at:   func(c *Config) any { return &c.Retention.PartitionsAhead },

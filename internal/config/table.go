@@ -21,6 +21,8 @@ type Table struct {
 	Headers []Header `json:"headers,omitempty"`
 	// Ignore lists the columns that are left out of the records on purpose.
 	Ignore []string `json:"ignore,omitempty"`
+	// RetentionCondition replaces Retention.Condition for this table.
+	RetentionCondition string `json:"retention_condition,omitempty"`
 }
 
 // Columns names the columns with a meaning. An empty name means that the

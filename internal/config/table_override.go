@@ -28,6 +28,7 @@ func (l *loader) keepMappings(options []Option) {
 		if at < 0 {
 			continue
 		}
+		l.cfg.Postgres.Tables[i].RetentionCondition = inFile[at].RetentionCondition
 		switch f := inFile[at]; {
 		case !faulty && f.Columns.ID != "" && f.Columns.Payload != "":
 			l.cfg.Postgres.Tables[i] = f

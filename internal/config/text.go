@@ -89,4 +89,6 @@ func (o *Option) literal() bool {
 }
 
 // sql reports whether double quotes in the value are those of an SQL identifier.
-func (o *Option) sql() bool { return o.Kind() == Tables || o.Name == "postgres.snapshot_order" }
+func (o *Option) sql() bool {
+	return o.Kind() == Tables || o.Name == "postgres.snapshot_order" || o.Name == "retention.condition"
+}

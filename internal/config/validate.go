@@ -124,6 +124,7 @@ func (l *loader) checkTables() {
 			l.failAt("postgres.tables", name+" is listed twice", "keep one of them")
 		}
 		seen[name] = true
+		l.checkCondition("postgres.tables", name+": retention_condition: ", t.RetentionCondition)
 		headers := map[string]bool{}
 		for _, h := range t.Headers {
 			switch {
@@ -260,6 +261,7 @@ func (l *loader) checkRetention() {
 	if !l.bad["retention.partitions_ahead"] && r.PartitionsAhead < 0 {
 		l.failAt("retention.partitions_ahead", fmt.Sprintf("%d is out of range", r.PartitionsAhead), "use a number from 0")
 	}
+	l.checkCondition("retention.condition", "", r.Condition)
 	if r.TimeColumn != "" && !l.bad["retention.time_column"] {
 		if bad := checkName(r.TimeColumn); bad != nil {
 			l.failAt("retention.time_column", bad.what, bad.hint)

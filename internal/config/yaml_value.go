@@ -137,7 +137,7 @@ func (f *file) tableName(name string, n *yaml.Node) Table {
 	return t
 }
 
-// table reads {name, columns, headers, ignore}.
+// table reads {name, columns, headers, ignore, retention_condition}.
 func (f *file) table(name string, n *yaml.Node) Table {
 	var t Table
 	f.mapping(name, n, func(key, value *yaml.Node) {
@@ -155,8 +155,10 @@ func (f *file) table(name string, n *yaml.Node) Table {
 			})
 		case "ignore":
 			t.Ignore = f.texts(at, value)
+		case "retention_condition":
+			f.text(at, value, &t.RetentionCondition)
 		default:
-			f.unknownOf(at, key, "name", "columns", "headers", "ignore")
+			f.unknownOf(at, key, "name", "columns", "headers", "ignore", "retention_condition")
 		}
 	})
 	if t.Name == "" && !hasKey(n, "name") {

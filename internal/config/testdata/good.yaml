@@ -64,6 +64,7 @@ retention:
   published: 72h
   interval: 1m
   time_column: written
+  condition: sent_at is not null
   partitions_ahead: 14
 guard:
   wal_budget: 50GiB

@@ -1,0 +1,60 @@
+package config
+
+import (
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+func TestParseCondition(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`true`:                            `(true)`,
+		`Completion_Date IS NOT NULL`:     `(t."completion_date" IS NOT NULL)`,
+		`"Is ""Sent""" or not (n<>-1)`:    `(t."Is ""Sent""" or not ( t."n" <> -1 ))`,
+		`state in ('it''s', '$1); -- x')`: `(t."state" in ( 'it''s' , '$1); -- x' ))`,
+		`true) or (true`:                  "",
+		`(true`:                           "",
+		`true; select 1`:                  "",
+		`true -- comment`:                 "",
+		`lower (state) = 'a'`:             "",
+		`state = $1`:                      "",
+		`state = 'a`:                      "",
+		`other.state`:                     "",
+		` `:                               "",
+	} {
+		if got, bad := parseCondition(text); (bad != nil) != (want == "") || bad == nil && got.SQL != want {
+			t.Errorf("%s: got %+v and %v, want %q", text, got, bad, want)
+		}
+	}
+}
+
+func loadText(file string, environ ...string) (*Config, error) {
+	return Load(Sources{Environ: environ, ReadFile: func(path string) ([]byte, error) {
+		if path != DefaultFile {
+			return nil, fs.ErrNotExist
+		}
+		return []byte(file), nil
+	}})
+}
+
+func TestRetentionConditionOfATable(t *testing.T) {
+	t.Parallel()
+	const file = "retention.condition: done\npostgres.tables: [a, {name: b, retention_condition: sent}]"
+	for _, environ := range [][]string{nil, {"WALPOST_TABLE=a,b"}} {
+		cfg, err := loadText(file, environ...)
+		must.OK(t, err)
+		for table, want := range map[string]string{"a": `(t."done")`, "b": `(t."sent")`} {
+			if got, err := cfg.RetentionCondition("public", table); err != nil || got.SQL != want {
+				t.Errorf("%v: table %s has %+v, %v; want %s", environ, table, got, err, want)
+			}
+		}
+	}
+	for _, word := range []string{"done", "sent"} {
+		if _, err := loadText(strings.Replace(file, word, "f()", 1)); err == nil || !strings.Contains(err.Error(), `unexpected "()"`) {
+			t.Errorf("a function in place of %s: %v", word, err)
+		}
+	}
+}
