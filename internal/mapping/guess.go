@@ -155,7 +155,7 @@ func (g *guesser) guessHeaders() {
 	switch {
 	case c == nil || g.Table.Columns.Headers != "":
 	case c.NotObjects || c.Type >= firstUserOID:
-		g.Why["headers"] = scalar(c.Name) + " does not hold JSON objects, so it is not expanded into headers"
+		g.Why["headers"] = config.YAMLText(c.Name) + " does not hold JSON objects, so it is not expanded into headers"
 		g.Table.Ignore = append(g.Table.Ignore, c.Name)
 		g.take(c)
 	default:
@@ -197,7 +197,7 @@ func (g *guesser) guessTopic(column *Column) {
 	case column != nil:
 		name := freeHeaderName(t.Headers, topicHeader)
 		t.Headers = append(t.Headers, config.Header{Column: column.Name, Name: name})
-		g.Topic, g.Why["topic"] = "<header:"+name+">", "guessed: column "+scalar(column.Name)+" names the topic of each event"
+		g.Topic, g.Why["topic"] = "<header:"+name+">", "guessed: column "+config.YAMLText(column.Name)+" names the topic of each event"
 	case t.Columns.AggregateType != "":
 		g.Topic, g.Why["topic"] = "outbox.event.<aggregate_type>", "one topic for each aggregate type"
 	default:

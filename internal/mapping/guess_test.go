@@ -70,7 +70,7 @@ func TestGuess(t *testing.T) {
 	} {
 		p, err := Guess(config.Table{Schema: "public", Name: "out"}, columnsOf(t, c.columns))
 		must.OK(t, err)
-		if got, want := entry(p.Table), "{name: public.out, "+c.want+"}"; got != want || p.Topic != c.topic {
+		if got, want := p.Table.YAML(), "{name: public.out, "+c.want+"}"; got != want || p.Topic != c.topic {
 			t.Errorf("%s:\n got %s to %s\nwant %s to %s", c.name, got, p.Topic, want, c.topic)
 		}
 	}
@@ -104,7 +104,7 @@ func TestNamesSurvive(t *testing.T) {
 		}
 		file := File([]*Proposal{{Table: table, Why: map[string]string{"id": "a guess", "type": "none"}}}, Topic{"<header:other>", "why"}, nil)
 		for _, cfg := range []*config.Config{
-			load(t, file), load(t, file, "WALPOST_TABLE="+table.String()), load(t, "postgres: {tables: ["+entry(table)+"]}"),
+			load(t, file), load(t, file, "WALPOST_TABLE="+table.String()), load(t, "postgres: {tables: ["+table.YAML()+"]}"),
 		} {
 			if diff := cmp.Diff([]config.Table{table}, cfg.Postgres.Tables); diff != "" {
 				t.Errorf("%q (-want +got):\n%s", name, diff)

@@ -62,7 +62,7 @@ func unsentColumns(t config.Table, def *slot.Definition, plan *event.Plan, marks
 	}
 	return warning(fmt.Sprintf("table %s has columns that give no header, so consumers do not get them: %s", t, strings.Join(quoted, ", ")),
 		fmt.Sprintf("to send them, write its entry in postgres.tables as %s; to leave them out without this warning, add ignore: %s",
-			entry(sending), list(slices.Concat(t.Ignore, unsent), scalar)))
+			sending.YAML(), config.YAMLList(slices.Concat(t.Ignore, unsent), config.YAMLText)))
 }
 
 func holdsHeaders(c slot.Column) bool {
@@ -89,7 +89,7 @@ func NullableKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, plan
 		return nil
 	}
 	return warning(fmt.Sprintf("the key column %s of table %s allows NULL: such rows are quarantined", pg.QuoteIfNeeded(c.AggregateID), def.Table),
-		"make the column NOT NULL; or, to publish such rows without a key and without order, write under the table's columns: aggregate_id: "+optionalKey(c.AggregateID))
+		"make the column NOT NULL; or, to publish such rows without a key and without order, write under the table's columns: aggregate_id: {column: "+config.YAMLText(c.AggregateID)+", optional: true}")
 }
 
 // Generated is the error for a table whose mapping needs a generated column that is not published. The name of the

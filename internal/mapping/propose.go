@@ -18,7 +18,7 @@ func Propose(ctx context.Context, conn *pgx.Conn, t config.Table, def *slot.Defi
 	p, err := Guess(t, columns)
 	if err == nil && len(def.Generated) > 0 {
 		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +
-			list(def.Generated, func(c slot.Column) string { return scalar(c.Name) })
+			config.YAMLList(def.Generated, func(c slot.Column) string { return config.YAMLText(c.Name) })
 	}
 	return p, err
 }
@@ -33,7 +33,7 @@ func Topics(tables []*Proposal, configured string, keep bool) []Topic {
 	changed := ""
 	if keep {
 		topics = append(topics, Topic{configured, "as configured"})
-		changed = "; replaces " + scalar(configured) + ", for which a column is missing"
+		changed = "; replaces " + config.YAMLText(configured) + ", for which a column is missing"
 	}
 	for _, p := range tables {
 		if p.Topic != "" {

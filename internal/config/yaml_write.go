@@ -1,0 +1,93 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
+)
+
+// YAML returns a table's entry in postgres.tables on one line.
+func (t Table) YAML() string {
+	parts := []string{"name: " + YAMLText(t.String())}
+	var columns []string
+	for _, f := range t.Columns.YAML() {
+		if f.Value != "" {
+			columns = append(columns, f.Key+": "+f.Value)
+		}
+	}
+	if len(columns) > 0 {
+		parts = append(parts, "columns: {"+strings.Join(columns, ", ")+"}")
+	}
+	if len(t.Headers) > 0 {
+		parts = append(parts, "headers: "+YAMLList(t.Headers, Header.YAML))
+	}
+	if len(t.Ignore) > 0 {
+		parts = append(parts, "ignore: "+YAMLList(t.Ignore, YAMLText))
+	}
+	return "{" + strings.Join(parts, ", ") + "}"
+}
+
+// YAMLField is a key under columns, with its value as YAML; that is empty if the role has no column.
+type YAMLField struct{ Key, Value string }
+
+// YAML returns the keys under columns.
+func (c Columns) YAML() []YAMLField {
+	key := yamlNames(c.AggregateID)
+	if c.OptionalKey {
+		key = "{column: " + key + ", optional: true}"
+	}
+	return []YAMLField{
+		{"id", yamlNames(c.ID)}, {"aggregate_type", yamlNames(c.AggregateType)}, {"aggregate_id", key}, {"type", yamlNames(c.Type)},
+		{"payload", yamlNames(c.Payload)}, {"timestamp", yamlNames(c.Timestamp)}, {"partition", yamlNames(c.Partition)}, {"headers", yamlNames(c.Headers)},
+	}
+}
+
+// YAML returns an item of headers.
+func (h Header) YAML() string {
+	switch {
+	case h.Required:
+		return fmt.Sprintf("{column: %s, name: %s, required: true}", yamlNames(h.Column), YAMLText(h.Name))
+	case h.Name != h.Column:
+		return fmt.Sprintf("{column: %s, name: %s}", yamlNames(h.Column), YAMLText(h.Name))
+	}
+	return YAMLText(h.Column)
+}
+
+// yamlNames writes the name of a column, or the list of those that it has had.
+func yamlNames(column string) string {
+	switch {
+	case column == "":
+		return ""
+	case strings.Contains(column, "\n"):
+		return YAMLList(strings.Split(column, "\n"), YAMLText)
+	}
+	return YAMLText(column)
+}
+
+// YAMLList writes a list on one line.
+func YAMLList[T any](items []T, write func(T) string) string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = write(item)
+	}
+	return "[" + strings.Join(texts, ", ") + "]"
+}
+
+var (
+	plainScalar = lazyregexp.New(`^[A-Za-z][A-Za-z0-9_.]*$`)
+	yamlWords   = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
+)
+
+// YAMLText writes any text as a YAML string on one line.
+func YAMLText(text string) string {
+	switch {
+	case plainScalar.MatchString(text) && !slices.Contains(yamlWords, strings.ToLower(text)):
+		return text
+	case strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
+		return strconv.Quote(text)
+	}
+	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+}
