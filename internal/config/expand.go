@@ -10,8 +10,11 @@ import (
 	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
-// reference matches ${NAME} and ${NAME:-default}. No other $ has a meaning, so passwords need no escapes.
-var reference = lazyregexp.New(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}`)
+// reference matches ${NAME}, ${NAME:-default} and dollar. No other $ has a meaning, so passwords need no escapes.
+var reference = lazyregexp.New(`\$\{([A-Za-z_]\w*)(:-[^{}\n]*)?\}|\$\{\$\}`)
+
+// dollar expands to $, so that ${$}{HOME} is the text ${HOME}.
+const dollar = "${$}"
 
 // otherReference matches the forms of other programs, such as ${env:NAME} and ${NAME:default}.
 var otherReference = lazyregexp.New(`\$\{[^{}]+\}`)
@@ -21,6 +24,7 @@ var otherReference = lazyregexp.New(`\$\{[^{}]+\}`)
 var (
 	hideBraces = strings.NewReplacer("{", "\uf8f0", "}", "\uf8f1")
 	showBraces = strings.NewReplacer("\uf8f0", "{", "\uf8f1", "}")
+	hidden     = lazyregexp.New(`\$\x{f8f0}[^\x{f8f1}]+\x{f8f1}`)
 )
 
 // walk calls visit for n and all nodes below it. Aliases are not followed.
@@ -43,7 +47,7 @@ func (l *loader) expand(o *Option, name string, n *yaml.Node) {
 		}
 	}
 	place, whole := fmt.Sprintf("%s:%d: %s", l.file.path, n.Line, name), n.Value
-	if otherReference.MatchString(reference.ReplaceAllString(whole, "")) {
+	if otherReference.MatchString(reference.ReplaceAllString(whole, " ")) {
 		l.note(place+": a ${…} has a form that walpost does not expand, so the text stays as it is", "write ${NAME} or ${NAME:-default}")
 	}
 	n.Value = reference.ReplaceAllStringFunc(whole, func(text string) string {
@@ -52,6 +56,8 @@ func (l *loader) expand(o *Option, name string, n *yaml.Node) {
 		otherwise, hasDefault := strings.CutPrefix(m[2], ":-")
 		secret := o.Secret && name == o.Name
 		switch {
+		case text == dollar:
+			return "$"
 		case hasDefault && value == "":
 			return otherwise
 		case !set:

@@ -109,15 +109,14 @@ func passwordFile(content string) world {
 // value returns an option's value without masking it.
 func value(t *testing.T, cfg *Config, key string) string {
 	t.Helper()
-	for _, o := range Options() {
+	for i, o := range Options() {
 		if o.Name != key {
 			continue
 		}
 		if p, ok := o.at(cfg).(*string); ok {
 			return *p
 		}
-		_, text := show(o.at(cfg))
-		return text
+		return cfg.Settings()[i].Text()
 	}
 	t.Fatalf("no option %s", key)
 	return ""
@@ -148,13 +147,13 @@ func TestSettingsAsTyped(t *testing.T) {
 		{inEnv(`WALPOST_PUBLICATION="orders"`), "postgres.publication", `"orders"`, "quotes"},
 		{inEnv(`WALPOST_PUBLICATION=orders # main`), "postgres.publication", "orders # main", "after #"},
 		{inEnv(`WALPOST_TABLE='a.b'`), "postgres.tables", "a.b", ""},
-		{inEnv(`WALPOST_TABLE="A"."B"`), "postgres.tables", `"A"."B"`, ""},
+		{inEnv(`WALPOST_TABLE="A"."B"`), "postgres.tables", `[{name: '"A"."B"'}]`, ""},
 		{inEnv(`WALPOST_TABLE="a.b"`), "postgres.tables", `public."a.b"`, "quotes"},
 		{inEnv(`WALPOST_SNAPSHOT_ORDER="Version"`), "postgres.snapshot_order", `"Version"`, ""},
-		{inEnv(`WALPOST_POSTGRES_TABLES=[{name: a.b, columns: {id: uid}}]`), "postgres.tables", "a.b {id=uid}", ""},
+		{inEnv(`WALPOST_POSTGRES_TABLES=[{name: a.b, columns: {id: uid}}]`), "postgres.tables", "[{name: a.b, columns: {id: uid}}]", ""},
 		{inEnv(`WALPOST_BROKERS=["a:1", "b:2"]`), "kafka.brokers", "a:1, b:2", ""},
 		{inEnv(`WALPOST_BROKERS="a:1","b:2"`), "kafka.brokers", "a:1, b:2", ""},
-		{inEnv(`WALPOST_TOPICS_ALLOW=[a-c]x,y[0-9]`), "topics.allow", "[a-c]x, y[0-9]", ""},
+		{inEnv(`WALPOST_TOPICS_ALLOW=[a-c]x,y[0-9]`), "topics.allow", "['[a-c]x', 'y[0-9]']", ""},
 		{inEnv("WALPOST_TOPICS_CREATE=yes", `WALPOST_TOPICS_CONFIGS={"retention.ms": 1}`), "topics.configs", "retention.ms=1", ""},
 		{inEnv("WALPOST_LOG_LEVEL=WARNING"), "log.level", "warn", ""},
 		{inEnv("WALPOST_GUARD_WAL_BUDGET=50Gi"), "guard.wal_budget", "50GiB", ""},
@@ -185,7 +184,7 @@ func TestSettingsAsTyped(t *testing.T) {
 		{inFile("kafka.brokers: [${B}, c]", "B=a:1,b:2"), "kafka.brokers", "a:1, b:2, c:9092", ""},
 		{inFile("kafka.client_id: ${env:POD}", "POD=4"), "kafka.client_id", "${env:POD}", "does not expand"},
 		{inFile("quarantine.max_events: ${N}", "N=5"), "quarantine.max_events", "5", ""},
-		{inFile("debezium.properties:\n  r: a.${routedByValue}", "routedByValue=x"), "debezium.properties", "r=a.${routedByValue}", ""},
+		{inFile("debezium.properties:\n  r: a.${routedByValue}", "routedByValue=x"), "debezium.properties", "{r: 'a.${routedByValue}'}", ""},
 		{inFile(`quarantine: {max_events: "5"}`), "quarantine.max_events", "5", ""},
 		{inFile("quarantine: {enabled: off}"), "quarantine.enabled", "false", ""},
 		{inFile("kafka.brokers: a:1, b:2"), "kafka.brokers", "a:1, b:2", ""},

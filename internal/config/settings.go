@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +19,7 @@ type Setting struct {
 	text string
 }
 
-// Text is the value in one line.
+// Text is the value on one line, as it can be written in the configuration file.
 func (s Setting) Text() string { return s.text }
 
 // Settings lists every value with its origin, in the order of the table, with
@@ -29,6 +31,9 @@ func (c *Config) Settings() []Setting {
 		o := &options[i]
 		s := Setting{Name: o.Name, Origin: c.origins[o.Name].Text, Secret: o.Secret}
 		s.Value, s.text = show(o.at(c))
+		if o.Name == "debezium.properties" { // these are not expanded
+			s.text = strings.ReplaceAll(s.text, dollar+"{", "${")
+		}
 		if o.Secret && s.Value != "" || strings.Contains(s.text, "PRIVATE KEY-----") {
 			s.Value, s.text = Masked, Masked
 		}
@@ -57,8 +62,8 @@ func (c *Config) IsSet(name string) bool {
 func show(at any) (value any, text string) {
 	switch p := at.(type) {
 	case *string:
-		if *p == "" || strings.ContainsAny(*p, " #\t\n\"") {
-			return *p, strconv.Quote(*p)
+		if strings.ContainsAny(*p, ` #"`) || !readsBack(*p) {
+			return *p, strconv.Quote(strings.ReplaceAll(*p, "${", dollar+"{"))
 		}
 		return *p, *p
 	case *bool:
@@ -71,31 +76,41 @@ func show(at any) (value any, text string) {
 		text = formatDuration(*p)
 		return text, text
 	case *[]string:
-		return append([]string{}, *p...), listText(*p)
+		return append([]string{}, *p...), listText(*p, YAMLList(*p, YAMLText))
 	case *map[string]string:
 		pairs := map[string]string{}
-		items := make([]string, 0, len(*p))
-		for name, v := range *p {
-			v = Mask(v, IsSecretName(name))
+		var items, entries []string
+		for _, name := range slices.Sorted(maps.Keys(*p)) {
+			v := Mask((*p)[name], IsSecretName(name))
 			pairs[name] = v
-			items = append(items, name+"="+v)
+			items, entries = append(items, name+"="+v), append(entries, YAMLText(name)+": "+YAMLText(v))
 		}
-		slices.Sort(items)
-		return pairs, listText(items)
+		text = cmp.Or(strings.Join(items, ", "), "[]")
+		if read, _ := parsePairs(text); len(pairs) > 0 && (!readsBack(text) || !maps.Equal(read, pairs)) {
+			text = "{" + strings.Join(entries, ", ") + "}"
+		}
+		return pairs, text
 	case *[]Table:
-		items := make([]string, len(*p))
-		for i, t := range *p {
-			items[i] = t.describe()
+		text = YAMLList(*p, Table.YAML)
+		var names []string
+		for _, t := range *p {
+			if t.Columns == (Columns{}) && len(t.Headers)+len(t.Ignore) == 0 && t.RetentionCondition == "" {
+				names = append(names, t.String())
+			}
 		}
-		return append([]Table{}, *p...), listText(items)
+		if len(names) == len(*p) {
+			text = listText(names, text)
+		}
+		return append([]Table{}, *p...), text
 	default:
 		return nil, ""
 	}
 }
 
-func listText(items []string) string {
-	if len(items) == 0 {
-		return "[]"
+// listText joins the items with commas, or returns their YAML if that would be read differently.
+func listText(items []string, yaml string) string {
+	if text := strings.Join(items, ", "); readsBack(text) && slices.Equal(splitList(text), items) {
+		return text
 	}
-	return strings.Join(items, ", ")
+	return yaml
 }

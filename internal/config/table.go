@@ -51,29 +51,6 @@ type Header struct {
 // String gives schema.table, quoted where PostgreSQL would quote.
 func (t Table) String() string { return pg.QuoteIfNeeded(t.Schema) + "." + pg.QuoteIfNeeded(t.Name) }
 
-// describe adds the mapping, for people.
-func (t Table) describe() string {
-	var parts []string
-	for _, c := range t.Columns.fields() {
-		if *c.at != "" {
-			parts = append(parts, c.name+"="+orAll(*c.at))
-		}
-	}
-	if t.Columns.OptionalKey {
-		parts = append(parts, "optional key")
-	}
-	for _, h := range t.Headers {
-		parts = append(parts, "header "+h.Name+"="+orAll(h.Column))
-	}
-	if len(parts) == 0 {
-		return t.String()
-	}
-	return t.String() + " {" + strings.Join(parts, ", ") + "}"
-}
-
-// orAll writes several names in one line.
-func orAll(names string) string { return strings.ReplaceAll(names, "\n", " or ") }
-
 type columnField struct {
 	name string
 	at   *string

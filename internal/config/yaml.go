@@ -53,7 +53,7 @@ func parseFile(path string, data []byte, options []Option) *file {
 		f.syntax(err, data)
 		return f
 	}
-	walk(&document, func(n *yaml.Node) { n.Value = showBraces.Replace(n.Value) })
+	walk(&document, func(n *yaml.Node) { n.Value = hidden.ReplaceAllStringFunc(n.Value, showBraces.Replace) })
 	f.section("", document.Content[0], options)
 	return f
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
@@ -26,6 +28,9 @@ func (t Table) YAML() string {
 	}
 	if len(t.Ignore) > 0 {
 		parts = append(parts, "ignore: "+YAMLList(t.Ignore, YAMLText))
+	}
+	if t.RetentionCondition != "" {
+		parts = append(parts, "retention_condition: "+YAMLText(t.RetentionCondition))
 	}
 	return "{" + strings.Join(parts, ", ") + "}"
 }
@@ -81,13 +86,23 @@ var (
 	yamlWords   = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 )
 
-// YAMLText writes any text as a YAML string on one line.
+// YAMLText writes any text as a YAML string on one line, in which no variable is expanded.
 func YAMLText(text string) string {
+	text = strings.ReplaceAll(text, "${", dollar+"{")
 	switch {
 	case plainScalar.MatchString(text) && !slices.Contains(yamlWords, strings.ToLower(text)):
 		return text
-	case strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
+	case strings.ContainsFunc(text, unprintable):
 		return strconv.Quote(text)
 	}
 	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
 }
+
+// readsBack reports whether text, written without quotes as the value of a key, is read as that string.
+func readsBack(text string) bool {
+	var read struct{ Key any }
+	return !strings.Contains(text, "${") && !strings.ContainsFunc(text, unprintable) &&
+		yaml.Unmarshal([]byte("key: "+text), &read) == nil && read.Key == any(text)
+}
+
+func unprintable(r rune) bool { return !strconv.IsPrint(r) }

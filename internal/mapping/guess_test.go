@@ -97,17 +97,17 @@ func TestGuessNeedsIDAndPayload(t *testing.T) {
 // TestNamesSurvive: what is printed for an operator loads as the same table, whatever its names are.
 func TestNamesSurvive(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"Outbox", "no", "1e3", "null", `a"b`, "it's", "a: b # c", "[x], {y}", "größe", "a.b", "a\u202eb", " a"} {
+	for _, name := range []string{"Outbox", "no", "1e3", "null", `a"b`, "it's", "a: b # c", "[x], {y}", "größe", "a.b", "a\u202eb", " a", "${HOME}", "$${HOME:-x}", "${$}", "${env:A}", "a\uf8f0b"} {
 		table := config.Table{
 			Schema: "Sales", Name: name, Columns: config.Columns{ID: name, AggregateID: name + "\nold", OptionalKey: true, Payload: name, Headers: name},
 			Headers: []config.Header{{Column: name, Name: name}, {Column: name, Name: "other", Required: true}}, Ignore: []string{name},
 		}
 		file := File([]*Proposal{{Table: table, Why: map[string]string{"id": "a guess", "type": "none"}}}, Topic{"<header:other>", "why"}, nil)
 		for _, cfg := range []*config.Config{
-			load(t, file), load(t, file, "WALPOST_TABLE="+table.String()), load(t, "postgres: {tables: ["+table.YAML()+"]}"),
+			load(t, file, "HOME=/root"), load(t, file, "WALPOST_TABLE="+table.String()), load(t, "postgres: {tables: ["+table.YAML()+"]}"),
 		} {
-			if diff := cmp.Diff([]config.Table{table}, cfg.Postgres.Tables); diff != "" {
-				t.Errorf("%q (-want +got):\n%s", name, diff)
+			if diff := cmp.Diff([]config.Table{table}, cfg.Postgres.Tables); diff != "" || len(cfg.Warnings) > 0 {
+				t.Errorf("%q: warnings %v, tables (-want +got):\n%s", name, cfg.Warnings, diff)
 			}
 		}
 	}
