@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -29,7 +30,8 @@ type hotPath struct {
 	expand    bool
 	placement string
 	after     []transform.Config
-	payloads  []string // nil: one order
+	payloads  []string        // nil: one order
+	column    column.TypeInfo // of the payload; zero: jsonb
 }
 
 // order is a payload like the benchmark's, with a number of lines and a member whose name makes the shape.
@@ -98,11 +100,9 @@ func hotPaths() (all []hotPath) {
 	return all
 }
 
-// start returns a function that translates the next row, after it has seen each once. Rows alternate between two topics.
-func (h *hotPath) start(t testing.TB) (next func(), rows int) {
+// compile returns the connector's plan for an outbox table.
+func (h *hotPath) compile(t testing.TB, schemas *fake.Registry, limit int64) *plan {
 	t.Helper()
-	schemas := fake.Start(nil)
-	t.Cleanup(schemas.Close)
 	options := map[string]string{"schema.registry.url": schemas.URL, "apicurio.registry.url": schemas.URL, "apicurio.registry.auto-register": "true"}
 	maps.Copy(options, h.options)
 	spec := &connectorconfig.Spec{
@@ -112,32 +112,45 @@ func (h *hotPath) start(t testing.TB) (next func(), rows int) {
 	}
 	o := &spec.Router
 	o.TopicPrefix, o.ContextHeaders, o.ExpandJSON, o.After, o.Placement = "app", 4, h.expand, h.after, "type:header:eventType"+h.placement
-	opt := Options{Config: &pgx.ConnConfig{}, Spec: spec, ExpandLimit: 4 << 20, Log: zap.NewNop()}
+	opt := Options{Config: &pgx.ConnConfig{}, Spec: spec, ExpandLimit: limit, Log: zap.NewNop()}
 	r, err := newRouter(opt)
 	must.OK(t, err)
 
 	rel := &decoder.Relation{Namespace: "public", Name: "outbox"}
 	var columns []column.Info
 	for i, name := range []string{"id", "aggregatetype", "aggregateid", "type", "payload"} {
-		oid := []uint32{2950, 25, 25, 25, 3802}[i] // uuid, text, jsonb
-		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: oid, TypeMod: -1})
-		columns = append(columns, column.Info{Name: name, TypeOID: oid, Type: column.TypeInfo{OID: oid, Kind: 'b'}})
+		info := column.TypeInfo{OID: []uint32{2950, 25, 25, 25, 3802}[i], Kind: 'b'} // uuid, text, jsonb
+		if name == "payload" && h.column.OID != 0 {
+			info = h.column
+		}
+		rel.Columns = append(rel.Columns, decoder.Column{Name: name, TypeOID: info.OID, TypeMod: -1})
+		columns = append(columns, column.Info{Name: name, TypeOID: info.OID, TypeMod: -1, Type: info})
 	}
 	compiled, err := r.Compile(rel, describe(rel, columns))
 	must.OK(t, err)
-	p := &plan{translator: &Translator{opt: opt, allowed: map[string]bool{}}, plan: compiled}
+	return &plan{translator: &Translator{opt: opt, allowed: map[string]bool{}}, plan: compiled}
+}
 
+// insertion is a row of the plan's table.
+func insertion(p *plan, aggregateType, payload string) *decoder.Change {
+	c := &decoder.Change{Kind: decoder.KindInsert, Relation: p.plan.Relation(), Transaction: &decoder.Transaction{CommitTime: time.Unix(1700000000, 0)}}
+	for _, text := range []string{"da8d6de6-3b77-45ff-8f44-57db55a7a06c", aggregateType, "customer-1234", "OrderPlaced", payload} {
+		c.New = append(c.New, decoder.Value{Kind: decoder.Text, Data: []byte(text)})
+	}
+	return c
+}
+
+// start returns a function that translates the next row, after it has seen each once. Rows alternate between two topics.
+func (h *hotPath) start(t testing.TB, schemas *fake.Registry) (next func(), rows int) {
+	t.Helper()
+	p := h.compile(t, schemas, 4<<20)
 	payloads := h.payloads
 	if len(payloads) == 0 {
 		payloads = shapes(1)
 	}
 	var changes []*decoder.Change
 	for i := range max(len(payloads), 2) {
-		c := &decoder.Change{Kind: decoder.KindInsert, Relation: rel, Transaction: &decoder.Transaction{CommitTime: time.Unix(1700000000, 0)}}
-		for _, text := range []string{"da8d6de6-3b77-45ff-8f44-57db55a7a06c", []string{"Order", "Invoice"}[i%2], "customer-1234", "OrderPlaced", payloads[i%len(payloads)]} {
-			c.New = append(c.New, decoder.Value{Kind: decoder.Text, Data: []byte(text)})
-		}
-		changes = append(changes, c)
+		changes = append(changes, insertion(p, []string{"Order", "Invoice"}[i%2], payloads[i%len(payloads)]))
 	}
 	var rec sink.Record
 	at := 0
@@ -156,21 +169,29 @@ func (h *hotPath) start(t testing.TB) (next func(), rows int) {
 // TestRecordsDoNotAllocate: once its shape and topic are known, a row costs no allocation.
 func TestRecordsDoNotAllocate(t *testing.T) { //nolint:paralleltest // it counts allocations
 	for _, h := range hotPaths() {
-		next, rows := h.start(t)
-		if n := testing.AllocsPerRun(10, func() {
-			for range rows {
-				next()
+		synctest.Test(t, func(t *testing.T) {
+			schemas := fake.Start(nil)
+			next, rows := h.start(t, schemas)
+			schemas.Close()
+			// AllocsPerRun counts the whole process, so the goroutines of the registry and its client must have exited.
+			synctest.Wait()
+			if n := testing.AllocsPerRun(10, func() {
+				for range rows {
+					next()
+				}
+			}); n != 0 {
+				t.Errorf("%s: %v allocations in %d rows", h.name, n, rows)
 			}
-		}); n != 0 {
-			t.Errorf("%s: %v allocations in %d rows", h.name, n, rows)
-		}
+		})
 	}
 }
 
 func BenchmarkRecord(b *testing.B) {
 	for _, h := range hotPaths() {
 		b.Run(h.name, func(b *testing.B) {
-			next, _ := h.start(b)
+			schemas := fake.Start(nil)
+			defer schemas.Close()
+			next, _ := h.start(b, schemas)
 			b.ReportAllocs()
 			for b.Loop() {
 				next()
