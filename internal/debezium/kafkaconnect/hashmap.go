@@ -8,14 +8,25 @@ import (
 // HashOrder puts entries into the order in which Java's HashMap lists them. They come in
 // the order in which they were put there; buckets is the size of its table.
 func HashOrder[T any](entries []T, buckets int, key func(T) string) {
-	bucket := func(e T) int {
-		var h uint32
-		for _, u := range utf16.Encode([]rune(key(e))) {
-			h = 31*h + uint32(u)
-		}
-		return int(h^h>>16) & (buckets - 1)
+	type hashed struct {
+		entry  T
+		bucket int
 	}
-	slices.SortStableFunc(entries, func(a, b T) int { return bucket(a) - bucket(b) })
+	list := make([]hashed, len(entries))
+	for i, e := range entries {
+		var h uint32
+		for _, r := range key(e) {
+			if high, low := utf16.EncodeRune(r); r > 0xffff {
+				h, r = 31*h+uint32(high), low
+			}
+			h = 31*h + uint32(r)
+		}
+		list[i] = hashed{e, int(h^h>>16) & (buckets - 1)}
+	}
+	slices.SortStableFunc(list, func(a, b hashed) int { return a.bucket - b.bucket })
+	for i := range list {
+		entries[i] = list[i].entry
+	}
 }
 
 // HashBuckets is the size of a HashMap's table that had so many at first, and into which
