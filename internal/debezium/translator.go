@@ -40,7 +40,7 @@ type Options struct {
 	Tables      []slot.Table // instead of what the connector's lists select
 	Look        bool         // makes nothing that is missing
 	JavaVersion int          // whose text of numbers is reproduced
-	ExpandLimit int64        // the memory of one expanded payload, about; zero: any
+	ExpandLimit int64        // of each kafkaconnect.Budget; zero: none
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
 	// and [a-z]; any when it is empty.
 	Allow []string
@@ -112,7 +112,7 @@ func newRouter(opt Options) (*router.Router, error) {
 		{kafkaconnect.RoleValue, opt.Spec.Value, &o.Value},
 		{kafkaconnect.RoleHeader, opt.Spec.Header, &o.Header},
 	} {
-		if *c.into, err = kafkaconnect.New(c.spec.Class, c.role, c.spec.Options, kafkaconnect.Options{JavaVersion: opt.JavaVersion, Other: registry.New}); err != nil {
+		if *c.into, err = kafkaconnect.New(c.spec.Class, c.role, c.spec.Options, kafkaconnect.Options{JavaVersion: opt.JavaVersion, Limit: opt.ExpandLimit, Other: registry.New}); err != nil {
 			return nil, err
 		}
 	}

@@ -76,6 +76,9 @@ func array(c *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 	if err != nil {
 		return kafkaconnect.Value{}, err
 	}
+	if err := s.Budget.Spend(n * (1 + len(c.elem.schema.Fields)) * kafkaconnect.ValueCost); err != nil {
+		return kafkaconnect.Value{}, err
+	}
 	list := s.list(n)
 	for i := range list {
 		e := p.next(s)

@@ -1,6 +1,10 @@
 package column
 
-import "github.com/walpost/walpost/internal/debezium/kafkaconnect"
+import (
+	"errors"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+)
 
 // Modes are the connector's options that decide about values, by their names
 // there; an empty one is the default.
@@ -111,7 +115,7 @@ func New(info Info, m Modes) (*Column, error) {
 
 // Value converts what pgoutput sends for the column: its text, or null. The value
 // points into text or into s, and is valid until one of them changes. An error is
-// an *Error; what Debezium drops instead is null and in s.Lost.
+// an *Error or kafkaconnect.ErrTooLarge; what Debezium drops instead is null and in s.Lost.
 func (c *Column) Value(s *Scratch, text []byte, null bool) (kafkaconnect.Value, error) {
 	if null || c.snapshotOnly && !s.Snapshot {
 		return c.null, nil
@@ -129,6 +133,9 @@ func (c *Column) Verbatim() bool { return c.codec.verbatim && !c.snapshotOnly }
 
 // lose decides about a value that could not be converted.
 func (c *Column) lose(s *Scratch, err error) error {
+	if errors.Is(err, kafkaconnect.ErrTooLarge) {
+		return err
+	}
 	p := asProblem(err)
 	e := &Error{Column: c.Name, Type: c.typeName, Problem: p.text, Refused: p.class == classRefused, hint: p.hint}
 	switch {

@@ -36,6 +36,9 @@ func parseHStore(s *Scratch, text []byte) ([]entry, error) {
 		} else if e.value, text, ok = quoted(s, text); !ok {
 			return nil, errLost
 		}
+		if err := s.Budget.Spend(2*kafkaconnect.ValueCost + escapeCost(e.key) + escapeCost(e.value)); err != nil {
+			return nil, err
+		}
 		e.hash = spread(stringHash(e.key))
 		entries = append(entries, e)
 		if len(text) == 0 {
@@ -47,6 +50,16 @@ func parseHStore(s *Scratch, text []byte) ([]entry, error) {
 	}
 	javaOrder(entries, hashMapBuckets)
 	return entries, nil
+}
+
+// escapeCost is the most that appendJSON writes for the control characters of a text.
+func escapeCost(text []byte) (n int) {
+	for _, c := range text {
+		if c < ' ' {
+			n += len(`\u0000`)
+		}
+	}
+	return n
 }
 
 // quoted reads a string in quotes and returns the rest.

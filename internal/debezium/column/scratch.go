@@ -13,6 +13,8 @@ type Scratch struct {
 	// Lost are the values of this row that Debezium replaces by null with a
 	// warning (or, with failure handling mode skip, without one).
 	Lost []*Error
+	// Budget is charged for the elements of arrays, vectors and hstores.
+	Budget kafkaconnect.Budget
 
 	bytes  []byte
 	values []kafkaconnect.Value
@@ -25,6 +27,8 @@ func (s *Scratch) Reset() {
 	if cap(s.bytes) > keep {
 		s.bytes = nil
 	}
+	s.Budget.Reset()
+	clear(s.values) // leftovers would keep earlier rows in memory
 	s.values = s.values[:0]
 	if cap(s.values) > keep/64 {
 		s.values = nil
@@ -47,7 +51,5 @@ func (s *Scratch) list(n int) []kafkaconnect.Value {
 		s.values, start = make([]kafkaconnect.Value, 0, max(2*cap(s.values), n, 16)), 0
 	}
 	s.values = s.values[:start+n]
-	list := s.values[start : start+n : start+n]
-	clear(list)
-	return list
+	return s.values[start : start+n : start+n]
 }

@@ -27,7 +27,11 @@ func vector(c *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 	if c.schema.Elem.Type == kafkaconnect.Float32 {
 		bits = 32
 	}
-	list := s.list(bytes.Count(text, []byte(",")) + 1)
+	n := bytes.Count(text, []byte(",")) + 1
+	if err := s.Budget.Spend(n * kafkaconnect.ValueCost); err != nil {
+		return kafkaconnect.Value{}, err
+	}
+	list := s.list(n)
 	for i := range list {
 		var number []byte
 		number, text, _ = bytes.Cut(text, []byte(","))
@@ -65,6 +69,9 @@ func sparse(_ *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 		return kafkaconnect.Value{}, errLost
 	}
 	body = bytes.TrimSpace(body[1 : len(body)-1])
+	if err := s.Budget.Spend(2 * bytes.Count(body, []byte(":")) * kafkaconnect.ValueCost); err != nil {
+		return kafkaconnect.Value{}, err
+	}
 	var entries []entry
 	for len(body) > 0 {
 		var e entry

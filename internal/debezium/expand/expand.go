@@ -37,9 +37,9 @@ type Options struct {
 
 // Expander expands payloads. It is not safe for concurrent use.
 type Expander struct {
-	infer inference
-	root  string
-	limit int64
+	infer  inference
+	root   string
+	resets int
 
 	scanner scanner
 	seen    map[string]seenShape // by signature
@@ -48,7 +48,7 @@ type Expander struct {
 // seenShape is what the parser found for the first document with a signature.
 type seenShape struct {
 	form *shape
-	cost int64 // the most that one of its values can take of the budget
+	cost int // the most that the parser charges for one of its values or missing members
 }
 
 // OptionError is an option with a value that it does not have.
@@ -66,7 +66,8 @@ func (e *OptionError) Hint() string { return "write ignore or " + e.Other }
 
 // New makes an Expander.
 func New(o Options) (*Expander, error) {
-	e := &Expander{infer: inference{shapes: newShapes(), last: o.LastObject, nullPrefix: o.NullPrefix}, root: o.RootName, limit: o.Limit}
+	e := &Expander{infer: inference{shapes: newShapes(), last: o.LastObject, nullPrefix: o.NullPrefix}, root: o.RootName}
+	e.infer.budget.Limit = o.Limit
 	e.seen, e.scanner.window = map[string]seenShape{}, 8
 	if o.LastObject {
 		e.scanner.window = 1
@@ -114,11 +115,16 @@ func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.V
 	if !ok {
 		return e.parse(text, e.scanner.signature)
 	}
-	if affordable := e.limit <= 0 || seen.cost*int64(len(e.scanner.tokens)) <= e.limit; affordable && e.scanner.fill(&v, seen.form) {
+	e.infer.budget.Reset()
+	if e.scanner.fill(&v, seen.form) && e.infer.budget.Spend(seen.cost*(len(e.scanner.tokens)+e.scanner.listed)) == nil {
 		return &seen.form.schema, v, Expanded, nil
 	}
 	return e.parse(text, nil)
 }
+
+// Resets counts how often the cache of schemas was emptied. When it changes, no earlier
+// schema is returned again, and a caller should drop what it derived from them.
+func (e *Expander) Resets() int { return e.resets }
 
 // parse is Expand for any text. It remembers the shape under signature, unless that is nil.
 func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafkaconnect.Value, outcome Outcome, err error) {
@@ -128,26 +134,33 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 	if len(e.infer.known) > maxShapes || e.infer.held > maxShapeBytes {
 		e.infer.reset()
 		clear(e.seen)
+		e.resets++
 	}
-	room := budget{left: e.limit, bounded: e.limit > 0}
-	e.infer.budget = &room
-	p := parser{text: text, budget: &room}
+	budget, newest := &e.infer.budget, e.infer.next
+	budget.Reset()
+	e.infer.longest = 0
+	p := parser{text: text, budget: budget}
 	root, err := p.value(0)
 	var form *shape
 	if err == nil {
 		form, err = e.infer.of(e.root, &root)
 	}
 	switch {
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, kafkaconnect.ErrTooLarge):
 		return nil, kafkaconnect.Value{}, TooLarge, err
 	case err != nil:
 		return nil, kafkaconnect.Value{}, Kept, err
 	}
+	if form != nil && form.id > newest {
+		e.infer.held += form.derived
+	}
 	if form == nil || form.elem != nil {
 		err = errRoot
-	} else if v, err = structure(&root, form); err == nil {
+	} else if v, err = structure(&root, form, budget); errors.Is(err, kafkaconnect.ErrTooLarge) {
+		return nil, kafkaconnect.Value{}, TooLarge, err
+	} else if err == nil {
 		if signature != nil && !p.duplicates {
-			e.seen[string(signature)] = seenShape{form, valueCost + room.largest}
+			e.seen[string(signature)] = seenShape{form, kafkaconnect.ValueCost + 2*e.infer.longest}
 			e.infer.held += len(signature) + entryBytes
 		}
 		return &form.schema, v, Expanded, nil
@@ -158,40 +171,24 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 	return s, kafkaconnect.Value{Valid: true, Text: true, Bytes: text}, Replaced, err
 }
 
-// budget is the memory that a payload may take still. A document of two bytes for each value
-// takes a hundred times its size.
-type budget struct {
-	left    int64
-	bounded bool
-	largest int64 // of the amounts that were spent
-}
-
-// valueCost is what a value takes, about.
-const valueCost = 96
-
-var errTooLarge = errors.New("it has more values than there is memory for")
-
-func (b *budget) spend(n int) error {
-	b.largest = max(b.largest, int64(n))
-	if b.left -= int64(n); b.left < 0 && b.bounded {
-		return errTooLarge
-	}
-	return nil
-}
-
 // structure makes the value of an object for a struct: what the struct does not
 // have is left out, what the object does not have is null.
-func structure(n *node, s *shape) (kafkaconnect.Value, error) {
+func structure(n *node, s *shape, budget *kafkaconnect.Budget) (kafkaconnect.Value, error) {
 	v := kafkaconnect.Value{Valid: true, List: make([]kafkaconnect.Value, len(s.fields))}
 	hint := 0
 	for i, field := range s.fields {
-		at := n.find(s.schema.Fields[i].Name, hint)
+		name := s.schema.Fields[i].Name
+		at := n.find(name, hint)
 		if at < 0 {
+			// The text does not have this null, nor the name that a converter writes for it.
+			if err := budget.Spend(kafkaconnect.ValueCost + len(name)); err != nil {
+				return v, err
+			}
 			continue
 		}
 		hint = at + 1
 		var err error
-		if v.List[i], err = convert(&n.nodes[at], field); err != nil {
+		if v.List[i], err = convert(&n.nodes[at], field, budget); err != nil {
 			return v, err
 		}
 	}
@@ -199,7 +196,7 @@ func structure(n *node, s *shape) (kafkaconnect.Value, error) {
 }
 
 // convert makes the value of n for s, or fails where Connect's validation does.
-func convert(n *node, s *shape) (kafkaconnect.Value, error) {
+func convert(n *node, s *shape, budget *kafkaconnect.Budget) (kafkaconnect.Value, error) {
 	v := kafkaconnect.Value{Valid: true}
 	fits := false
 	switch t := s.schema.Type; n.kind {
@@ -220,11 +217,11 @@ func convert(n *node, s *shape) (kafkaconnect.Value, error) {
 		v.Float, fits = n.double, t == kafkaconnect.Float64
 	case object:
 		if t == kafkaconnect.Struct {
-			return structure(n, s)
+			return structure(n, s, budget)
 		}
 	case array:
 		if t == kafkaconnect.Array {
-			return list(n, s)
+			return list(n, s, budget)
 		}
 	}
 	if !fits {
@@ -233,11 +230,11 @@ func convert(n *node, s *shape) (kafkaconnect.Value, error) {
 	return v, nil
 }
 
-func list(n *node, s *shape) (kafkaconnect.Value, error) {
+func list(n *node, s *shape, budget *kafkaconnect.Budget) (kafkaconnect.Value, error) {
 	v := kafkaconnect.Value{Valid: true, List: make([]kafkaconnect.Value, len(n.nodes))}
 	for i := range n.nodes {
 		var err error
-		if v.List[i], err = convert(&n.nodes[i], s.elem); err != nil {
+		if v.List[i], err = convert(&n.nodes[i], s.elem, budget); err != nil {
 			return v, err
 		}
 	}

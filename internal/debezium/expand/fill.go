@@ -5,6 +5,7 @@ import "github.com/walpost/walpost/internal/debezium/kafkaconnect"
 // fill lays the scanned document out as form has it. The value refers to the text and to the
 // scanner's buffers. It reports false if the document does not fit.
 func (s *scanner) fill(v *kafkaconnect.Value, form *shape) bool {
+	clear(s.values) // leftovers would keep earlier rows in memory
 	s.values, s.listed = s.values[:0], 0
 	return s.fillValue(v, 0, form)
 }
@@ -82,7 +83,6 @@ func (s *scanner) list(v *kafkaconnect.Value, n int) bool {
 	}
 	s.values = s.values[:start+n]
 	v.List = s.values[start : start+n : start+n]
-	clear(v.List)
 	return true
 }
 

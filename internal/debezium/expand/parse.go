@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
 // Limits of Jackson's StreamReadConstraints.
@@ -100,9 +102,9 @@ func (n *node) set(name []byte, value node) {
 
 // parser reads one JSON document from the start of a text.
 type parser struct {
-	text []byte
-	at   int
-	*budget
+	text       []byte
+	at         int
+	budget     *kafkaconnect.Budget
 	duplicates bool // an object had two members of one name
 }
 
@@ -128,7 +130,7 @@ func (p *parser) next() byte {
 }
 
 func (p *parser) value(depth int) (node, error) {
-	if err := p.spend(valueCost); err != nil {
+	if err := p.budget.Spend(kafkaconnect.ValueCost); err != nil {
 		return node{}, err
 	}
 	switch c := p.next(); {

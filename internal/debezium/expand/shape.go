@@ -30,6 +30,9 @@ type shape struct {
 	id     uint64
 	fields []*shape // of a struct
 	elem   *shape   // of an array
+	// derived estimates the bytes of a copy that shares nothing and names each field by its path.
+	// Transforms and converters cache such copies.
+	derived int
 }
 
 // shapes holds every shape made so far.
@@ -50,7 +53,7 @@ func newShapes() *shapes {
 
 // reset forgets all shapes. Numbers go on, so an old shape equals no new one.
 func (s *shapes) reset() {
-	s.known, s.held = map[string]*shape{}, 0
+	s.known, s.key, s.held = map[string]*shape{}, nil, 0
 	scalar := func(t kafkaconnect.Type) *shape {
 		return s.add(&shape{schema: kafkaconnect.Schema{Type: t, Optional: true}})
 	}
@@ -71,7 +74,7 @@ func (s *shapes) list(elem *shape) *shape {
 	if known := s.known[string(key)]; known != nil {
 		return known
 	}
-	made := s.add(&shape{elem: elem, schema: kafkaconnect.Schema{
+	made := s.add(&shape{elem: elem, derived: elem.derived, schema: kafkaconnect.Schema{
 		Type: kafkaconnect.Array, Optional: true, Elem: &elem.schema,
 	}})
 	s.known[string(key)] = made
@@ -99,6 +102,7 @@ func (s *shapes) structure(name string, optional bool, names []string, fields []
 	}}
 	for i, f := range fields {
 		made.schema.Fields[i] = kafkaconnect.Field{Name: names[i], Schema: &f.schema}
+		made.derived += fieldBytes + len(name) + len(names[i]) + f.derived
 	}
 	s.known[string(key)] = s.add(made)
 	s.held += 2 * len(key) // the names are in the key and in the schema
@@ -112,7 +116,9 @@ type inference struct {
 	emptyString bool // an empty array is one of optional STRING
 	last        bool // objects in an array are like the last one
 	nullPrefix  bool // a name below none begins with null
-	*budget
+
+	budget  kafkaconnect.Budget
+	longest int // path in this document, in bytes
 }
 
 // errNameless is Connect's refusal of a field with an empty name.
@@ -154,6 +160,10 @@ func (f *inference) of(key string, n *node) (*shape, error) {
 }
 
 func (f *inference) object(key string, n *node) (*shape, error) {
+	f.longest = max(f.longest, len(key))
+	if err := f.budget.Spend(len(key)); err != nil {
+		return nil, err
+	}
 	names, fields := make([]string, 0, len(n.names)), make([]*shape, 0, len(n.names))
 	prefix := ""
 	switch {
@@ -165,7 +175,8 @@ func (f *inference) object(key string, n *node) (*shape, error) {
 	for i := range n.names {
 		name := string(n.names[i])
 		// The name of a struct has those of all above it.
-		if err := f.spend((len(prefix) + len(name)) / 2); err != nil {
+		f.longest = max(f.longest, len(prefix)+len(name))
+		if err := f.budget.Spend((len(prefix) + len(name)) / 2); err != nil {
 			return nil, err
 		}
 		field, err := f.of(prefix+name, &n.nodes[i])

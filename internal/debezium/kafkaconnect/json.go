@@ -79,6 +79,9 @@ func (c *jsonConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, e
 	if err != nil {
 		return dst, false, err
 	}
+	if len(out) > c.w.maxRecord {
+		return dst, false, ErrTooLarge
+	}
 	if c.schemas {
 		out = append(out, '}')
 	}
@@ -91,7 +94,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) (
 		return c.appendNull(dst, s, depth)
 	}
 	if s == nil {
-		return appendQuoted(dst, v.Bytes), nil
+		return appendQuoted(dst, v.Bytes, c.w.maxRecord), nil
 	}
 	if v.Text && s.Type != String {
 		return dst, &Error{
@@ -101,7 +104,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) (
 	}
 	switch s.Type {
 	case String:
-		return appendQuoted(dst, v.Bytes), nil
+		return appendQuoted(dst, v.Bytes, c.w.maxRecord), nil
 	case Int32, Int64:
 		return strconv.AppendInt(dst, v.Int, 10), nil
 	case Bytes:
@@ -202,7 +205,7 @@ func (c *jsonConverter) appendStruct(dst []byte, s *Schema, v *Value, depth int)
 			dst = append(dst, ',')
 		}
 		f := &s.Fields[i]
-		dst = appendQuoted(dst, f.Name)
+		dst = appendQuoted(dst, f.Name, c.w.maxRecord)
 		dst = append(dst, ':')
 		if i < len(v.List) {
 			dst, err = c.appendJSON(dst, f.Schema, &v.List[i], depth)

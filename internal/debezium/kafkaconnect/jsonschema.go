@@ -79,7 +79,7 @@ func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth 
 	dst = strconv.AppendBool(dst, s.Optional)
 	if s.Name != "" {
 		dst = append(dst, `,"name":`...)
-		dst = appendQuoted(dst, s.Name)
+		dst = appendQuoted(dst, s.Name, c.w.maxRecord)
 	}
 	if s.Version != nil {
 		dst = append(dst, `,"version":`...)
@@ -87,7 +87,7 @@ func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth 
 	}
 	if s.Doc != "" {
 		dst = append(dst, `,"doc":`...)
-		dst = appendQuoted(dst, s.Doc)
+		dst = appendQuoted(dst, s.Doc, c.w.maxRecord)
 	}
 	if len(s.Parameters) > 0 {
 		dst = append(dst, `,"parameters":{`...)
@@ -95,9 +95,9 @@ func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth 
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendQuoted(dst, p.Name)
+			dst = appendQuoted(dst, p.Name, c.w.maxRecord)
 			dst = append(dst, ':')
-			dst = appendQuoted(dst, p.Value)
+			dst = appendQuoted(dst, p.Value, c.w.maxRecord)
 		}
 		dst = append(dst, '}')
 	}
@@ -109,7 +109,7 @@ func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth 
 	}
 	if field != "" {
 		dst = append(dst, `,"field":`...)
-		dst = appendQuoted(dst, field)
+		dst = appendQuoted(dst, field, c.w.maxRecord)
 	}
 	return append(dst, '}'), nil
 }

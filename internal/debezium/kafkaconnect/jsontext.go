@@ -9,11 +9,15 @@ const upperHex = "0123456789ABCDEF"
 
 // appendQuoted appends a string as Jackson writes it: everything below U+0020, the
 // quote and the backslash are escaped, and so is what UTF-16 needs a surrogate
-// for; all else is plain UTF-8.
-func appendQuoted[T string | []byte](dst []byte, text T) []byte {
+// for; all else is plain UTF-8. It stops early when dst is longer than limit, so
+// the caller must discard such a result.
+func appendQuoted[T string | []byte](dst []byte, text T, limit int) []byte {
 	dst = append(dst, '"')
 	start := 0
 	for i := skipPlain(text, 0); i < len(text); i = skipPlain(text, i) {
+		if len(dst) > limit {
+			return dst
+		}
 		c := text[i]
 		if c >= utf8.RuneSelf {
 			r, n := decode(text[i:])

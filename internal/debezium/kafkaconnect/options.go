@@ -44,6 +44,8 @@ type Options struct {
 	// Inner says that another converter calls this one, which keeps the record's headers
 	// to itself.
 	Inner bool
+	// Limit is that of a Budget. JSON, whose escapes multiply a text, stops at MaxRecord(Limit).
+	Limit int64
 }
 
 // The classes that New knows.
@@ -98,7 +100,7 @@ var ErrUnknownClass = errors.New("converter is not supported")
 // New builds the converter of a Java class; options are those of the class, with
 // the converter's prefix removed.
 func New(class string, role Role, options map[string]string, o Options) (Converter, error) {
-	w := writer{java: o.JavaVersion}
+	w := writer{java: o.JavaVersion, maxRecord: MaxRecord(o.Limit)}
 	if w.java == 0 {
 		w.java = DefaultJavaVersion
 	}

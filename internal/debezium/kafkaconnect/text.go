@@ -11,6 +11,8 @@ import (
 type writer struct {
 	name string // of the converter, in errors
 	java int
+
+	maxRecord int
 }
 
 // stringConverter prints what Object.toString prints.

@@ -153,7 +153,7 @@ func (c *converter) Convert(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.V
 			return dst, false, c.fail(err.Error(), "rename it, or keep it out of the payload")
 		}
 		known.written = map[string]*written{}
-		c.makeRoom(len(known.text))
+		c.makeRoom(max(len(known.text), least(s, maxSchema))) // the cache keeps s too
 		c.schemas[s] = known
 	}
 	w, had := known.written[c.topic]
@@ -237,7 +237,7 @@ func least(s *kafkaconnect.Schema, most int) int {
 	if s == nil {
 		return 0
 	}
-	n := least(s.Elem, most)
+	n := len(s.Name) + least(s.Elem, most)
 	if s.Type == kafkaconnect.Struct {
 		n += len(`["null",{"type":"record","name":"","fields":[],"connect.name":""}],"default":null`)
 	}

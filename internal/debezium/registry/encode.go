@@ -58,10 +58,19 @@ func (d *dialect) plain(dst []byte, s *kafkaconnect.Schema, v *kafkaconnect.Valu
 			member = f.Schema.Default
 		}
 		if dst, err = d.encode(dst, f.Schema, member); err != nil {
-			return dst, fmt.Errorf("%s: %w", f.Name, err)
+			return dst, inField(f.Name, err)
 		}
 	}
 	return dst, nil
+}
+
+// inField prefixes an error with a field's name. Each level of nesting copies the message,
+// so a long one stays as it is.
+func inField(name string, err error) error {
+	if len(err.Error()) > 1000 {
+		return err
+	}
+	return fmt.Errorf("%s: %w", name, err)
 }
 
 // isMisfit says that v is a text, and its schema another: a payload that could not be expanded.

@@ -187,7 +187,7 @@ func (j *jsonSchemas) members(dst []byte, s *kafkaconnect.Schema) ([]byte, error
 		}
 		var err error
 		if dst, err = j.print(append(quote(dst, name(i)), ':'), s.Fields[i].Schema, i); err != nil {
-			return dst, fmt.Errorf("%s: %w", name(i), err)
+			return dst, inField(name(i), err)
 		}
 	}
 	return append(dst, '}'), nil

@@ -74,7 +74,7 @@ func (d *dialect) recordAs(dst []byte, to *node, s *kafkaconnect.Schema, v kafka
 			return dst, fmt.Errorf("member %d is %s there and %s in the value, and Debezium would write the one as the other", i+1, f.name, own.Name)
 		}
 		if dst, err = d.as(dst, f.schema, own.Schema, d.recordName(own.Schema), d.get(own.Schema, v.List[i])); err != nil {
-			return dst, fmt.Errorf("%s: %w", f.name, err)
+			return dst, inField(f.name, err)
 		}
 	}
 	return dst, nil

@@ -112,7 +112,7 @@ func (p *protoFile) message(name string, s *kafkaconnect.Schema) (*message, erro
 		}
 		kind, options, err := p.kind(m, f.Name, of)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Name, err)
+			return nil, inField(f.Name, err)
 		}
 		m.fields = append(m.fields, fmt.Sprintf("%s%s %s = %d%s;\n", label, kind, f.Name, i+1, options))
 	}
@@ -189,6 +189,9 @@ func (m *message) String() string {
 func (m *message) print(b *strings.Builder, indent string) {
 	b.WriteString(indent + "message " + m.name + " {\n")
 	for _, f := range m.fields {
+		if b.Len() > maxSchema {
+			return // the converter refuses it
+		}
 		for line := range strings.Lines(f) {
 			b.WriteString(indent + "  " + line)
 		}
@@ -259,7 +262,7 @@ func (d *dialect) proto(dst []byte, s *kafkaconnect.Schema, v kafkaconnect.Value
 	var err error
 	for i, f := range s.Fields {
 		if dst, err = d.protoField(dst, uint64(i+1), f.Schema, d.get(f.Schema, v.List[i]), d.place(f.Schema)); err != nil {
-			return dst, fmt.Errorf("%s: %w", f.Name, err)
+			return dst, inField(f.Name, err)
 		}
 	}
 	return dst, nil

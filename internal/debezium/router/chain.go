@@ -41,11 +41,25 @@ func (p *Plan) transformed(c *decoder.Change, rec *sink.Record, s *kafkaconnect.
 	return Published, nil
 }
 
+// dropDerived rebuilds the transforms after the expander has dropped its schemas. Their
+// caches are keyed by those schemas, so the expander's limit bounds them too.
+func (r *Router) dropDerived() (err error) {
+	if resets := r.expander.Resets(); resets != r.resets {
+		r.resets = resets
+		clear(r.schemas.byPointer)
+		r.after, err = transform.New(r.opt.After, r.opt.transforms())
+	}
+	return err
+}
+
 // finish serializes a record that the transforms have made.
 func (r *Router) finish(w *transform.Record, rec *sink.Record, buf []byte) ([]byte, error) {
 	convert := func(c kafkaconnect.Converter, d *transform.Datum) ([]byte, error) {
 		start := len(buf)
 		out, null, err := c.Convert(buf, d.Schema, d.Value)
+		if len(out) > r.maxRecord {
+			err = kafkaconnect.ErrTooLarge
+		}
 		if err != nil || null {
 			return nil, err
 		}

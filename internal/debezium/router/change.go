@@ -56,6 +56,7 @@ func (r *Router) CompileChanges(rel *decoder.Relation, t Table) (*Changes, error
 	f := &fields{router: r, rel: rel, table: t, name: t.Schema + "." + t.Name, omits: map[string]string{}, hides: map[string]bool{}}
 	p := &Plan{router: r, rel: rel, table: f.name, prefix: r.schemaPrefix(t), key: -1, fallback: -1, buf: []byte{}}
 	c := &Changes{plan: p, schema: t.Schema, name: t.Name, topic: r.opt.TableTopic(t.Schema, t.Name)}
+	c.scratch[before].Budget.Limit, c.scratch[after].Budget.Limit = r.opt.ExpandLimit, r.opt.ExpandLimit
 	c.row = &kafkaconnect.Schema{Type: kafkaconnect.Struct, Optional: true, Name: p.prefix + "Value"}
 	for i := range rel.Columns {
 		name := r.opt.FieldName(rel.Columns[i].Name)

@@ -12,6 +12,9 @@ import (
 // forgets single schemas where this one forgets all.
 const maxEnvelopes = 10000
 
+// maxEnvelopeBytes bounds the cached schemas, measured by their identities.
+const maxEnvelopeBytes = 4 << 20
+
 // version is what the version column says; null is one as well.
 type version struct {
 	valid  bool
@@ -25,10 +28,11 @@ type envelopes struct {
 	byPointer map[*kafkaconnect.Schema]*kafkaconnect.Schema // what byPayload has, quickly
 	byPayload map[string]*kafkaconnect.Schema
 	byVersion map[version]*kafkaconnect.Schema
+	held      int // bytes
 }
 
 func newEnvelopes() envelopes {
-	return envelopes{map[*kafkaconnect.Schema]*kafkaconnect.Schema{}, map[string]*kafkaconnect.Schema{}, map[version]*kafkaconnect.Schema{}}
+	return envelopes{map[*kafkaconnect.Schema]*kafkaconnect.Schema{}, map[string]*kafkaconnect.Schema{}, map[version]*kafkaconnect.Schema{}, 0}
 }
 
 // envelopeSchema finds or makes the schema for a payload's.
@@ -70,7 +74,7 @@ func (p *Plan) envelopeSchema(payload *kafkaconnect.Schema) *kafkaconnect.Schema
 	return s
 }
 
-// newEnvelope names the schema after the row at hand.
+// newEnvelope names the schema after the row at hand, and makes room for it in the cache.
 func (p *Plan) newEnvelope(payload *kafkaconnect.Schema) *kafkaconnect.Schema {
 	s := &kafkaconnect.Schema{
 		Type: kafkaconnect.Struct, Name: p.prefix + string(p.fields[p.route].value.Bytes) + ".Value",
@@ -79,6 +83,11 @@ func (p *Plan) newEnvelope(payload *kafkaconnect.Schema) *kafkaconnect.Schema {
 	for _, e := range p.envelope {
 		s.Fields = append(s.Fields, kafkaconnect.Field{Name: e.name, Schema: p.schema(e.field)})
 	}
+	size := len(identity(s))
+	if p.router.schemas.held+size > maxEnvelopeBytes {
+		p.router.schemas = newEnvelopes()
+	}
+	p.router.schemas.held += size
 	return s
 }
 
@@ -161,7 +170,8 @@ func writeIdentity(b *strings.Builder, s *kafkaconnect.Schema) {
 	}
 	b.WriteString(strconv.Itoa(int(s.Type)))
 	b.WriteString(strconv.FormatBool(s.Optional))
-	b.WriteString(strconv.Quote(s.Name))
+	b.WriteString(strconv.Itoa(len(s.Name)) + ":")
+	b.WriteString(s.Name)
 	if s.Version != nil {
 		b.WriteString(strconv.Itoa(int(*s.Version)))
 	}

@@ -28,7 +28,7 @@ type Options struct {
 	MissingIgnored bool   // table.field.additional.missing=ignore, or the older error.on.missing=false
 	OpInvalid      string // table.op.invalid.behavior: warn, error, fatal
 	ExpandJSON     bool   // table.expand.json.payload
-	ExpandLimit    int64  // the memory of one expanded payload, about; zero: any
+	ExpandLimit    int64  // of each kafkaconnect.Budget; zero: none
 	JSONNull       string // table.json.payload.null.behavior: ignore, optional_bytes
 	JSONEmptyArray string // table.json.payload.empty.array.behavior: ignore, optional_string (3.7)
 	RouteByField   string // route.by.field; aggregatetype

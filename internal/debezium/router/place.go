@@ -24,6 +24,11 @@ func (p *Plan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
 	if p.check(c) != nil {
 		return "", nil, false
 	}
+	// The key must not fail because the rest of the row has used up the limits.
+	p.scratch.Budget.Reset()
+	if len(p.buf) > keepBytes {
+		p.buf = []byte{}
+	}
 	for _, i := range []int{p.route, p.key, p.fallback} {
 		if i >= 0 && p.readField(c, i) != nil {
 			return "", nil, false

@@ -38,7 +38,7 @@ func TestPlaceOfABrokenRow(t *testing.T) {
 		"key of the value": {behind("ValueToKey", "fields", "n"), "", true},
 	} {
 		o := config(t, "table.expand.json.payload", "true")
-		o.After, o.ExpandLimit = []transform.Config{test.transform}, 1
+		o.After, o.ExpandLimit = []transform.Config{test.transform}, kafkaconnect.ValueCost
 		b := setup(t, o, usual)
 		row := usualRow()
 		row[4] = `{"n":"` + strings.Repeat("x", 1<<16) + `"}`
@@ -67,7 +67,7 @@ func (away) Headers() []kafkaconnect.Header   { return nil }
 func TestI2PlaceWithoutARegistry(t *testing.T) {
 	t.Parallel()
 	o := config(t, "table.expand.json.payload", "true")
-	o.ExpandLimit, o.Key = 1, away{}
+	o.ExpandLimit, o.Key = kafkaconnect.ValueCost, away{}
 	b := setup(t, o, usual)
 	row := usualRow()
 	row[4] = `{"n":"` + strings.Repeat("x", 1<<16) + `"}`

@@ -59,6 +59,7 @@ type target struct {
 func (r *Router) Compile(rel *decoder.Relation, t Table) (*Plan, error) {
 	f := &fields{router: r, rel: rel, table: t, name: t.Schema + "." + t.Name, omits: map[string]string{}, hides: map[string]bool{}}
 	p := &Plan{router: r, rel: rel, table: f.name, prefix: r.schemaPrefix(t), key: -1, fallback: -1, timestamp: -1, version: -1, partition: -1, buf: []byte{}}
+	p.scratch.Budget.Limit, p.old.Budget.Limit = r.opt.ExpandLimit, r.opt.ExpandLimit
 	var err error
 	for _, c := range []struct {
 		into         *int

@@ -46,7 +46,7 @@ func NewPreRouter(o *Options) (*PreRouter, error) {
 
 // transforms are what the transforms on both sides of the router have to know.
 func (o *Options) transforms() transform.Options {
-	return transform.Options{Header: o.Header, Java: o.Modes.JavaVersion, OldDeletes: o.OldDeletes, OtherTables: o.Predicate != nil}
+	return transform.Options{Header: o.Header, Java: o.Modes.JavaVersion, OldDeletes: o.OldDeletes, OtherTables: o.Predicate != nil, Limit: o.ExpandLimit}
 }
 
 func chainError(err error) error {

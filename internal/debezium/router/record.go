@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -184,7 +185,7 @@ func (p *Plan) convertText(c *decoder.Change, f *field, v decoder.Value, s *colu
 	lost := len(s.Lost)
 	value, err := f.column.Value(s, v.Data, v.Kind == decoder.Null)
 	if err != nil {
-		return value, p.reject(c, f.column.Name, err.Error(), transform.Hint(err, "correct the row"))
+		return value, p.failed(c, f.column.Name, err)
 	}
 	if len(s.Lost) > lost {
 		log := p.router.log.Warn
@@ -280,6 +281,9 @@ func (p *Plan) addHeader(c *decoder.Change, rec *sink.Record, name string, i int
 func (p *Plan) convert(c *decoder.Change, converter kafkaconnect.Converter, i int, s *kafkaconnect.Schema, v *kafkaconnect.Value) ([]byte, error) {
 	start := len(p.buf)
 	out, null, err := converter.Convert(p.buf, s, *v)
+	if len(out) > p.router.maxRecord {
+		err = kafkaconnect.ErrTooLarge
+	}
 	if err != nil {
 		return nil, p.failed(c, p.fields[i].column.Name, err)
 	}
@@ -322,11 +326,11 @@ func (p *Plan) expand(c *decoder.Change, s *kafkaconnect.Schema, v kafkaconnect.
 		return s, v, nil
 	}
 	schema, value, outcome, err := p.router.expander.Expand(v.Bytes)
+	if err := p.router.dropDerived(); err != nil {
+		return nil, v, err
+	}
 	if outcome == expand.TooLarge {
-		reject := p.reject(c, p.fields[p.payload].column.Name, err.Error()+" (relay.max_event_bytes)",
-			`raise relay.max_event_bytes, give walpost five times as much more memory, restart it, and then "walpost quarantine retry"; or replace or discard the event`)
-		reject.TooLarge = true
-		return nil, v, reject
+		return nil, v, p.failed(c, p.fields[p.payload].column.Name, err)
 	}
 	if outcome == expand.Kept {
 		schema, value = s, v
@@ -368,6 +372,10 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 	if !v.Valid {
 		return "", p.reject(c, column, "NULL, but it gives the topic", "make the column NOT NULL; a default does not help, the router does not look at it here")
 	}
+	budget := kafkaconnect.Budget{Limit: p.router.opt.ExpandLimit}
+	if err := budget.Spend(len(v.Bytes) * matchCost); err != nil {
+		return "", p.failed(c, column, err)
+	}
 	topic, fault, hint := p.router.topics.of(v.Bytes)
 	if fault != "" {
 		return "", p.reject(c, column, fault, hint)
@@ -375,10 +383,10 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 	return topic, nil
 }
 
-// failed is the fault of a converter or a transform.
+// failed is the fault of a column, a converter or a transform.
 func (p *Plan) failed(c *decoder.Change, column string, err error) error {
 	reject := p.reject(c, column, err.Error(), transform.Hint(err, "correct the row"))
-	reject.Passing = passing(err)
+	reject.Passing, reject.TooLarge = passing(err), errors.Is(err, kafkaconnect.ErrTooLarge)
 	return reject
 }
 

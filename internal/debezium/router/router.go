@@ -34,7 +34,9 @@ type Router struct {
 	topics       topics
 	schemas      envelopes
 	expander     *expand.Expander // nil: payloads are not expanded
-	context      []sink.Header    // serialized once
+	resets       int              // of the expander, when after was built
+	maxRecord    int
+	context      []sink.Header // serialized once
 	idForm       idForm
 	source       *source
 	messages     *messages
@@ -63,7 +65,7 @@ func New(o Options) (*Router, error) {
 		return nil, errors.New("router: there are 0, 3 or 4 context headers")
 	}
 	o.defaults()
-	r := &Router{opt: o, log: o.Log, schemas: newEnvelopes(), valid: map[string]bool{}}
+	r := &Router{opt: o, log: o.Log, schemas: newEnvelopes(), valid: map[string]bool{}, maxRecord: kafkaconnect.MaxRecord(o.ExpandLimit)}
 	for _, c := range []kafkaconnect.Converter{o.Key, o.Value} {
 		if registered, ok := c.(kafkaconnect.Registered); ok {
 			r.registered = append(r.registered, registered)

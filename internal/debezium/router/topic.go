@@ -11,6 +11,9 @@ import (
 // maxTopics bounds the values whose topic is kept. Beyond it all are forgotten.
 const maxTopics = 1 << 14
 
+// matchCost is charged for each byte of a routing value, which regular expressions copy and index.
+const matchCost = 16
+
 // topics is Connect's RegexRouter.
 type topics struct {
 	regex       *javaregex.Regexp
@@ -48,6 +51,9 @@ func (t *topics) of(value []byte) (topic, fault, hint string) {
 		if fault, hint = topicFault(topic); fault != "" {
 			return "", fault, hint
 		}
+	}
+	if len(value) > route.MaxTopic {
+		return topic, "", "" // too long to cache
 	}
 	if len(t.known) >= maxTopics {
 		clear(t.known)

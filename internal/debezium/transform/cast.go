@@ -87,7 +87,7 @@ func (t *cast) apply(r *Record) (bool, error) {
 	if err := needStruct(d, "casts"); err != nil {
 		return false, err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for i, f := range d.Schema.Fields {
 		v := member(d, i, t.defaults)
 		if typ, ok := t.fields[f.Name]; ok {

@@ -32,6 +32,7 @@ type Options struct {
 	OldDeletes bool
 	// Beside says that changes of other tables pass as well, as change events.
 	OtherTables bool
+	Limit       int64 // of the Budget for one record
 }
 
 // transform is one class. A false says that the record is dropped.
@@ -175,14 +176,17 @@ type step struct {
 }
 
 // Chain is a list of transforms. The nil Chain does nothing.
-type Chain struct{ steps []step }
+type Chain struct {
+	steps  []step
+	budget kafkaconnect.Budget
+}
 
 // New makes a chain. The error is an *Error.
 func New(list []Config, opt Options) (*Chain, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
-	c := &Chain{}
+	c := &Chain{budget: kafkaconnect.Budget{Limit: opt.Limit}}
 	for i := range list {
 		s, err := newStep(&list[i], &opt)
 		if err != nil {
@@ -228,7 +232,7 @@ func newStep(c *Config, opt *Options) (step, error) {
 }
 
 // Apply changes the record as the transforms do. A false says that it is dropped; the
-// error, a *Failure, that Connect would fail.
+// error, a *Failure, that Connect would fail. It can also be kafkaconnect.ErrTooLarge.
 func (c *Chain) Apply(r *Record) (keep bool, err error) {
 	keep, _, err = c.run(r, false)
 	return keep, err
@@ -242,6 +246,7 @@ func (c *Chain) Look(r *Record) (keep bool, spoiled string, err error) { return 
 // that its value can be. keep is false where there is no record with such a key. sure is false
 // where the key is made of a value that there is not.
 func (c *Chain) Place(r *Record, valued bool) (keep, sure bool) {
+	c.budget.Reset()
 	for i := range c.steps {
 		s := &c.steps[i]
 		if !s.predicate.Test(r) {
@@ -251,7 +256,7 @@ func (c *Chain) Place(r *Record, valued bool) (keep, sure bool) {
 		if ofValue && !valued {
 			return true, false
 		}
-		keep, err := s.transform.apply(r)
+		keep, err := c.apply(s, r)
 		r.copied = true
 		switch {
 		case err != nil && s.onValue:
@@ -265,10 +270,21 @@ func (c *Chain) Place(r *Record, valued bool) (keep, sure bool) {
 	return true, true
 }
 
+// apply runs one step. A transform of the value copies its fields, and is charged for them.
+func (c *Chain) apply(s *step, r *Record) (keep bool, err error) {
+	if s.onValue {
+		if err := c.budget.Spend(len(r.Value.Value.List) * kafkaconnect.ValueCost); err != nil {
+			return false, err
+		}
+	}
+	return s.transform.apply(r)
+}
+
 func (c *Chain) run(r *Record, look bool) (keep bool, spoiled string, err error) {
 	if c == nil {
 		return true, "", nil
 	}
+	c.budget.Reset()
 	for i := range c.steps {
 		s := &c.steps[i]
 		if s.predicate != nil && !s.predicate.Test(r) {
@@ -278,11 +294,11 @@ func (c *Chain) run(r *Record, look bool) (keep bool, spoiled string, err error)
 			spoiled = cmp.Or(spoiled, s.alias)
 			continue
 		}
-		keep, err := s.transform.apply(r)
+		keep, err := c.apply(s, r)
 		r.copied = true
 		if err != nil {
 			var known *Failure
-			if !errors.As(err, &known) {
+			if !errors.As(err, &known) && !errors.Is(err, kafkaconnect.ErrTooLarge) {
 				err = &Failure{Alias: s.alias, Text: err.Error()}
 			}
 			return false, "", err

@@ -40,7 +40,7 @@ func (t *flatten) apply(r *Record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	t.list = t.values(t.list[:0], d.Schema, d.Value)
+	t.list = t.values(emptied(t.list), d.Schema, d.Value)
 	*d = Datum{s, kafkaconnect.Value{Valid: true, List: t.list}}
 	return true, nil
 }

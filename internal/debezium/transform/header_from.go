@@ -62,7 +62,7 @@ func (t *headerFrom) apply(r *Record) (bool, error) {
 		r.Headers = append(r.Headers, Header{Name: t.headers[i], Datum: Datum{d.Schema.Fields[from].Schema, member(d, from, t.defaults)}})
 	}
 	if t.move {
-		t.list = t.list[:0]
+		t.list = emptied(t.list)
 		for _, i := range p.keep {
 			t.list = append(t.list, member(d, i, t.defaults))
 		}

@@ -65,7 +65,7 @@ func (t *insertField) apply(r *Record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for i := range d.Schema.Fields {
 		t.list = append(t.list, member(d, i, t.defaults))
 	}

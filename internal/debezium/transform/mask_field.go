@@ -36,7 +36,7 @@ func (t *maskField) apply(r *Record) (bool, error) {
 	if err := needStruct(d, "masking"); err != nil {
 		return false, err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for i, f := range d.Schema.Fields {
 		v := member(d, i, t.defaults)
 		if v.Valid && slices.Contains(t.fields, f.Name) {

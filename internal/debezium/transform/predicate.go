@@ -70,9 +70,15 @@ type names[T any] map[string]T
 
 const maxNames = 1 << 14
 
+// maxName is the length of Kafka's longest topic name. Longer names are not cached.
+const maxName = 249
+
 func (n names[T]) get(name string, find func() T) T {
 	if v, ok := n[name]; ok {
 		return v
+	}
+	if len(name) > maxName {
+		return find()
 	}
 	if len(n) >= maxNames {
 		clear(n)

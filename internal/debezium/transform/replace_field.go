@@ -59,7 +59,7 @@ func (t *replaceField) apply(r *Record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for _, i := range p.from {
 		t.list = append(t.list, member(d, i, t.defaults))
 	}

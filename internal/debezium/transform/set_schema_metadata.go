@@ -54,7 +54,7 @@ func (t *setSchemaMetadata) apply(r *Record) (bool, error) {
 		return &s, nil
 	})
 	if t.defaults && d.isStruct() {
-		t.list = t.list[:0]
+		t.list = emptied(t.list)
 		for i := range d.Schema.Fields {
 			t.list = append(t.list, member(d, i, true))
 		}

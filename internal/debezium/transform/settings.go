@@ -86,12 +86,20 @@ func fieldOf(s *kafkaconnect.Schema, name string) int {
 
 // distinct is Connect's check of a struct that is made: no two fields have one name.
 func distinct(s *kafkaconnect.Schema) error {
-	for i, f := range s.Fields {
-		if fieldOf(s, f.Name) != i {
+	seen := make(map[string]bool, len(s.Fields))
+	for _, f := range s.Fields {
+		if seen[f.Name] {
 			return errors.New("there would be two fields " + f.Name)
 		}
+		seen[f.Name] = true
 	}
 	return nil
+}
+
+// emptied prepares a list for reuse. Leftover values would keep earlier rows in memory.
+func emptied(list []kafkaconnect.Value) []kafkaconnect.Value {
+	clear(list)
+	return list[:0]
 }
 
 // basics copies what SchemaUtil.copySchemaBasics copies: not whether the schema is

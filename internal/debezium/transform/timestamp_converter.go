@@ -90,7 +90,7 @@ func (t *timestampConverter) apply(r *Record) (bool, error) {
 		d.Schema = s
 		return true, nil
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for i, f := range d.Schema.Fields {
 		v := member(d, i, t.defaults)
 		if f.Name == t.field {

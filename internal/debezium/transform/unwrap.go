@@ -176,7 +176,7 @@ func (t *unwrap) add(row, event *Datum) error {
 	if err != nil {
 		return err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for i := range row.Schema.Fields {
 		t.list = append(t.list, member(row, i, false))
 	}

@@ -43,7 +43,7 @@ func (t *valueToKey) apply(r *Record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	t.list = t.list[:0]
+	t.list = emptied(t.list)
 	for _, i := range p.from {
 		t.list = append(t.list, member(&r.Value, i, t.defaults))
 	}
