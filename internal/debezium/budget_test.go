@@ -115,7 +115,8 @@ func TestEachStageIsCharged(t *testing.T) { //nolint:paralleltest // it counts a
 		{hotPath{name: "distinct members", expand: true}, `{"a":[%s]}`, `{"sku-#":2}`, 90, 2000},
 		{hotPath{name: "a long name that objects lack", expand: true}, `{"a":[{"` + strings.Repeat("x", 9000) + `":1},%s]}`, `{}`, 100, 5000},
 		{hotPath{name: "empty objects with a long path", expand: true}, `{"` + strings.Repeat("x", 9000) + `":[%s]}`, `{}`, 100, 5000},
-		{hotPath{name: "transforms", expand: true, after: masks}, `{%s}`, `"m#":1`, 1000, 9000},
+		{hotPath{name: "members with a long path", expand: true}, `{"` + strings.Repeat("x", 9000) + `":{%s}}`, `"m#":1`, 40, 200},
+		{hotPath{name: "transforms", expand: true, after: masks}, `{%s}`, `"m#":1`, 1000, 3000},
 		{hotPath{name: "header copies", expand: true, after: copies}, `{"a":"%s"}`, `x`, 20_000, 500_000},
 		{hotPath{name: "columns in headers", placement: "," + numbered("payload:header:h#", 50)}, `"%s"`, `x`, 20_000, 500_000},
 		{hotPath{name: "escapes", column: column.TypeInfo{OID: 25, Kind: 'b'}}, `%s`, strings.Repeat("\x01", 99), 3000, 10_000},
@@ -152,13 +153,13 @@ func TestCachesAreBounded(t *testing.T) { //nolint:paralleltest // it measures t
 		return int64(m.HeapAlloc)
 	}
 	long := strings.Repeat("x", 40_000)
-	nested := func(i int) string { return fmt.Sprintf(`{"n%d":1,"%s":{%s}}`, i, long, numbered(`"m#":1`, 20)) }
+	nested := func(i int) string { return fmt.Sprintf(`{"n%d":1,"%s":{%s}}`, i, long, numbered(`"m#":1`, 8)) }
 	for _, test := range []struct {
 		hotPath
 		rows int
 		row  func(i int) (aggregateType, payload string)
 	}{
-		{hotPath{name: "transforms", after: []transform.Config{step("Flatten$Value")}}, 60, func(i int) (string, string) { return "Order", nested(i) }},
+		{hotPath{name: "transforms", after: []transform.Config{step("Flatten$Value")}}, 120, func(i int) (string, string) { return "Order", nested(i) }},
 		{hotPath{name: "envelopes", placement: ",type:envelope:kind"}, 400, func(i int) (string, string) { return "Order", nested(i) }},
 		{hotPath{name: "topics", after: []transform.Config{step("RegexRouter", "regex", "outbox.*", "replacement", "all")}}, 400,
 			func(i int) (string, string) { return fmt.Sprint(long, i), "{}" }},

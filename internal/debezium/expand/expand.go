@@ -116,7 +116,7 @@ func (e *Expander) Expand(text []byte) (s *kafkaconnect.Schema, v kafkaconnect.V
 		return e.parse(text, e.scanner.signature)
 	}
 	e.infer.budget.Reset()
-	if e.scanner.fill(&v, seen.form) && e.infer.budget.Spend(seen.cost*(len(e.scanner.tokens)+e.scanner.listed)) == nil {
+	if e.scanner.fill(&v, seen.form) && e.infer.budget.Spend(seen.form.cost()+seen.cost*(len(e.scanner.tokens)+e.scanner.listed)) == nil {
 		return &seen.form.schema, v, Expanded, nil
 	}
 	return e.parse(text, nil)
@@ -144,6 +144,9 @@ func (e *Expander) parse(text, signature []byte) (s *kafkaconnect.Schema, v kafk
 	var form *shape
 	if err == nil {
 		form, err = e.infer.of(e.root, &root)
+	}
+	if err == nil && form != nil {
+		err = budget.Spend(form.cost())
 	}
 	switch {
 	case errors.Is(err, kafkaconnect.ErrTooLarge):

@@ -35,6 +35,10 @@ type shape struct {
 	derived int
 }
 
+// cost is what a budget is charged for a payload's schema: one copy for the transforms and one
+// for the converter.
+func (s *shape) cost() int { return 2 * s.derived }
+
 // shapes holds every shape made so far.
 type shapes struct {
 	known map[string]*shape
