@@ -5,6 +5,9 @@
 // loads their configuration. Package wire makes a relay from the options.
 package main
 
+// "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
+//go:generate go test . ../../internal/config ../../internal/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
+
 import (
 	"context"
 	"io"
