@@ -26,32 +26,49 @@ func (s Schemas) swapped(now Schemas) bool {
 // other time: not by VACUUM, ANALYZE, GRANT or an index, a trigger or a column that is new. That
 // of its TOAST table is not written with the name. So it is on 14, 15 and 18.
 const alteredSQL = `
-select y.xmin::text, coalesce(toast.xmin = y.xmin, false), c.reltoastrelid::bigint,
-       (select xmin::text::bigint from pg_attribute where attrelid = c.oid and attnum = -1), n.nspname = $2 and c.relname = $3,
+with twin as (
+  select c.oid, c.relname, hashtextextended(n.oid || ' ' || n.xmin, 0) as hash
+    from pg_class c join pg_namespace n on n.oid = c.relnamespace
+   where c.relname in (select relname from pg_class where oid = any ($1::oid[])) and c.relkind in ('r', 'p') and c.relpersistence <> 't'
+     and not exists (select from pg_publication_rel where prrelid = c.oid))
+select c.oid, n.nspname, c.relname, y.xmin::text, coalesce(toast.xmin = y.xmin, false), c.reltoastrelid::bigint,
+       (select xmin::text::bigint from pg_attribute where attrelid = c.oid and attnum = -1),
        array(select relid::oid::bigint from pg_partition_ancestors(c.oid::regclass) where relid <> c.oid),
-       n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0),
-       (select coalesce(hashtextextended(string_agg(other.oid || ' ' || other.xmin, ',' order by other.oid), 0), 0)
-          from pg_class twin join pg_namespace other on other.oid = twin.relnamespace
-         where twin.relname = c.relname and twin.oid <> c.oid and twin.relkind in ('r', 'p') and twin.relpersistence <> 't'
-           and not exists (select from pg_publication_rel where prrelid = twin.oid))
-  from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_type y on y.oid = c.reltype left join pg_class toast on toast.oid = c.reltoastrelid
- where c.oid = $1::bigint::oid`
+       n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0), c.others
+  from (select c.oid, c.relname, c.relnamespace, c.reltype, c.reltoastrelid,
+               coalesce(bit_xor(hash) over (partition by c.relname), 0) # coalesce(hash, 0) as others
+          from (select oid, max(hash) as hash from (select oid, hash from twin union all select unnest($1::oid[]), null) u group by oid) h
+          join pg_class c using (oid)) c
+  join pg_namespace n on n.oid = c.relnamespace join pg_type y on y.oid = c.reltype left join pg_class toast on toast.oid = c.reltoastrelid
+ where c.oid = any ($1::oid[])`
 
-// lookAltered reads what tells later that the table was altered. same is false when it has another name by now.
-func (t *PublishedTable) lookAltered(ctx context.Context, conn *pgx.Conn) (same bool, err error) {
-	err = conn.QueryRow(ctx, alteredSQL, int64(t.OID), t.Schema, t.Name).Scan(
-		&t.Named, &t.Reowned, &t.Toast, &t.Made, &same, &t.Above, &t.Schemas.Written, &t.Schemas.Rights, &t.Schemas.Others)
+// readAltered reads what shows later that the tables were altered. unchanged is false if one of them was renamed or dropped
+// since its name was looked up.
+func readAltered(ctx context.Context, conn *pgx.Conn, tables tableSet) (unchanged bool, err error) {
+	rows, _ := conn.Query(ctx, alteredSQL, tables.oids())
+	var now PublishedTable
+	same := 0
+	_, err = pgx.ForEachRow(rows, []any{
+		&now.OID, &now.Schema, &now.Name, &now.Named, &now.Reowned, &now.Toast, &now.Made, &now.Above, &now.Schemas.Written, &now.Schemas.Rights, &now.Schemas.Others,
+	}, func() error {
+		t := tables[now.OID]
+		t.Named, t.Reowned, t.Toast, t.Made, t.Above, t.Schemas = now.Named, now.Reowned, now.Toast, now.Made, slices.Clone(now.Above), now.Schemas
+		if t.Table == now.Table {
+			same++
+		}
+		return nil
+	})
 	if err != nil {
-		return false, describe("look up when "+t.String()+" was altered", err)
+		return false, describe("look up when the outbox tables were altered", err)
 	}
-	return same, nil
+	return same == len(tables), nil
 }
 
 // PolledTable describes a table that is polled, so that Changed tells what may have hidden rows from the relay. tx is
 // the place of its column tx; zero: the rows have marks.
 func PolledTable(ctx context.Context, conn *pgx.Conn, def *Definition, tx int16) (PublishedTable, error) {
 	t := PublishedTable{Table: def.Table, OID: def.OID, Unwritten: true, Tx: tx}
-	_, err := t.lookAltered(ctx, conn)
+	_, err := readAltered(ctx, conn, tableSet{t.OID: &t})
 	t.Toast = 0 // a query finds the rows of a table that was written anew
 	return t, err
 }
@@ -70,15 +87,16 @@ func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definiti
 	if gone := read.Lacks(before.Unpublished); gone != nil {
 		replaced = Replaced(gone)
 	}
+	byOID := read.tableSet()
+	if _, err := readAltered(ctx, s.conn, byOID); err != nil {
+		return nil, err
+	}
 	for _, was := range before.Tables {
-		if was.Named == "" || !slices.ContainsFunc(tables, func(def *Definition) bool { return def.OID == was.OID && def.Table == was.Table }) {
+		now := byOID[was.OID]
+		if was.Named == "" || now == nil || now.Table != was.Table {
 			continue
 		}
-		now := PublishedTable{Table: was.Table, OID: was.OID}
-		if _, err := now.lookAltered(ctx, s.conn); err != nil {
-			return nil, err
-		}
-		if now.Named != was.Named && !now.Reowned || was.schemaSwapped(now) {
+		if now.Named != was.Named && !now.Reowned || was.schemaSwapped(*now) {
 			replaced = append(replaced, was.Table)
 		}
 	}

@@ -80,15 +80,15 @@ func (p *Published) difference(now *Published) *Error {
 	if now.Version != p.Version {
 		return changed(ErrPublication, "publication %q was altered, and may not have published all inserts in between", p.Name)
 	}
+	byName := now.byName()
 	for _, was := range p.Tables {
-		i := slices.IndexFunc(now.Tables, func(t PublishedTable) bool { return t.Table == was.Table })
-		if i < 0 && slices.Contains(now.Dropped, was.Table) {
+		is, there := byName[was.Table]
+		if !there && slices.Contains(now.Dropped, was.Table) {
 			continue // it was published to its end
 		}
-		if i < 0 {
+		if !there {
 			return changed(ErrPublication, "table %s left publication %q", was.Table, p.Name)
 		}
-		is := now.Tables[i]
 		switch {
 		case is.OID != was.OID && is.Always:
 		case is.OID != was.OID:
@@ -176,6 +176,16 @@ func LookedAt(mark string) *Looked {
 	return before.Looked
 }
 
+// CompleteBefore returns a transaction id such that the tables which are missing from a Mark, and which a Selector would
+// have found, were created by that transaction or a later one. It is empty if the Mark does not tell.
+func CompleteBefore(mark string) string {
+	before := marked(mark)
+	if before == nil || before.Looked == nil {
+		return ""
+	}
+	return cmp.Or(before.CompleteBefore, before.Looked.OldestXID)
+}
+
 // MarkedOwnNames is OwnNames of a Mark.
 func MarkedOwnNames(mark string) bool {
 	before := marked(mark)
@@ -190,13 +200,15 @@ func (p *Published) AddedSince(mark string, noted func(PublishedTable) bool) (ad
 	if before == nil {
 		return nil
 	}
+	byName, byOID := before.byName(), before.tableSet()
+	wasKnown := func(oid uint32) bool { return byOID[oid] != nil }
 	for _, t := range p.Tables {
-		known := slices.ContainsFunc(before.Tables, func(was PublishedTable) bool {
-			return was.Table == t.Table || was.OID == t.OID || slices.Contains(t.Above, was.OID)
-		})
+		if _, named := byName[t.Table]; named || wasKnown(t.OID) || slices.ContainsFunc(t.Above, wasKnown) {
+			continue
+		}
 		always := t.Always && before.Name == p.Name && // else the stream was that of the other publication
 			(!before.Looked.after(t.Made) || noted(t))
-		if !known && !always && !t.Unwritten {
+		if !always && !t.Unwritten {
 			added = append(added, t)
 		}
 	}
@@ -210,8 +222,10 @@ func (p *Published) ChangedSince(mark string) error {
 	if before == nil {
 		return nil
 	}
+	byName := p.byName()
 	before.Tables = slices.DeleteFunc(before.Tables, func(t PublishedTable) bool {
-		return !slices.ContainsFunc(p.Tables, func(now PublishedTable) bool { return now.Table == t.Table })
+		_, there := byName[t.Table]
+		return !there
 	})
 	return before.Changed(p)
 }

@@ -25,6 +25,7 @@ type MonitorOptions struct {
 	Slot             string
 	Publication      string
 	Tables           []Table
+	Select           Selector      // finds further outbox tables at each look; may be nil
 	Application      string        // application_name; default "walpost/<slot>/monitor"
 	Interval         time.Duration // between two looks; default 10 s
 	StatementTimeout time.Duration // default 3 s
@@ -46,7 +47,8 @@ type Observation struct {
 	// of them is set.
 	Published      *Published
 	PublicationErr error
-	Failures       int // looks in a row that failed
+	SelectionErr   error // see Matches.Err
+	Failures       int   // looks in a row that failed
 	// ChangesKnownTo is a position of the WAL. All changes of the publication before it are known, and
 	// were reported.
 	ChangesKnownTo pglogrepl.LSN
@@ -125,7 +127,7 @@ func (m *Monitor) Latest() Observation {
 // while, or may have been wrong; or that it has changed without a loss, as when a new table
 // has taken the place of another one.
 type PublicationChange struct {
-	Err error // what was seen of the change; nil: nothing was lost, and only Now is set
+	Err error // what was seen of the change; nil: the tables of before have lost nothing, and there may be new ones
 	// Before is the last look before the change, After the end of the WAL when the change had been seen.
 	// Rows that were committed in between may be missing from the stream. Transactions
 	// that were open at the change may commit such rows later. So the change is reported
@@ -264,7 +266,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 	if err := m.follow(ctx, conn, info); err != nil {
 		return failed(err)
 	}
-	published, pubErr := checkPublished(ctx, conn, m.opt.Publication, m.opt.Tables, m.opt.Connector, nil)
+	c, published, pubErr := m.checkCoverage(ctx, conn, info)
 	if _, definite := errors.AsType[*Error](pubErr); pubErr != nil && !definite {
 		return failed(pubErr)
 	}
@@ -276,12 +278,20 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 			return failed(err)
 		}
 	}
-	change, err := m.compare(ctx, conn, info, published, pubErr)
+	lengthened, err := m.closeOpenChange(ctx, conn, info, c.before, pubErr)
+	if err != nil {
+		return failed(err)
+	}
+	if lengthened != nil {
+		m.onChanged(*lengthened)
+	}
+	change, err := m.compare(ctx, conn, info, c.before, published, pubErr)
 	if err != nil {
 		return failed(err)
 	}
 	m.mu.Lock()
 	m.latest = Observation{At: m.now(), Took: m.now().Sub(started), Info: info, Published: published, PublicationErr: pubErr, ChangesKnownTo: m.latest.ChangesKnownTo}
+	m.latest.SelectionErr = c.selection.Err
 	// The server cuts a long application_name off.
 	ours := info.HolderApplication != "" && strings.HasPrefix(m.opt.Application, info.HolderApplication)
 	ending := info.HolderEnding && ours && m.onShutdown != nil
@@ -308,9 +318,26 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		m.onShutdown()
 	}
 	m.mu.Lock()
-	m.latest.ChangesKnownTo = info.CurrentLSN
+	if m.expected == c.before || m.expected == published { // else Expect was called meanwhile, and has asked for another look
+		m.latest.ChangesKnownTo = info.CurrentLSN
+	}
 	m.mu.Unlock()
 	return nil
+}
+
+// checkCoverage checks the tables that are configured, selected or expected.
+func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info) (coverage, *Published, error) {
+	c := coverage{publication: m.opt.Publication, named: m.opt.Tables, connector: m.opt.Connector, complete: !m.opt.Connector}
+	m.mu.Lock()
+	c.before = m.expected
+	m.mu.Unlock()
+	streams := c.before != nil && !c.before.elsewhere(info)
+	c.noHistory = !streams
+	if err := c.selectTables(ctx, conn, m.opt.Select, streams); err != nil {
+		return c, nil, err
+	}
+	published, err := c.check(ctx, conn)
+	return c, published, err
 }
 
 // mustTell says whether a publication that is wrong concerns the relay, which does not know of it yet.
@@ -322,16 +349,20 @@ func (m *Monitor) mustTell(info *Info) bool {
 	return m.expected != nil && !m.expected.elsewhere(info) && len(m.serverMoved) == 0 // of the same server
 }
 
-// compare says whether the publication was something else since the last look.
-func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, published *Published, pubErr error) (*PublicationChange, error) {
+// compares reports whether a look that began with expected can be compared with it.
+func (m *Monitor) compares(info *Info, expected *Published, pubErr error) bool {
 	m.mu.Lock()
-	expected, good, told := m.expected, m.lastGood, m.brokenReported
+	defer m.mu.Unlock()
+	return expected != nil && expected == m.expected && pubErr == nil && m.onChanged != nil && !expected.elsewhere(info)
+}
+
+// compare says whether the publication was something else since the last look.
+func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expected, published *Published, pubErr error) (*PublicationChange, error) {
+	m.mu.Lock()
+	good, told := m.lastGood, m.brokenReported
 	m.mu.Unlock()
-	if expected == nil || pubErr != nil || m.onChanged == nil || expected.elsewhere(info) {
+	if !m.compares(info, expected, pubErr) {
 		return nil, nil
-	}
-	if last, err := m.closeOpenChange(ctx, conn, info); last != nil || err != nil {
-		return last, err
 	}
 	changed := expected.Changed(published)
 	replaced := Replaced(changed)
@@ -350,26 +381,26 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, publi
 	if changed == nil && told {
 		changed = withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", HintText: changedHint})
 	}
-	if changed == nil {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.expected != expected {
-			return nil, nil // a new session has set it meanwhile
+	var change *PublicationChange
+	if changed != nil || published.Mark() != expected.Mark() {
+		after, newest, err := now(ctx, conn)
+		if err != nil {
+			return nil, err
 		}
-		m.expected, m.lastGood = published, info
-		if published.Mark() == expected.Mark() {
-			return nil, nil
-		}
-		return &PublicationChange{Now: published}, nil
+		change = &PublicationChange{Err: changed, Before: good, After: after, Now: published, newest: newest}
 	}
-	after, newest, err := now(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	change := &PublicationChange{Err: changed, Before: good, After: after, Now: published, newest: newest}
 	m.mu.Lock()
-	m.expected, m.brokenReported, m.openChange = published, false, change
-	m.mu.Unlock()
+	defer m.mu.Unlock()
+	switch {
+	case changed != nil:
+		m.expected, m.brokenReported, m.openChange = published, false, change
+	case m.expected != expected:
+		return nil, nil // a new session has set it meanwhile
+	case change != nil:
+		m.expected = published
+	default:
+		m.expected, m.lastGood = published, info
+	}
 	return change, nil
 }
 
@@ -427,11 +458,11 @@ func (m *Monitor) Outlast(change PublicationChange) {
 }
 
 // closeOpenChange gives the open change with its real end, when its transactions have ended; else nil.
-func (m *Monitor) closeOpenChange(ctx context.Context, conn *pgx.Conn, info *Info) (*PublicationChange, error) {
+func (m *Monitor) closeOpenChange(ctx context.Context, conn *pgx.Conn, info *Info, expected *Published, pubErr error) (*PublicationChange, error) {
 	m.mu.Lock()
 	last := m.openChange
 	m.mu.Unlock()
-	if last == nil {
+	if last == nil || !m.compares(info, expected, pubErr) {
 		return nil, nil
 	}
 	if last.newest == 0 {

@@ -40,7 +40,7 @@ func preflight(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Info, e
 	if held == nil {
 		return info, nil
 	}
-	if _, err := checkTables(ctx, conn, opt); err != nil {
+	if _, err := checkTables(ctx, conn, opt, false); err != nil {
 		return nil, err
 	}
 	return nil, held
@@ -106,7 +106,7 @@ func (s *Stream) connect(ctx context.Context, conf *pgconn.Config, side *pgx.Con
 		s.conn, err = pg.ConnectReplication(dialling, conf)
 		dialled <- err
 	}()
-	published, err := checkTables(ctx, side, s.opt)
+	published, err := checkTables(ctx, side, s.opt, true)
 	if err != nil {
 		stop()
 		if <-dialled == nil {
@@ -118,35 +118,23 @@ func (s *Stream) connect(ctx context.Context, conf *pgconn.Config, side *pgx.Con
 	return <-dialled
 }
 
-// checkTables looks at the publication and the tables as they are now.
-func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (*Published, error) {
+// checkTables looks at the publication and the tables as they are now. active is false while another instance has the slot.
+func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*Published, error) {
 	if opt.Check != nil {
 		if err := opt.Check(ctx, conn); err != nil {
 			return nil, err
 		}
 	}
-	fits := opt.Fits
-	if opt.Expected != nil {
-		fits = nil // the tables fitted then
+	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, complete: !opt.Connector, before: opt.Expected, noHistory: !active}
+	if opt.Expected == nil { // else the tables fitted then
+		c.fits = opt.Fits
 	}
-	published, err := checkPublished(ctx, conn, opt.Publication, opt.Tables, opt.Connector, fits)
-	if err != nil {
+	if err := c.selectTables(ctx, conn, opt.Select, active); err != nil {
 		return nil, err
 	}
-	if opt.Expected == nil {
-		return published, nil
+	published, err := c.check(ctx, conn)
+	if err != nil || opt.Expected == nil {
+		return published, err
 	}
 	return published, opt.Expected.Changed(published)
-}
-
-// checkPublished is what a start and the monitor both ask of publication and tables.
-func checkPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []Table, connector bool, fits func(*Definition) error) (*Published, error) {
-	published, err := checkPublication(ctx, conn, publication, tables, connector, fits)
-	if err == nil && !connector {
-		err = CheckComplete(ctx, conn, published, tables)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return published, nil
 }

@@ -88,7 +88,7 @@ type PublishedTable struct {
 type Published struct {
 	Publication
 	Tables []PublishedTable
-	// Dropped are tables that a connector's lists selected, and that do not exist any more.
+	// Dropped are tables that a Selector or a connector's lists selected, and that do not exist any more.
 	Dropped []Table `json:"-"`
 	// SystemID is that of the server on which it was found; empty: not known.
 	SystemID string `json:"-"`
@@ -96,6 +96,11 @@ type Published struct {
 	Looked *Looked `json:",omitempty"`
 	// Unpublished are tables that a relay has seen since, in a Mark.
 	Unpublished []Unpublished `json:",omitempty"`
+	// Incomplete says that a Selector has found further tables, which are not published.
+	Incomplete bool `json:",omitempty"`
+	// CompleteBefore is, in the Mark of an Incomplete publication, the oldest running transaction of the last look
+	// before it became so.
+	CompleteBefore string `json:",omitempty"`
 }
 
 // OIDs are those of the tables.
@@ -139,34 +144,12 @@ const publicationSQL = `
 select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtables, xmin::text
   from pg_publication where pubname = $1`
 
-// A table is published through itself, through a table that it is a partition
-// of, or through its schema (from 15 on). What is said of its own partitions
-// counts as well: a filter there would hide rows.
-const membershipSQL14 = `
-select oid, prrelid, prrelid not in (select relid from pg_partition_tree($2::bigint::regclass) where level > 0), false, null::text[], xmin::text
-  from pg_publication_rel
- where prpubid = $1::bigint::oid
-   and prrelid in (select $2::bigint::oid
-                   union select relid from pg_partition_ancestors($2::bigint::regclass)
-                   union select relid from pg_partition_tree($2::bigint::regclass))
- order by oid`
-
-const membershipSQL15 = `
-select oid, prrelid, prrelid not in (select relid from pg_partition_tree($2::bigint::regclass) where level > 0), prqual is not null,
-       case when prattrs is not null then (select array_agg(attname::text order by attnum) from pg_attribute
-          where attrelid = prrelid and attnum = any (prattrs::int2[])) end, xmin::text
-  from pg_publication_rel
- where prpubid = $1::bigint::oid
-   and prrelid in (select $2::bigint::oid
-                   union select relid from pg_partition_ancestors($2::bigint::regclass)
-                   union select relid from pg_partition_tree($2::bigint::regclass))
- order by oid`
-
-const schemaMembershipSQL = `
-select coalesce(min(oid)::text, '') from pg_publication_namespace
- where pnpubid = $1::bigint::oid
-   and pnnspid in (select relnamespace from pg_class where oid = $2::bigint::oid
-                   union select c.relnamespace from pg_partition_ancestors($2::bigint::regclass) a join pg_class c on c.oid = a.relid)`
+// CheckPublication says whether the publication publishes every inserted row of
+// the tables. An *Error is a definite answer; other errors mean that there was
+// none.
+func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (*Published, error) {
+	return coverage{publication: name, named: tables}.check(ctx, conn)
+}
 
 const versionSQL = `select current_setting('server_version_num')::int`
 
@@ -183,71 +166,7 @@ func FindPublication(ctx context.Context, conn *pgx.Conn, name string) (*Publica
 	return p, nil
 }
 
-// CheckPublication says whether the publication publishes every inserted row of
-// the tables. An *Error is a definite answer; other errors mean that there was
-// none.
-func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (*Published, error) {
-	return checkPublication(ctx, conn, name, tables, false, nil)
-}
-
-// checkPublication is CheckPublication, and says last of each table whether it
-// fits. The lists of a connector may select partitions one by one, and old ones are dropped: as long as there is
-// another table, that is in order. What was written to a dropped table is in the stream.
-func checkPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table, connector bool, fits func(*Definition) error) (*Published, error) {
-	p, err := FindPublication(ctx, conn, name)
-	for err == nil {
-		published, refused := p.check(ctx, conn, name, tables, connector, fits)
-		if p == nil || !errors.Is(refused, ErrPublication) {
-			return published, refused
-		}
-		// Another session may have dropped it and made it again between two of the queries.
-		before := p
-		if p, err = FindPublication(ctx, conn, name); err == nil && p != nil && p.OID == before.OID {
-			return nil, refused
-		}
-	}
-	return nil, err
-}
-
-func (p *Publication) check(ctx context.Context, conn *pgx.Conn, name string, tables []Table, connector bool, fits func(*Definition) error) (*Published, error) {
-	if p == nil {
-		hint := `run "walpost init", which makes it, also when it was dropped`
-		if len(tables) > 0 {
-			hint += "; rows written meanwhile come from the table, so grant the relay SELECT on it first"
-		}
-		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(name) + " does not exist", HintText: hint})
-	}
-	if !p.Insert {
-		return nil, withWay(&Error{
-			Kind:     ErrPublication,
-			Text:     "publication " + quote(name) + " does not publish inserts",
-			HintText: "alter publication " + pg.QuoteIdent(name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
-		})
-	}
-	var version int
-	if err := conn.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
-		return nil, describe("look at the server", err)
-	}
-	published := &Published{Publication: *p}
-	for _, t := range tables {
-		pt, err := checkTable(ctx, conn, p, t, version, fits)
-		if connector && errors.Is(err, ErrTable) && len(published.Dropped) < len(tables)-1 && isDropped(ctx, conn, t) {
-			published.Dropped = append(published.Dropped, t)
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		published.Tables = append(published.Tables, *pt)
-	}
-	return published, nil
-}
-
-// isDropped says that the table is gone, and has no other name now.
-func isDropped(ctx context.Context, conn *pgx.Conn, t Table) bool {
-	def, err := lookUp(ctx, conn, t)
-	return def == nil && err == nil && Moved(ctx, conn, t) == nil
-}
+const parentsSQL = `select array(select distinct inhparent from pg_inherits where inhparent = any ($1::oid[]))`
 
 // CheckComplete refuses what keeps rows or columns of an outbox table out of the stream. A
 // connector leaves some out on purpose.
@@ -255,11 +174,15 @@ func CheckComplete(ctx context.Context, conn *pgx.Conn, p *Published, tables []T
 	if len(p.Tables) == 0 {
 		return checkMessagesOnly(ctx, conn, p)
 	}
+	var parents []uint32
+	if err := conn.QueryRow(ctx, parentsSQL, p.OIDs()).Scan(&parents); err != nil {
+		return describe("look for tables that inherit from the outbox", err)
+	}
 	for _, t := range p.Tables {
 		if err := checkColumns(ctx, conn, p, &t); err != nil {
 			return err
 		}
-		if t.Partitioned {
+		if t.Partitioned || !slices.Contains(parents, t.OID) {
 			continue
 		}
 		if err := CheckChildren(ctx, conn, t.Table, t.OID, tables); err != nil {
@@ -313,228 +236,6 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 func publishAnew(publication string, t Table) string {
 	name := pg.QuoteIdent(publication)
 	return "publish all of it: begin; alter publication " + name + " drop table " + t.quoted() + "; alter publication " + name + " add table " + t.quoted() + "; commit"
-}
-
-func checkTable(ctx context.Context, conn *pgx.Conn, p *Publication, t Table, version int, fits func(*Definition) error) (*PublishedTable, error) {
-	def, err := lookUpIn(ctx, conn, t, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	if def == nil {
-		return nil, missingTable(ctx, conn, t)
-	}
-	if err := def.Check(nil); err != nil {
-		return nil, err
-	}
-	pt := &PublishedTable{Table: t, OID: def.OID, Partitioned: def.Partitioned}
-	if def.Partitioned {
-		if err := pt.checkPartitions(ctx, conn); err != nil {
-			return nil, err
-		}
-	}
-	query := membershipSQL14
-	if version >= 150000 {
-		query = membershipSQL15
-	}
-	rows, err := conn.Query(ctx, query, int64(p.OID), int64(def.OID))
-	if err != nil {
-		return nil, describe("look up publication "+quote(p.Name), err)
-	}
-	type member struct {
-		OID, Rel  uint32
-		OfTable   bool // of the table or of one above it, not of a partition below
-		HasFilter bool
-		Columns   []string
-		Version   string
-	}
-	members, err := pgx.CollectRows(rows, pgx.RowToStructByPos[member])
-	if err != nil {
-		return nil, describe("look up publication "+quote(p.Name), err)
-	}
-	if p.AllTables && len(members) > 0 {
-		return nil, p.excepts(ctx, conn, def, members[0].Rel)
-	}
-	in := p.AllTables
-	for _, m := range members {
-		if m.HasFilter {
-			return nil, withWay(&Error{
-				Kind:     ErrPublication,
-				Text:     fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t),
-				HintText: publishAnew(p.Name, t),
-			})
-		}
-		if m.OfTable && pt.Membership == 0 {
-			in, pt.Membership, pt.Version, pt.Inherited = true, m.OID, m.Version, m.Rel != def.OID
-		}
-		if m.Columns != nil && pt.Columns == nil {
-			pt.Columns = m.Columns
-		}
-	}
-	if !in && version >= 150000 {
-		if err := conn.QueryRow(ctx, schemaMembershipSQL, int64(p.OID), int64(def.OID)).Scan(&pt.Version); err != nil {
-			return nil, describe("look up publication "+quote(p.Name), err)
-		}
-		in = pt.Version != ""
-	}
-	if !in {
-		return nil, notPublished(ctx, conn, p, def)
-	}
-	same, err := pt.lookAltered(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	if !same { // since we began: what we have found is of two tables
-		return checkTable(ctx, conn, p, t, version, fits)
-	}
-	if err := pt.lookWhenMade(ctx, conn, p); err != nil {
-		return nil, describe("look up when "+t.String()+" was made", err)
-	}
-	return pt, def.Check(fits)
-}
-
-// The TOAST table of a partition is made with it, and again when ALTER TABLE writes the partition again. The
-// entry of a column is written when it is made or changed.
-const partitionsSQL = `
-select n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, c.oid),
-       coalesce(toast.xmin <> own.xmin, false),
-       exists (select from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and a.xmin = toast.xmin),
-       c.oid::bigint, c.reltoastrelid::bigint
-  from pg_partition_tree($1::bigint::regclass) t
-  join pg_class c on c.oid = t.relid join pg_namespace n on n.oid = c.relnamespace
-  join pg_class p on p.oid = t.parentrelid join pg_namespace pn on pn.oid = p.relnamespace
-  join pg_attribute own on own.attrelid = c.oid and own.attnum = -1
-  left join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
- where t.isleaf and c.relkind <> 'p' order by 1, 2`
-
-// checkPartitions refuses a partition whose rows never reach the WAL, though those of the table do, and
-// notes which ones may have been such.
-func (t *PublishedTable) checkPartitions(ctx context.Context, conn *pgx.Conn) error {
-	rows, err := conn.Query(ctx, partitionsSQL, int64(t.OID))
-	if err != nil {
-		return describe("look up the partitions of "+t.String(), err)
-	}
-	type partition struct {
-		Table
-		Foreign, Unlogged bool
-		Parent            Table
-		Bound             string
-		Rewritten, Column bool
-		OID, Toast        int64
-	}
-	partitions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p partition, err error) {
-		return p, row.Scan(&p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.Column, &p.OID, &p.Toast)
-	})
-	if err != nil {
-		return describe("look up the partitions of "+t.String(), err)
-	}
-	t.Rewritten = []string{}
-	for _, p := range partitions {
-		detach := "alter table " + p.Parent.quoted() + " detach partition " + p.quoted()
-		switch {
-		case p.Foreign:
-			return withWay(&Error{
-				Kind: ErrTable,
-				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
-				HintText: "if it is an archive, take it out: " + detach + "; if events are written to it, put an ordinary partition in its place: begin; " + detach +
-					"; create table " + Table{p.Schema, p.Name + "_logged"}.quoted() + " partition of " + p.Parent.quoted() + " " + p.Bound +
-					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
-			})
-		case p.Unlogged:
-			return withWay(&Error{
-				Kind:     ErrTable,
-				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
-				HintText: "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
-			})
-		case p.Rewritten:
-			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)
-			t.Rewritten = append(t.Rewritten, entry)
-			if !p.Column {
-				t.Suspect = append(t.Suspect, entry)
-			}
-		}
-	}
-	return nil
-}
-
-const unwrittenSQL = `
-select coalesce(sum(pg_relation_size(relid) + pg_stat_get_tuples_inserted(relid)) = 0, false)
-  from (select $1::bigint::oid union select relid from pg_partition_tree($1::bigint::regclass)) t (relid)`
-
-// The entries of a table's system columns are written when it is made, and never again.
-const madeSQL = `
-select coalesce(made.xmin = entry.xmin, false), (` + unwrittenSQL + `),
-       coalesce(has_table_privilege($1::bigint::oid, 'select') and not row_security_active($1::bigint::oid), false), made.cmin::text::bigint, entry.cmin::text::bigint
-  from pg_attribute made, pg_publication_rel entry
- where made.attrelid = $1::bigint::oid and made.attnum = -1 and entry.oid = $2::bigint::oid`
-
-// firstRowsSQL says whether the first row of each file is there, and was written by another transaction
-// than the one that made and published the table, or after it was published. What was written in between has
-// a command number in between. No other session could write to the table before.
-const firstRowsSQL = `
-select (select count(*) from %s where ctid = '(0,1)' and xmax = '0' and not (cmin::text::bigint > $2 and cmin::text::bigint < $3)) =
-       (select count(*) from (select $1::bigint::oid union select relid from pg_partition_tree($1::bigint::regclass)) t (relid) where pg_relation_size(relid) > 0)
-   and not exists (select from (select $1::bigint::oid union select relid from pg_partition_tree($1::bigint::regclass)) t (relid)
-                     join pg_class c on c.oid = relid where relfilenode not in (0, c.oid))`
-
-// alwaysLoggedSQL says whether a table may have been logged since it was made: its TOAST table was made with it, or by a
-// change of a column.
-const alwaysLoggedSQL = `
-select not exists (select from pg_class t join pg_attribute made on made.attrelid = t.oid and made.attnum = -1
-                     join pg_attribute toast on toast.attrelid = t.reltoastrelid and toast.attnum = -1
-                    where t.oid = $1::bigint::oid and toast.xmin <> made.xmin
-                      and not exists (select from pg_attribute c where c.attrelid = t.oid and c.attnum > 0 and c.xmin = toast.xmin))`
-
-// madeInSchemaSQL says whether a table was made in the schema that it is in, when the publication had that. The entry that
-// ties a table to its schema is written when the table is made, and again when it gets another schema. A new name or a
-// new owner does not write it.
-const madeInSchemaSQL = `
-select exists (select from pg_attribute made, pg_depend entry, pg_publication_namespace published
-                where made.attrelid = $1::bigint::oid and made.attnum = -1 and made.xmin = entry.xmin and made.cmin = entry.cmin
-                  and entry.classid = 'pg_class'::regclass and entry.objid = made.attrelid and entry.objsubid = 0 and entry.refclassid = 'pg_namespace'::regclass
-                  and published.pnpubid = $2::bigint::oid and published.pnnspid = entry.refobjid
-                  and (age(published.xmin) > age(made.xmin) or published.xmin = made.xmin and published.cmin::text::bigint < made.cmin::text::bigint))`
-
-// lookWhenMade sets Always and Unwritten.
-func (t *PublishedTable) lookWhenMade(ctx context.Context, conn *pgx.Conn, p *Publication) error {
-	if t.Membership == 0 {
-		err := conn.QueryRow(ctx, alwaysLoggedSQL, int64(t.OID)).Scan(&t.Always)
-		if err == nil && t.Always && !p.AllTables {
-			err = conn.QueryRow(ctx, madeInSchemaSQL, int64(t.OID), int64(p.OID)).Scan(&t.Always)
-		}
-		if err != nil {
-			return err
-		}
-		t.Always = t.Always && len(t.Suspect) == 0
-		err = pg.InquireRow(ctx, conn, unwrittenSQL, int64(t.OID)).Scan(&t.Unwritten)
-		if pg.IsLocked(err) {
-			return nil // it counts as written, and the others go on
-		}
-		return err
-	}
-	var readable bool
-	var made, entry int64
-	err := pg.InquireRow(ctx, conn, madeSQL, int64(t.OID), int64(t.Membership)).Scan(&t.Always, &t.Unwritten, &readable, &made, &entry)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil // dropped meanwhile
-	}
-	if err != nil || !t.Always || t.Unwritten {
-		return err
-	}
-	if t.Always = readable; !readable {
-		return nil
-	}
-	if err := (pg.Work{Table: t.quoted(), Policies: true}).Check(ctx, conn); pg.IsNotPlain(err) {
-		t.Always = false // as where it cannot be read
-		return nil
-	} else if err != nil {
-		return err
-	}
-	// Inquire gets the statement without the table's name, which may contain anything.
-	complete, err := pg.Inquire(ctx, conn, firstRowsSQL, func(sql string) error {
-		return conn.QueryRow(ctx, fmt.Sprintf(sql, t.quoted()), int64(t.OID), made, entry).Scan(&t.Always)
-	})
-	t.Always = t.Always && complete
-	return err
 }
 
 // The view lists what is published in the end, all tables and schemas included.

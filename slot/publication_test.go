@@ -256,7 +256,7 @@ func TestDroppedTableOfAConnector(t *testing.T) {
 		exec(t, conn, "create table january (id int)", "create table february (id int)", "create publication p for table january, february")
 		tables := []Table{{"public", "january"}, {"public", "february"}}
 		look := func(connector bool) (*Published, error) {
-			return checkPublication(t.Context(), conn, "p", tables, connector, nil)
+			return coverage{publication: "p", named: tables, connector: connector}.check(t.Context(), conn)
 		}
 		before, err := look(true)
 		if err != nil {

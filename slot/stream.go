@@ -32,6 +32,8 @@ type StreamOptions struct {
 	// then.
 	Tables   []Table
 	Expected *Published
+	// Select finds further outbox tables in the catalog. It may be nil.
+	Select Selector
 	// Fits says at the first start whether a table's columns make an event.
 	Fits func(*Definition) error
 	// Check says whether the slot may be read, also while another instance has it; nil: it may.

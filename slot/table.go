@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -90,22 +89,6 @@ func (d *Definition) PublishedAs() Table {
 	return d.Table
 }
 
-const tableSQL = `
-select c.oid, c.relkind::text, c.relpersistence::text
-  from pg_class c join pg_namespace n on n.oid = c.relnamespace
- where n.nspname = $1 and c.relname = $2`
-
-const columnsSQL = `
-select attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
-       coalesce((with recursive below (base, depth) as (
-                   select typbasetype, 1 from pg_type where oid = atttypid and typtype = 'd'
-                   union all select typbasetype, depth + 1 from below join pg_type on oid = base and typtype = 'd')
-                 select base from below order by depth desc limit 1), 0::oid),
-       attgenerated <> ''
-  from pg_attribute
- where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
- order by attnum`
-
 // FindTable looks a table up; nil means that there is none. Generated columns
 // are apart, unless a publication includes them. A command gets no table whose rows it should not read: see pg.MayRead.
 func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
@@ -126,63 +109,23 @@ func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
 
 // lookUpIn is lookUp with the generated columns that this publication includes; an empty name means any publication.
 func lookUpIn(ctx context.Context, conn *pgx.Conn, t Table, publication string) (*Definition, error) {
-	def := &Definition{Table: t}
-	var kind, persistence string
-	err := conn.QueryRow(ctx, tableSQL, t.Schema, t.Name).Scan(&def.OID, &kind, &persistence)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, nil
+	defs, err := findTables(ctx, conn, []Table{t})
+	if err != nil || len(defs) == 0 {
+		return nil, err
 	}
-	if err != nil {
-		return nil, describe("look up table "+t.String(), err)
+	if err := readColumns(ctx, conn, defs, publication); err != nil {
+		return nil, err
 	}
-	if kind != "r" && kind != "p" {
-		return nil, withWay(&Error{
-			Kind:     ErrTable,
-			Text:     t.String() + " is not a table",
-			HintText: "name the table itself: views and foreign tables have no changes that could be published",
-		})
-	}
-	def.Partitioned, def.Persistent = kind == "p", persistence == "p"
-	rows, err := conn.Query(ctx, columnsSQL, int64(def.OID))
-	if err != nil {
-		return nil, describe("look up table "+t.String(), err)
-	}
-	type column struct {
-		Column
-		Generated bool
-	}
-	columns, err := pgx.CollectRows(rows, pgx.RowToStructByPos[column])
-	if err != nil {
-		return nil, describe("look up table "+t.String(), err)
-	}
-	var published []string
-	if slices.ContainsFunc(columns, func(c column) bool { return c.Generated }) {
-		if published, err = publishedColumns(ctx, conn, def.OID, publication); err != nil {
-			return nil, describe("look up table "+t.String(), err)
-		}
-	}
-	for _, c := range columns {
-		if c.Generated && !slices.Contains(published, c.Name) {
-			def.Generated = append(def.Generated, c.Column)
-		} else {
-			def.Columns = append(def.Columns, c.Column)
-		}
-	}
-	return def, nil
+	return defs[0], nil
 }
 
 // Identify gives the OIDs and names of the tables that exist.
 func Identify(ctx context.Context, conn *pgx.Conn, tables []Table) (oids []uint32, names []string, err error) {
-	for _, t := range tables {
-		def, err := lookUp(ctx, conn, t)
-		if err != nil {
-			return nil, nil, err
-		}
-		if def != nil {
-			oids, names = append(oids, def.OID), append(names, t.String())
-		}
+	defs, err := findTables(ctx, conn, tables)
+	for _, def := range defs {
+		oids, names = append(oids, def.OID), append(names, def.String())
 	}
-	return oids, names, nil
+	return oids, names, err
 }
 
 // The mark that a relay has left names the tables that it has published. One that came from a

@@ -1,0 +1,198 @@
+package slot
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// coverage checks that a publication publishes every inserted row of the outbox tables. The monitor does that every few
+// seconds, and before the first row of each table, so the number of queries must not grow with the number of tables.
+type coverage struct {
+	publication string
+	named       []Table // by the configuration
+	selected    []Table // by a Selector, now or before; they may be dropped or renamed at any time
+	selection   Matches
+
+	connector bool                    // the named tables may be dropped, too
+	complete  bool                    // run CheckComplete
+	fits      func(*Definition) error // checks the columns; may be nil
+
+	before    *Published // the previous result, or nil
+	noHistory bool       // the caller needs neither Always nor Unwritten
+}
+
+// tableSet has published tables by OID.
+type tableSet map[uint32]*PublishedTable
+
+func (s tableSet) oids() []uint32 { return slices.AppendSeq([]uint32{}, maps.Keys(s)) }
+
+func (p *Published) tableSet() tableSet {
+	set := make(tableSet, len(p.Tables))
+	for i := range p.Tables {
+		set[p.Tables[i].OID] = &p.Tables[i]
+	}
+	return set
+}
+
+func (p *Published) byName() map[Table]PublishedTable {
+	byName := make(map[Table]PublishedTable, len(p.Tables))
+	for _, t := range p.Tables {
+		byName[t.Table] = t
+	}
+	return byName
+}
+
+// selectTables runs the selector, if there is one. A table that was selected before stays so as long as it exists: leaving
+// the publication is a fault.
+func (c *coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (err error) {
+	if selector == nil {
+		return nil
+	}
+	if c.selection, err = selector(ctx, conn, active); err != nil {
+		return err
+	}
+	var all []Table
+	if c.before != nil {
+		for _, t := range c.before.Tables {
+			all = append(all, t.Table)
+		}
+	}
+	seen := make(map[Table]bool)
+	for _, t := range c.named {
+		seen[t] = true
+	}
+	for _, t := range append(all, c.selection.Tables...) {
+		if !seen[t] {
+			seen[t], c.selected = true, append(c.selected, t)
+		}
+	}
+	if len(seen) == 0 {
+		return c.selection.Err
+	}
+	return nil
+}
+
+// errRenamed says that a table was renamed or dropped between two queries of one check.
+var errRenamed = errors.New("an outbox table was renamed during the check")
+
+// check returns an *Error for a definite answer. Other errors mean that there was none.
+func (c coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error) {
+	p, err := FindPublication(ctx, conn, c.publication)
+	for err == nil {
+		published, refused := c.checkAgainst(ctx, conn, p)
+		if errors.Is(refused, errRenamed) {
+			continue
+		}
+		if p == nil || !errors.Is(refused, ErrPublication) {
+			return published, refused
+		}
+		// Another session may have dropped and recreated the publication between two of the queries.
+		before := p
+		if p, err = FindPublication(ctx, conn, c.publication); err == nil && p != nil && p.OID == before.OID {
+			return nil, refused
+		}
+	}
+	return nil, err
+}
+
+func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publication) (*Published, error) {
+	tables := slices.Concat(c.named, c.selected)
+	if p == nil {
+		hint := `run "walpost init", which makes it, also when it was dropped`
+		if len(tables) > 0 {
+			hint += "; rows written meanwhile come from the table, so grant the relay SELECT on it first"
+		}
+		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", HintText: hint})
+	}
+	if !p.Insert {
+		return nil, withWay(&Error{
+			Kind:     ErrPublication,
+			Text:     "publication " + quote(p.Name) + " does not publish inserts",
+			HintText: "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
+		})
+	}
+	published := &Published{Publication: *p, Incomplete: c.selection.Err != nil}
+	defs, err := findTables(ctx, conn, tables)
+	if err == nil {
+		published.Dropped, err = c.dropped(ctx, conn, tables, defs)
+	}
+	if err == nil && len(defs) > 0 {
+		err = c.checkTables(ctx, conn, published, defs)
+	}
+	if err == nil && c.complete {
+		err = CheckComplete(ctx, conn, published, tables)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return published, nil
+}
+
+// dropped returns the tables that do not exist, or an error if one of them is required. What was written to a
+// dropped table is in the stream, and so are the rows of a selected table that was renamed. One table must remain.
+func (c coverage) dropped(ctx context.Context, conn *pgx.Conn, tables []Table, defs []*Definition) (dropped []Table, err error) {
+	exists := make(map[Table]bool, len(defs))
+	for _, def := range defs {
+		exists[def.Table] = true
+	}
+	for i, t := range tables {
+		if exists[t] {
+			continue
+		}
+		optional := i >= len(c.named) || c.connector && Moved(ctx, conn, t) == nil
+		if !optional || len(defs) == 0 {
+			return nil, missingTable(ctx, conn, t)
+		}
+		dropped = append(dropped, t)
+	}
+	return dropped, nil
+}
+
+// checkTables fills in published.Tables.
+func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Published, defs []*Definition) error {
+	for _, def := range defs {
+		if err := def.Check(nil); err != nil {
+			return err
+		}
+		published.Tables = append(published.Tables, PublishedTable{Table: def.Table, OID: def.OID, Partitioned: def.Partitioned})
+	}
+	p, tables := &published.Publication, published.tableSet()
+	if err := checkPartitions(ctx, conn, tables); err != nil {
+		return err
+	}
+	membership := p.checkMembership(ctx, conn, tables, defs)
+	if membership != nil && !errors.Is(membership, ErrPublication) {
+		return membership
+	}
+	switch unchanged, err := readAltered(ctx, conn, tables); {
+	case err != nil:
+		return err
+	case !unchanged: // a dropped table has left the publication, too
+		return errRenamed
+	case membership != nil:
+		return membership
+	}
+	if !c.noHistory {
+		if err := p.readHistory(ctx, conn, tables, c.before); err != nil {
+			return describe("look up when the outbox tables were created", err)
+		}
+	}
+	if c.fits == nil {
+		return nil
+	}
+	if err := readColumns(ctx, conn, defs, p.Name); err != nil {
+		return err
+	}
+	for _, def := range defs {
+		if err := def.Check(c.fits); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package slot
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const tablesSQL = `
+select t.schema, t.name, c.oid, c.relkind::text, c.relpersistence = 'p'
+  from unnest($1::text[], $2::text[]) with ordinality t (schema, name, place)
+  join pg_namespace n on n.nspname = t.schema::name join pg_class c on c.relnamespace = n.oid and c.relname = t.name::name
+ where n.nspname::text = t.schema and c.relname::text = t.name -- the casts to name truncate
+ order by t.place`
+
+// findTables returns those of the tables that exist, in the given order and without their columns.
+func findTables(ctx context.Context, conn *pgx.Conn, tables []Table) ([]*Definition, error) {
+	if len(tables) == 0 {
+		return nil, nil
+	}
+	schemas, names := make([]string, len(tables)), make([]string, len(tables))
+	for i, t := range tables {
+		schemas[i], names[i] = t.Schema, t.Name
+	}
+	var notTable *Definition
+	rows, _ := conn.Query(ctx, tablesSQL, schemas, names)
+	defs, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*Definition, error) {
+		var def Definition
+		var kind string
+		err := row.Scan(&def.Schema, &def.Name, &def.OID, &kind, &def.Persistent)
+		if def.Partitioned = kind == "p"; kind != "r" && kind != "p" {
+			notTable = &def
+		}
+		return &def, err
+	})
+	if err != nil {
+		return nil, describe("look up table "+tables[0].String(), err)
+	}
+	if notTable != nil {
+		return nil, withWay(&Error{
+			Kind:     ErrTable,
+			Text:     notTable.String() + " is not a table",
+			HintText: "name the table itself: views and foreign tables have no changes that could be published",
+		})
+	}
+	return defs, nil
+}
+
+const columnsSQL = `
+select attrelid, attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
+       coalesce((with recursive below (base, depth) as (
+                   select typbasetype, 1 from pg_type where oid = atttypid and typtype = 'd'
+                   union all select typbasetype, depth + 1 from below join pg_type on oid = base and typtype = 'd')
+                 select base from below order by depth desc limit 1), 0::oid),
+       attgenerated <> ''
+  from pg_attribute
+ where attrelid = any ($1::oid[]) and attnum > 0 and not attisdropped
+ order by attrelid, attnum`
+
+// readColumns fills in the columns of at least one table. A generated column counts as an ordinary one if the publication
+// includes it; an empty name means any publication.
+func readColumns(ctx context.Context, conn *pgx.Conn, defs []*Definition, publication string) error {
+	type column struct {
+		Table uint32
+		Column
+		Generated bool
+	}
+	oids := make([]uint32, len(defs))
+	for i, def := range defs {
+		oids[i] = def.OID
+	}
+	rows, _ := conn.Query(ctx, columnsSQL, oids)
+	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[column])
+	if err != nil {
+		return describe("look up table "+defs[0].String(), err)
+	}
+	byTable := make(map[uint32][]column, len(defs))
+	for _, c := range all {
+		byTable[c.Table] = append(byTable[c.Table], c)
+	}
+	for _, def := range defs {
+		var published []string
+		if slices.ContainsFunc(byTable[def.OID], func(c column) bool { return c.Generated }) {
+			if published, err = publishedColumns(ctx, conn, def.OID, publication); err != nil {
+				return describe("look up table "+def.String(), err)
+			}
+		}
+		for _, c := range byTable[def.OID] {
+			if c.Generated && !slices.Contains(published, c.Name) {
+				def.Generated = append(def.Generated, c.Column)
+			} else {
+				def.Columns = append(def.Columns, c.Column)
+			}
+		}
+	}
+	return nil
+}

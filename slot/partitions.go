@@ -1,0 +1,77 @@
+package slot
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition. The
+// entry of a column is written when it is added or changed.
+const partitionsSQL = `
+select root, n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, c.oid),
+       coalesce(toast.xmin <> own.xmin, false),
+       exists (select from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and a.xmin = toast.xmin),
+       c.oid::bigint, c.reltoastrelid::bigint
+  from unnest($1::oid[]) root cross join lateral pg_partition_tree(root::regclass) t
+  join pg_class c on c.oid = t.relid join pg_namespace n on n.oid = c.relnamespace
+  join pg_class p on p.oid = t.parentrelid join pg_namespace pn on pn.oid = p.relnamespace
+  join pg_attribute own on own.attrelid = c.oid and own.attnum = -1
+  left join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
+ where t.isleaf and c.relkind <> 'p' order by 2, 3`
+
+// checkPartitions refuses a partition whose rows never reach the WAL, and notes which ones may have been such.
+func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error {
+	var roots []uint32
+	for _, t := range tables {
+		if t.Partitioned {
+			t.Rewritten, roots = []string{}, append(roots, t.OID)
+		}
+	}
+	if len(roots) == 0 {
+		return nil
+	}
+	type partition struct {
+		Root uint32
+		Table
+		Foreign, Unlogged bool
+		Parent            Table
+		Bound             string
+		Rewritten, Column bool
+		OID, Toast        int64
+	}
+	rows, _ := conn.Query(ctx, partitionsSQL, roots)
+	partitions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p partition, err error) {
+		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.Column, &p.OID, &p.Toast)
+	})
+	if err != nil {
+		return describe("look up the partitions of the outbox", err)
+	}
+	for _, p := range partitions {
+		switch t := tables[p.Root]; {
+		case p.Foreign:
+			detach := "alter table " + p.Parent.quoted() + " detach partition " + p.quoted()
+			return withWay(&Error{
+				Kind: ErrTable,
+				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
+				HintText: "if it is an archive, take it out: " + detach + "; if events are written to it, put an ordinary partition in its place: begin; " + detach +
+					"; create table " + Table{p.Schema, p.Name + "_logged"}.quoted() + " partition of " + p.Parent.quoted() + " " + p.Bound +
+					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
+			})
+		case p.Unlogged:
+			return withWay(&Error{
+				Kind:     ErrTable,
+				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
+				HintText: "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
+			})
+		case p.Rewritten:
+			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)
+			t.Rewritten = append(t.Rewritten, entry)
+			if !p.Column {
+				t.Suspect = append(t.Suspect, entry)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,20 @@
+package slot
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A Selector finds the outbox tables that a configuration selects by pattern, so that they can change while a relay
+// runs. If active is set, the caller has the slot, and the Selector may add tables to the publication. Its error says that
+// the catalog could not be read.
+type Selector func(ctx context.Context, conn *pgx.Conn, active bool) (Matches, error)
+
+// Matches are what a Selector has found.
+type Matches struct {
+	// Tables are the selected tables that are in the publication.
+	Tables []Table
+	// Err names selected tables that are not published, and the remedy. It does not affect the others.
+	Err error
+}
