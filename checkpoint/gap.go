@@ -33,6 +33,9 @@ type Gap struct {
 	Dropped []string
 	// Only says that the gap is of no other tables than those that NoteGap is given.
 	Only bool
+	// NewTables says that these tables were created while the slot was in use, and joined the publication late. All their
+	// rows are events that nobody has published, so NoteGap also requests the backfill.
+	NewTables bool
 	// Replaced are names that other tables than the outbox had for a while: what was written to
 	// them is not in the outbox. NoteGap takes them among Tables, with the OID 0.
 	Replaced []string
@@ -109,7 +112,7 @@ func (g Gap) Anew() Gap {
 		anew.Lost = g.Offsets
 	}
 	if g.Reason == TableUnknown || g.ofItsTables() { // the others' are in the checkpoint
-		anew.Tables, anew.Only = g.Entries, true
+		anew.Tables, anew.Only, anew.NewTables = g.Entries, true, g.NewTables
 	}
 	return anew
 }

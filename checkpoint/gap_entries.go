@@ -25,11 +25,18 @@ const askedEntry = "asked"
 // onlyEntry is how Recent keeps Only.
 const onlyEntry = "only"
 
-// takeEntries takes Wanted, Asked and Only out of Recent.
+// newTablesEntry is how Recent keeps NewTables.
+const newTablesEntry = "new"
+
+// takeEntries takes Wanted, Asked, Only and NewTables out of Recent.
 func (g *Gap) takeEntries() (err error) {
 	g.Recent = slices.DeleteFunc(g.Recent, func(entry string) bool {
 		if entry == onlyEntry {
 			g.Only = true
+			return true
+		}
+		if entry == newTablesEntry {
+			g.NewTables = true
 			return true
 		}
 		if entry == askedEntry {

@@ -68,10 +68,11 @@ evidence as (
   select e.recent, e.deleted, e.counted_in, deletes, dropped,
          case when ` + notFromDump + ` or e.parts is null then e.parts else (select coalesce(jsonb_agg(p - 'OID' - 'File'), '[]') from jsonb_array_elements(e.parts) p) end as parts
     from walpost.checkpoint, lateral (` + evidenceOf + `) e where slot = $1)
-insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, published_before, recent, deleted, counted_in, deletes, parts, dropped, tables, offsets)
-select $1, $2::pg_lsn, nullif($3::pg_lsn, '0/0'), $4, $5,
+insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, requested_at, published_before, recent, deleted, counted_in, deletes, parts, dropped, tables, offsets)
+select $1, $2::pg_lsn, nullif($3::pg_lsn, '0/0'), $4, $5, case when $11 then now() end,
        case when $6 <> '' then least(nullif($6, '')::xid8, (select published_before from walpost.checkpoint where slot = $1 and ` + notFromDump + ` and age(xmin) <= age(published_before::xid))) end,
-       coalesce(e.recent, '{}') || case when $10 and $4 = 'publication_changed' then '{` + onlyEntry + `}' else '{}' end::text[], e.deleted,
+       coalesce(e.recent, '{}') || case when $10 and $4 = 'publication_changed' then '{` + onlyEntry + `}' else '{}' end::text[]
+                                || case when $11 then '{` + newTablesEntry + `}' else '{}' end::text[], e.deleted,
        coalesce(e.counted_in, ''), coalesce(e.deletes, false),
        case when $10 then ` + partitionsOf("select split_part(t, ' ', 1)::oid from unnest($8::text[]) t") + ` else e.parts end,
        coalesce(e.dropped, false),
@@ -103,7 +104,7 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) error {
 			return err
 		}
 	}
-	_, err := run(ctx, db, noteGap, slot, g.From.String(), g.To.String(), g.Reason, g.Detail, g.PublishedBefore, g.Lengthened, append([]string{}, g.Tables...), string(known), g.Only || g.Reason == TableUnknown)
+	_, err := run(ctx, db, noteGap, slot, g.From.String(), g.To.String(), g.Reason, g.Detail, g.PublishedBefore, g.Lengthened, append([]string{}, g.Tables...), string(known), g.Only || g.Reason == TableUnknown, g.NewTables)
 	if err != nil || len(g.Lost) == 0 {
 		return err
 	}

@@ -98,13 +98,13 @@ func (j *Job) addParents(ctx context.Context) error {
 }
 
 // planScan looks after the gaps' offsets. If transaction ids do not separate the rows from before the
-// gaps, any row may have been published, and the topics are read from their beginning.
+// gaps, any row may have been published, and the topics are read from their beginning. New tables have no such rows.
 func (j *Job) planScan(ctx context.Context, idsTell bool) error {
 	offsets := j.offsets()
 	j.Scan.AnyProducer = j.WasPublished() || j.Tables != nil // a new table's rows may have come through another slot
 	if !j.WasPublished() {                                   // else the offsets count records that are gone
 		j.Scan.From = offsets
-		if idsTell {
+		if idsTell || !slices.ContainsFunc(j.Gaps, func(g checkpoint.Gap) bool { return !g.NewTables }) {
 			return nil
 		}
 	}
