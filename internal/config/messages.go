@@ -28,6 +28,7 @@ func (l *loader) checkMessages() {
 		{"retention.partitions_ahead", c.Retention.PartitionsAhead > 0, "with source message there is no table with partitions"},
 		{"guard.on_critical", c.Guard.OnCritical == GuardRelease, "with source message no table has the events that the slot would let go"},
 		{"topic", strings.Contains(c.Topic, "<table>"), "with source message an event has no <table>"},
+		{"topic", strings.Contains(c.Topic, "<schema>"), "with source message an event has no <schema>"},
 	} {
 		if it.set && !l.bad[it.name] {
 			l.failAt(it.name, it.why, hint)

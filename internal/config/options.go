@@ -59,7 +59,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "postgres.tables", Flag: "table", Group: groupPostgres, Default: "public.outbox_events", Global: true,
-			Help: "outbox table, as schema.table; repeatable; map its columns in the configuration file",
+			Help: "outbox table, as schema.table or a pattern such as tenant_*.outbox; repeatable; map its columns in the configuration file",
 			at:   func(c *Config) any { return &c.Postgres.Tables },
 		},
 		{

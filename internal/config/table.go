@@ -19,6 +19,12 @@ type Table struct {
 	Name    string   `json:"name"`
 	Columns Columns  `json:"columns,omitzero"`
 	Headers []Header `json:"headers,omitempty"`
+	// HeaderValues are the headers that no column gives.
+	HeaderValues []HeaderValue `json:"header_values,omitempty"`
+	// Pattern says that each * in Schema and Name stands for any characters.
+	Pattern bool `json:"pattern,omitempty"`
+	// MatchedBy is the pattern from which Postgres.Table has derived this entry, or nil.
+	MatchedBy *Table `json:"-"`
 	// Ignore lists the columns that are left out of the records on purpose.
 	Ignore []string `json:"ignore,omitempty"`
 	// RetentionCondition replaces Retention.Condition for this table.
@@ -49,7 +55,7 @@ type Header struct {
 }
 
 // String gives schema.table, quoted where PostgreSQL would quote.
-func (t Table) String() string { return pg.QuoteIfNeeded(t.Schema) + "." + pg.QuoteIfNeeded(t.Name) }
+func (t Table) String() string { return t.quotePart(t.Schema) + "." + t.quotePart(t.Name) }
 
 type columnField struct {
 	name string
@@ -72,17 +78,20 @@ func (c *Columns) fields() []columnField {
 
 const tableHint = `write schema.table; a name with a dot or a comma in it goes in double quotes: sales."out.box"`
 
-// parseTable reads schema.table or table, each part plain or in double quotes.
+// parseTable reads schema.table or table, each part plain or in double quotes. A * outside of quotes makes it a pattern.
 func parseTable(text string) (Table, *fault) {
 	bad := &fault{quote(text) + " is not a table name", tableHint}
+	if strings.Contains(text, "*") {
+		bad.hint = "a pattern is no regular expression: * stands for any characters, as in tenant_*.outbox"
+	}
 	var parts []string
-	rest := strings.TrimSpace(text)
+	rest, pattern := strings.TrimSpace(text), false
 	for {
 		part, after, ok := pg.CutIdent(rest)
 		if !ok || checkName(part) != nil {
 			return Table{}, bad
 		}
-		parts = append(parts, part)
+		parts, pattern = append(parts, part), pattern || rest[0] != '"' && strings.Contains(part, "*")
 		if after == "" {
 			break
 		}
@@ -90,9 +99,9 @@ func parseTable(text string) (Table, *fault) {
 	}
 	switch len(parts) {
 	case 1:
-		return Table{Schema: defaultSchema, Name: parts[0]}, nil
+		return Table{Schema: defaultSchema, Name: parts[0], Pattern: pattern}, nil
 	case 2:
-		return Table{Schema: parts[0], Name: parts[1]}, nil
+		return Table{Schema: parts[0], Name: parts[1], Pattern: pattern}, nil
 	default:
 		return Table{}, bad
 	}

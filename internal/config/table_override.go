@@ -32,7 +32,7 @@ func (l *loader) keepMappings(options []Option) {
 		switch f := inFile[at]; {
 		case !faulty && f.Columns.ID != "" && f.Columns.Payload != "":
 			l.cfg.Postgres.Tables[i] = f
-		case faulty || f.Columns != (Columns{}) || len(f.Headers)+len(f.Ignore) > 0:
+		case faulty || f.Columns != (Columns{}) || len(f.Headers)+len(f.HeaderValues)+len(f.Ignore) > 0:
 			l.warn(origin.place+" replaces the entry for "+t.String()+" in "+l.file.path+", so its columns and headers do not apply",
 				"omit "+origin.place+": the file names the table")
 		}

@@ -107,6 +107,7 @@ func (l *loader) checkPostgres() {
 	}
 	if !l.bad["postgres.tables"] {
 		l.checkTables()
+		l.checkPatterns()
 	}
 }
 
@@ -126,10 +127,18 @@ func (l *loader) checkTables() {
 		seen[name] = true
 		l.checkCondition("postgres.tables", name+": retention_condition: ", t.RetentionCondition)
 		headers := map[string]bool{}
-		for _, h := range t.Headers {
+		all := slices.Clone(t.Headers)
+		for _, h := range t.HeaderValues {
+			all = append(all, Header{Name: h.Name})
+		}
+		for _, h := range all {
+			source := "column " + h.Column
+			if h.Column == "" {
+				source = "this value"
+			}
 			switch {
 			case slices.Contains([]string{"id", "aggregate_type", "event_type"}, h.Name):
-				l.failAt("postgres.tables", name+": header "+h.Name+" is always there", "give the header of column "+h.Column+" another name")
+				l.failAt("postgres.tables", name+": header "+h.Name+" is always there", "give the header of "+source+" another name")
 			case headers[h.Name]:
 				l.failAt("postgres.tables", name+": header "+h.Name+" is listed twice", "keep one of them")
 			}
@@ -147,7 +156,7 @@ func (l *loader) checkDebezium() {
 		l.failAt("topic", "set together with a Debezium connector, whose route.* options name the topics", "remove one of the two")
 	}
 	for _, t := range l.cfg.Postgres.Tables {
-		if t.Columns != (Columns{}) || len(t.Headers) > 0 {
+		if t.Columns != (Columns{}) || len(t.Headers)+len(t.HeaderValues) > 0 {
 			l.failAt("postgres.tables", t.String()+": columns and headers are mapped together with a Debezium connector, which maps them itself",
 				"remove the mapping, or the connector")
 			return

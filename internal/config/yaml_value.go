@@ -145,13 +145,17 @@ func (f *file) table(name string, n *yaml.Node) Table {
 		switch key.Value {
 		case "name":
 			named := f.tableName(at, value)
-			t.Schema, t.Name = named.Schema, named.Name
+			t.Schema, t.Name, t.Pattern = named.Schema, named.Name, named.Pattern
 		case "columns":
 			f.columns(at, value, &t.Columns)
 		case "headers":
 			hint := "write a list: headers: [tenant, trace_id]"
 			f.list(at, hint, value, func(name string, item *yaml.Node) {
-				t.Headers = append(t.Headers, f.header(name, item))
+				if item.Kind == yaml.MappingNode && hasKey(item, "value") {
+					t.HeaderValues = append(t.HeaderValues, f.headerValue(name, item))
+				} else {
+					t.Headers = append(t.Headers, f.header(name, item))
+				}
 			})
 		case "ignore":
 			t.Ignore = f.texts(at, value)
@@ -230,7 +234,7 @@ func (f *file) header(name string, n *yaml.Node) Header {
 		case "required":
 			f.value(at, &h.Required, value)
 		default:
-			f.unknownOf(at, key, "column", "name", "required")
+			f.unknownOf(at, key, "column", "name", "required", "value")
 		}
 	})
 	if !hasKey(n, "column") {
@@ -238,6 +242,28 @@ func (f *file) header(name string, n *yaml.Node) Header {
 	}
 	if h.Name == "" {
 		h.Name, _, _ = strings.Cut(h.Column, "\n")
+	}
+	return h
+}
+
+// headerValue reads {name, value}.
+func (f *file) headerValue(name string, n *yaml.Node) HeaderValue {
+	var h HeaderValue
+	f.mapping(name, n, func(key, value *yaml.Node) {
+		switch at := name + "." + key.Value; key.Value {
+		case "name":
+			f.text(at, value, &h.Name)
+		case "value":
+			f.text(at, value, &h.Value)
+			if bad := checkHeaderValue(h.Value); bad != nil {
+				f.fail(value.Line, at+": "+bad.what, bad.hint)
+			}
+		default:
+			f.fail(key.Line, at+": a header with a value takes only a name", "give it either a column or a value")
+		}
+	})
+	if h.Name == "" {
+		f.fail(n.Line, name+": the header has no name", "add name: tenant_id")
 	}
 	return h
 }

@@ -13,7 +13,7 @@ import (
 
 // YAML returns a table's entry in postgres.tables on one line.
 func (t Table) YAML() string {
-	parts := []string{"name: " + YAMLText(t.String())}
+	parts := []string{"name: " + YAMLText(t.EntryName())}
 	var columns []string
 	for _, f := range t.Columns.YAML() {
 		if f.Value != "" {
@@ -23,8 +23,8 @@ func (t Table) YAML() string {
 	if len(columns) > 0 {
 		parts = append(parts, "columns: {"+strings.Join(columns, ", ")+"}")
 	}
-	if len(t.Headers) > 0 {
-		parts = append(parts, "headers: "+YAMLList(t.Headers, Header.YAML))
+	if headers := t.HeadersYAML(); len(headers) > 0 {
+		parts = append(parts, "headers: ["+strings.Join(headers, ", ")+"]")
 	}
 	if len(t.Ignore) > 0 {
 		parts = append(parts, "ignore: "+YAMLList(t.Ignore, YAMLText))
@@ -48,6 +48,17 @@ func (c Columns) YAML() []YAMLField {
 		{"id", yamlNames(c.ID)}, {"aggregate_type", yamlNames(c.AggregateType)}, {"aggregate_id", key}, {"type", yamlNames(c.Type)},
 		{"payload", yamlNames(c.Payload)}, {"timestamp", yamlNames(c.Timestamp)}, {"partition", yamlNames(c.Partition)}, {"headers", yamlNames(c.Headers)},
 	}
+}
+
+// HeadersYAML returns the items of headers.
+func (t Table) HeadersYAML() (items []string) {
+	for _, h := range t.Headers {
+		items = append(items, h.YAML())
+	}
+	for _, h := range t.HeaderValues {
+		items = append(items, fmt.Sprintf("{name: %s, value: %s}", YAMLText(h.Name), YAMLText(h.Value)))
+	}
+	return items
 }
 
 // YAML returns an item of headers.

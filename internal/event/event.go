@@ -7,6 +7,7 @@ import "time"
 // SQL NULL.
 type Event struct {
 	Table         string // the configured name of the outbox table, for people
+	Schema        string // that the row was written in
 	Source        uint32 // index of that table in the Mapper
 	ID            []byte // as PostgreSQL prints it
 	BinaryID      []byte // the bytes of a bytea id; nil for other types

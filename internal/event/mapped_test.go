@@ -93,3 +93,30 @@ func show(ev *Event) string {
 	}
 	return text
 }
+
+// TestHeaderValues: the row's schema replaces the placeholder, and neither a column nor a JSON member can give another tenant.
+func TestHeaderValues(t *testing.T) {
+	table := Table{Table: "outbox", Values: []HeaderValue{{"tenant_id", "eu-<schema>"}}}
+	rel, change := setup(seedRow(column{"tenant_id", oidText, "other"})...)
+	rel.Namespace = "shop_7"
+	p, ev := plan(t, table, rel), new(Event)
+	if n := testing.AllocsPerRun(20, func() { must.OK(t, p.Event(change, ev)) }); n != 0 {
+		t.Errorf("%v allocations per event", n)
+	}
+	var tenants []string
+	for _, h := range ev.Headers {
+		if h.Name == "tenant_id" {
+			tenants = append(tenants, string(h.Value))
+		}
+	}
+	if got := strings.Join(tenants, " "); got != "eu-shop_7" || ev.Schema != "shop_7" {
+		t.Errorf("tenant_id is %q in schema %q", got, ev.Schema)
+	}
+	for _, member := range []string{"tenant_id", "tenantId"} {
+		table.Values[0].Name = "tenant"
+		rel, change = setup(seedRow(column{"headers", oidJSONB, `{"` + member + `": "other"}`})...)
+		if err := plan(t, table, rel).Event(change, ev); err == nil || !strings.Contains(err.Error(), "the name of another header") {
+			t.Errorf("member %s: %v", member, err)
+		}
+	}
+}

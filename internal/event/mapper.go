@@ -2,6 +2,8 @@ package event
 
 import (
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/walpost/walpost/decoder"
 )
@@ -13,7 +15,12 @@ type Table struct {
 	Table   string
 	Columns Columns
 	Headers []HeaderColumn
+	// Values are headers that no column gives. They follow those of columns.
+	Values []HeaderValue
 }
+
+// HeaderValue is a header with a fixed text, in which <schema> and <table> stand for the row's.
+type HeaderValue struct{ Name, Value string }
 
 // Columns names the columns that make an event; an empty one is recognised by
 // its usual name. One that was renamed has several: see NameSeparator.
@@ -36,10 +43,12 @@ type HeaderColumn struct {
 	Required bool   // NULL, or a table without the column, is then a Reject
 }
 
-// Mapper knows the configured outbox tables. It does not change after
-// NewMapper, so it is safe for concurrent use.
+// Mapper knows the configured outbox tables. The zero value has none. Tables are only ever added, and it is safe for
+// concurrent use.
 type Mapper struct {
+	mu     sync.Mutex
 	tables []Table
+	names  []string
 	byName map[qualified]int
 }
 
@@ -62,29 +71,45 @@ func NewMapper(tables []Table) (*Mapper, error) {
 	if len(tables) == 0 {
 		return nil, &OptionError{"no outbox table is configured", "name one with --table schema.table"}
 	}
-	m := &Mapper{tables: make([]Table, len(tables)), byName: make(map[qualified]int, len(tables))}
+	m := new(Mapper)
 	for i, t := range tables {
 		if t.Table == "" {
 			return nil, &OptionError{fmt.Sprintf("outbox table %d has no name", i+1), "name it as schema.table"}
 		}
-		if t.Schema == "" {
-			t.Schema = "public"
-		}
-		if t.Name == "" {
-			t.Name = t.Schema + "." + t.Table
-		}
-		q := qualified{t.Schema, t.Table}
-		if _, twice := m.byName[q]; twice {
-			return nil, &OptionError{fmt.Sprintf("outbox table %s is configured twice", t.Name), "remove one of the two"}
-		}
-		headers, err := checkHeaders(t.Name, t.Headers)
+		index, err := m.Add(t)
 		if err != nil {
 			return nil, err
 		}
-		t.Headers = headers
-		m.tables[i], m.byName[q] = t, i
+		if index != i {
+			return nil, &OptionError{fmt.Sprintf("outbox table %s is configured twice", m.names[index]), "remove one of the two"}
+		}
 	}
 	return m, nil
+}
+
+// Add adds a table unless there is one of its name, and returns the index.
+func (m *Mapper) Add(t Table) (index int, err error) {
+	if t.Schema == "" {
+		t.Schema = "public"
+	}
+	if t.Name == "" {
+		t.Name = t.Schema + "." + t.Table
+	}
+	if t.Headers, err = checkHeaders(t.Name, t.Headers); err != nil {
+		return 0, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	q := qualified{t.Schema, t.Table}
+	if index, known := m.byName[q]; known {
+		return index, nil
+	}
+	if m.byName == nil {
+		m.byName = make(map[qualified]int)
+	}
+	m.byName[q] = len(m.tables)
+	m.tables, m.names = append(m.tables, t), append(m.names, t.Name)
+	return len(m.tables) - 1, nil
 }
 
 func checkHeaders(table string, in []HeaderColumn) ([]HeaderColumn, error) {
@@ -108,19 +133,33 @@ func checkHeaders(table string, in []HeaderColumn) ([]HeaderColumn, error) {
 
 // Lookup finds the configured table of that name.
 func (m *Mapper) Lookup(schema, name string) (int, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	i, ok := m.byName[qualified{schema, name}]
 	return i, ok
 }
 
 // Tables gives the tables as they are used, defaults filled in.
-func (m *Mapper) Tables() []Table { return m.tables }
+func (m *Mapper) Tables() []Table {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clip(m.tables)
+}
+
+// Names returns the Name of each table.
+func (m *Mapper) Names() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clip(m.names)
+}
 
 // Compile makes the plan by which rows of rel become events of the configured
 // table. The two names differ for a partition that is published under its own
 // name; which table it belongs to is for the caller to know.
 func (m *Mapper) Compile(rel *decoder.Relation, table int) (*Plan, error) {
-	if table < 0 || table >= len(m.tables) {
-		return nil, fmt.Errorf("compile %s.%s: no table %d, there are %d", rel.Namespace, rel.Name, table, len(m.tables))
+	tables := m.Tables()
+	if table < 0 || table >= len(tables) {
+		return nil, fmt.Errorf("compile %s.%s: no table %d, there are %d", rel.Namespace, rel.Name, table, len(tables))
 	}
-	return compile(rel, &m.tables[table], uint32(table))
+	return compile(rel, &tables[table], uint32(table))
 }

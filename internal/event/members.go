@@ -115,7 +115,7 @@ func (p *Plan) taken(name string) bool {
 			return true
 		}
 	}
-	return name == "id" || strings.HasPrefix(name, "walpost-")
+	return name == "id" || p.table.hasValue(name) || strings.HasPrefix(name, "walpost-")
 }
 
 // synonyms are the names under which package outbox reads one header. It takes the first that a record has.
@@ -133,7 +133,7 @@ func (p *Plan) forges(name string, ev *Event) bool {
 	for _, names := range synonyms {
 		if i := slices.Index(names, name); i >= 0 && slices.ContainsFunc(names, p.taken) {
 			// The headers of columns come first, and there are no more of them than the plan has.
-			return !slices.ContainsFunc(ev.Headers[:min(len(ev.Headers), len(p.headers))], func(h Header) bool {
+			return !slices.ContainsFunc(ev.Headers[:min(len(ev.Headers), len(p.headers)+len(p.values))], func(h Header) bool {
 				return h.Value != nil && slices.Contains(names[:i], h.Name)
 			})
 		}

@@ -3,6 +3,7 @@ package event
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/walpost/walpost/decoder"
 )
@@ -23,6 +24,7 @@ type Plan struct {
 	typ, timestamp, partition, members int      // -1: none
 	types                              []uint32 // base types of the columns
 	headers                            []planHeader
+	values                             []Header // see Table.Values
 	buf                                []byte
 	memberNames                        map[string]string // see memberName
 }
@@ -86,7 +88,7 @@ func (p *Plan) PayloadColumn() string { return p.rel.Columns[p.payload].Name }
 
 // MayGive says whether an event of the relation can have a header of that name.
 func (p *Plan) MayGive(header string) bool {
-	return p.members >= 0 || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
+	return p.members >= 0 || p.table.hasValue(header) || slices.ContainsFunc(p.headers, func(h planHeader) bool { return h.name == header })
 }
 
 // Headers are those that columns of the relation give, and those that are configured, with or without a column.
@@ -109,7 +111,7 @@ func (p *Plan) addHeaders(at map[string]int, s shape) {
 		p.headers = append(p.headers, planHeader{"event_type", p.typ, false})
 	}
 	for _, name := range s.optional {
-		if i, there := at[name]; there && !configured(p.table, name) {
+		if i, there := at[name]; there && !configured(p.table, name) && !p.table.hasValue(name) {
 			p.headers = append(p.headers, planHeader{name, i, false})
 		}
 	}
@@ -118,6 +120,14 @@ func (p *Plan) addHeaders(at map[string]int, s shape) {
 			p.headers = append(p.headers, planHeader{h.Name, i, h.Required})
 		}
 	}
+	for _, h := range p.table.Values {
+		text := strings.NewReplacer("<schema>", p.rel.Namespace, "<table>", p.table.Name).Replace(h.Value)
+		p.values = append(p.values, Header{Name: h.Name, Value: []byte(text)})
+	}
+}
+
+func (t *Table) hasValue(header string) bool {
+	return slices.ContainsFunc(t.Values, func(h HeaderValue) bool { return h.Name == header })
 }
 
 // configured says whether a configured header is taken from that column, or has
@@ -162,7 +172,7 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 	if c.Kind != decoder.KindInsert || c.Relation != p.rel || c.Transaction == nil || len(c.New) != len(p.rel.Columns) {
 		return fmt.Errorf("table %s at %s: the plan does not fit this %s", p.table.Name, c.LSN, c.Kind)
 	}
-	*ev = Event{Table: p.table.Name, Source: p.source, Headers: ev.Headers[:0]}
+	*ev = Event{Table: p.table.Name, Schema: p.rel.Namespace, Source: p.source, Headers: ev.Headers[:0]}
 	p.buf = p.buf[:0]
 	var err error
 	if ev.ID, err = p.needed(c, ev, p.id); err != nil {
@@ -215,6 +225,9 @@ func (p *Plan) Event(c *decoder.Change, ev *Event) error {
 		last := &ev.Headers[len(ev.Headers)-1]
 		last.Name, last.Value = h.name, v // in place: the copy of a literal makes the processor wait
 	}
+	if p.values != nil {
+		ev.Headers = append(ev.Headers, p.values...)
+	}
 	if p.members < 0 {
 		return nil
 	}
@@ -236,7 +249,7 @@ func (p *Plan) readKey(c *decoder.Change, ev *Event) ([]byte, error) {
 // Aggregate fills what a row says of its aggregate, also where the rest of it makes no
 // event. What cannot be read stays nil.
 func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
-	*ev = Event{Table: p.table.Name, Source: p.source, Headers: ev.Headers[:0]}
+	*ev = Event{Table: p.table.Name, Schema: p.rel.Namespace, Source: p.source, Headers: ev.Headers[:0]}
 	read := func(column int) []byte {
 		if column < 0 || len(c.New) <= column || c.New[column].Kind != decoder.Text || len(c.New[column].Data) > mostBesidePayload {
 			return nil
@@ -256,6 +269,7 @@ func (p *Plan) Aggregate(c *decoder.Change, ev *Event) {
 			ev.Headers = append(ev.Headers, Header{Name: p.headers[i].name, Value: v})
 		}
 	}
+	ev.Headers = append(ev.Headers, p.values...)
 }
 
 // mostBesidePayload bounds each column that gives a key or headers. On its way into quarantine such a value is in

@@ -22,7 +22,7 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 	line(2, "tables:", "")
 	for _, p := range tables {
 		t := p.Table
-		line(4, "- name: "+config.YAMLText(t.String()), "")
+		line(4, "- name: "+config.YAMLText(t.EntryName()), "")
 		if t.Columns != (config.Columns{}) {
 			line(6, "columns:", "")
 		}
@@ -33,11 +33,11 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 				line(8, "# "+f.Key+": "+why, "")
 			}
 		}
-		if len(t.Headers) > 0 {
+		if len(t.Headers)+len(t.HeaderValues) > 0 {
 			line(6, "headers:", "")
 		}
-		for _, h := range t.Headers {
-			line(8, "- "+h.YAML(), "")
+		for _, h := range t.HeadersYAML() {
+			line(8, "- "+h, "")
 		}
 		if len(t.Ignore) > 0 {
 			line(6, "ignore: "+config.YAMLList(t.Ignore, config.YAMLText), "not sent; list a column under headers to send it")

@@ -2,8 +2,8 @@
 // value and timestamp of its record.
 //
 // The topic comes from a template, by default outbox.event.<aggregate_type>. Its
-// placeholders are <aggregate_type>, <event_type>, <table> (the outbox table's
-// configured name) and <header:NAME> (the first header of that name). The key is
+// placeholders are <aggregate_type>, <event_type>, <schema> (that of the row), <table>
+// (the outbox table's configured name) and <header:NAME> (the first header of that name). The key is
 // the aggregate id, so that the events of an aggregate keep their order (I2).
 // An event without one has no key, and its id selects the partition.
 // The value is the payload, byte for byte (I8). The header id comes first, then

@@ -108,6 +108,8 @@ func (r *Router) topic(ev *event.Event) (string, error) {
 		switch p.field {
 		case literal:
 			r.name = append(r.name, p.literal...)
+		case schema:
+			r.name = append(r.name, ev.Schema...)
 		case table:
 			r.name = append(r.name, ev.Table...)
 		default:

@@ -26,11 +26,12 @@ const (
 	literal field = iota
 	aggregateType
 	eventType
+	schema
 	table
 	header
 )
 
-const placeholders = "placeholders are <aggregate_type>, <event_type>, <table> and <header:NAME>"
+const placeholders = "placeholders are <aggregate_type>, <event_type>, <schema>, <table> and <header:NAME>"
 
 // parseTemplate takes a template apart, and sees that its literals can be part
 // of a topic's name.
@@ -71,6 +72,8 @@ func parseTemplate(s string) ([]part, error) {
 			parts = append(parts, part{field: aggregateType})
 		case name == "event_type":
 			parts = append(parts, part{field: eventType})
+		case name == "schema":
+			parts = append(parts, part{field: schema})
 		case name == "table":
 			parts = append(parts, part{field: table})
 		case isHeader && headerName == "id":
@@ -122,6 +125,8 @@ func (p *part) String() string {
 		return "<aggregate_type>"
 	case eventType:
 		return "<event_type>"
+	case schema:
+		return "<schema>"
 	case table:
 		return "<table>"
 	case header:

@@ -116,6 +116,9 @@ type Observer interface {
 // Rows is the Translator of walpost's own configuration: a Mapper that gives
 // rows a meaning, and a Router that gives them a place.
 type Rows struct {
+	// Match returns the mapping of a table that a pattern selects. It may be nil.
+	Match func(schema, name string) (event.Table, bool)
+
 	mapper *event.Mapper
 	router *Router
 	event  event.Event
@@ -130,12 +133,19 @@ func NewRows(mapper *event.Mapper, router *Router) *Rows {
 func (r *Rows) Lookup(schema, name string) (int, bool) { return r.mapper.Lookup(schema, name) }
 
 // Tables implements Translator.
-func (r *Rows) Tables() []string {
-	names := make([]string, len(r.mapper.Tables()))
-	for i, t := range r.mapper.Tables() {
-		names[i] = t.Name
+func (r *Rows) Tables() []string { return r.mapper.Names() }
+
+// Adopt implements Adopter.
+func (r *Rows) Adopt(_ context.Context, _ *decoder.Relation, schema, name string) (bool, error) {
+	if r.Match == nil {
+		return false, nil
 	}
-	return names
+	table, ok := r.Match(schema, name)
+	if !ok {
+		return false, nil
+	}
+	_, err := r.mapper.Add(table)
+	return err == nil, err
 }
 
 // Updates implements Translator: an outbox row is an event once, when it is

@@ -1,0 +1,96 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// HeaderValue is a header with a fixed text, in which <schema> and <table> stand for the row's.
+type HeaderValue struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+var placeholder = lazyregexp.New(`<[a-z_]+(:[^<>]*)?>`)
+
+// checkHeaderValue refuses a placeholder that would be sent as it is written.
+func checkHeaderValue(value string) *fault {
+	for _, match := range placeholder.FindAllStringSubmatch(value, -1) {
+		if found := match[0]; found != "<schema>" && found != "<table>" {
+			return &fault{"unknown placeholder " + quote(found), "a header's value can use <schema> and <table>"}
+		}
+	}
+	return nil
+}
+
+// HasPatterns reports whether an entry of Tables has a wildcard.
+func (p *Postgres) HasPatterns() bool {
+	return slices.ContainsFunc(p.Tables, func(t Table) bool { return t.Pattern })
+}
+
+// Named returns a copy of the entries of Tables that have no wildcard.
+func (p *Postgres) Named() []Table {
+	return slices.DeleteFunc(append([]Table{}, p.Tables...), func(t Table) bool { return t.Pattern })
+}
+
+// ownSchema has walpost's own tables, which no pattern matches.
+const ownSchema = "walpost"
+
+// Table returns the entry for a table: the one that names it, or else a copy of the first pattern that matches.
+func (p *Postgres) Table(schema, name string) (entry Table, ok bool) {
+	for i := range p.Tables {
+		switch t := &p.Tables[i]; {
+		case !t.Pattern && t.Schema == schema && t.Name == name:
+			return *t, true
+		case t.Pattern && !ok && schema != ownSchema && matchWildcards(t.Schema, schema) && matchWildcards(t.Name, name):
+			entry, ok = *t, true
+			entry.Schema, entry.Name, entry.Pattern, entry.MatchedBy = schema, name, false, t
+		}
+	}
+	return entry, ok
+}
+
+// EntryName is the name of the table's entry in the configuration, which may be a pattern.
+func (t Table) EntryName() string { return cmp.Or(t.MatchedBy, &t).String() }
+
+// matchWildcards reports whether pattern, in which * stands for any characters, matches all of name.
+func matchWildcards(pattern, name string) bool {
+	prefix, pattern, wild := strings.Cut(pattern, "*")
+	name, ok := strings.CutPrefix(name, prefix)
+	if !ok || !wild {
+		return ok && name == ""
+	}
+	for {
+		part, rest, more := strings.Cut(pattern, "*")
+		if !more {
+			return strings.HasSuffix(name, part)
+		}
+		if _, name, ok = strings.Cut(name, part); !ok {
+			return false
+		}
+		pattern = rest
+	}
+}
+
+// quotePart writes a schema or a name so that parseTable reads it back.
+func (t Table) quotePart(part string) string {
+	if t.Pattern && strings.Contains(part, "*") && !strings.ContainsAny(part, `". ,`) {
+		return part
+	}
+	return pg.QuoteIfNeeded(part)
+}
+
+// checkPatterns refuses a pattern where one table, or another way to select tables, is expected.
+func (l *loader) checkPatterns() {
+	switch {
+	case !l.cfg.Postgres.HasPatterns():
+	case l.cfg.Source == SourcePoll:
+		l.failAt("postgres.tables", "source poll reads one table, so it takes no pattern", "name the table in full")
+	case l.cfg.Debezium.Enabled() && l.set("postgres.tables"):
+		l.failAt("postgres.tables", "a pattern is set together with a Debezium connector", "select the tables with table.include.list")
+	}
+}
