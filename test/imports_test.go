@@ -36,6 +36,7 @@ var mayImport = map[string][]string{
 	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/quarantine":    {"checkpoint", "decoder", "internal/continuity", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
 	"internal/replay":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/rows", "internal/retry"},
+	"internal/selection":     {"slot", "internal/pg"},
 	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
 	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
 	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell"},
@@ -68,7 +69,7 @@ var mayImport = map[string][]string{
 	"internal/shell":         {},
 	"internal/socket":        {},
 	"internal/rows": {
-		"internal/quarantine", "checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "sink", "slot",
+		"internal/quarantine", "checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "internal/selection", "sink", "slot",
 	},
 	"internal/snapshot": {
 		"checkpoint", "internal/backfill", "internal/config", "internal/pg", "internal/relay", "internal/rows", "internal/shell", "sink", "slot",
@@ -90,7 +91,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/admin", "internal/backfill", "internal/cleanup", "internal/cli", "internal/config", "internal/continuity",
 		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/event", "internal/gapkind", "internal/guard",
 		"internal/health", "internal/logging", "internal/pg", "internal/quarantine", "internal/relay", "internal/replay", "internal/retention",
-		"internal/retry", "internal/route", "internal/rows", "internal/setup", "internal/shell", "internal/snapshot", "internal/status",
+		"internal/retry", "internal/route", "internal/rows", "internal/selection", "internal/setup", "internal/shell", "internal/snapshot", "internal/status",
 		"internal/tablecheck", "internal/topology", "internal/verify", "internal/wire", "sink", "slot",
 	},
 	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
@@ -102,11 +103,11 @@ var mayImport = map[string][]string{
 	},
 	"internal/check": {
 		"checkpoint", "decoder", "internal/config", "internal/health", "internal/kafkafacts", "internal/pg", "internal/poll", "internal/relay", "internal/route",
-		"internal/rows", "internal/setup", "internal/tablecheck", "internal/topology", "internal/wire", "sink", "slot", "internal/debezium",
+		"internal/rows", "internal/selection", "internal/setup", "internal/tablecheck", "internal/topology", "internal/wire", "sink", "slot", "internal/debezium",
 		"internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform",
 	},
 	"internal/debezium": {
-		"decoder", "slot", "sink", "internal/route", "internal/pg", "internal/retry",
+		"decoder", "slot", "sink", "internal/route", "internal/pg", "internal/retry", "internal/selection",
 		"internal/debezium/catalog", "internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/connectorconfig",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform",
 	},
@@ -124,7 +125,7 @@ var mayImport = map[string][]string{
 		"decoder", "sink", "internal/event", "internal/route",
 		"internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
 	},
-	"internal/debezium/start":     {"slot", "internal/pg", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
+	"internal/debezium/start":     {"slot", "internal/pg", "internal/selection", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
 	"internal/debezium/transform": {"internal/debezium/kafkaconnect", "internal/debezium/javaregex"},
 	"internal/debezium/takeover": {
 		"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell",
@@ -145,7 +146,7 @@ var onlyIn = []struct {
 		[]string{
 			"internal/status", "slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping", "internal/check",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping", "internal/check", "internal/selection",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/metrics", "internal/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/cli"}},

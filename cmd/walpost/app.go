@@ -29,7 +29,7 @@ type app struct {
 // bind names the command that runs.
 func (a *app) bind(cmd *cobra.Command, _ []string) {
 	a.Command, a.RunRelay = cmd.CommandPath(), a.relay
-	a.Load = func(need config.Need) (*config.Config, error) { return a.load(cmd, need) }
+	a.Load = func(need config.Need) (*config.Config, error) { return a.loadResolved(cmd, need) }
 }
 
 // load reads the configuration with the command's flags, says the warnings and
@@ -61,6 +61,15 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		cfg = wire.OfShare(cfg, a.Share)
 	}
 	return cfg, nil
+}
+
+// loadResolved is load for a command that works on the published tables of this moment.
+func (a *app) loadResolved(cmd *cobra.Command, need config.Need) (*config.Config, error) {
+	cfg, err := a.load(cmd, need)
+	if err != nil {
+		return nil, err
+	}
+	return ops.ResolvePatterns(cmd.Context(), cfg, false)
 }
 
 // logger writes to stderr, in the form that the configuration asks for. The caller defers logging.Flush.

@@ -97,6 +97,12 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Postgres.HasPatterns() && f.print {
+		return cli.UsageError("--print: only the database knows which tables a pattern matches", "omit --print, or name the tables in full")
+	}
+	if cfg, err = ops.ResolvePatterns(cmd.Context(), cfg, true); err != nil {
+		return err
+	}
 	check, err := rows.CheckTable(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}

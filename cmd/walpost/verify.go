@@ -73,7 +73,7 @@ func (a *app) noteSettle(cmd *cobra.Command, f *ops.VerifyOptions) {
 }
 
 func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
-	cfg, err := a.load(cmd, config.NeedPostgres|config.NeedSink)
+	cfg, err := a.loadResolved(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ func (d *database) checkTables(ctx context.Context) {
 	f := &d.facts
 	var err error
 	switch {
+	case d.unresolved != nil:
+		err = d.unresolved
 	case d.connector == nil:
 		d.tables = d.translation.Tables
 	case len(d.connector.Tables) > 0:

@@ -14,11 +14,13 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/health"
 	"github.com/walpost/walpost/internal/kafkafacts"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/topology"
 	"github.com/walpost/walpost/internal/wire"
@@ -42,8 +44,10 @@ type database struct {
 	facts     health.CheckPostgresFacts
 
 	tables      []slot.Table
-	translation *rows.Translation // nil if a connector cannot start
-	unpublished error             // why a connector cannot get its publication
+	selector    *selection.Selector // nil: the configuration names all tables
+	translation *rows.Translation   // nil if a connector cannot start
+	unresolved  error               // why the patterns give no tables
+	unpublished error               // why a connector cannot get its publication
 	info        *slot.Info
 	systemID    string
 	stored      *checkpoint.Checkpoint
@@ -90,11 +94,27 @@ func (d *database) gather(ctx context.Context) {
 		d.facts.Connection = pg.Describe(err)
 		return
 	}
-	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.sampleTopics} {
+	for _, step := range []func(context.Context){d.checkServer, d.resolvePatterns, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.sampleTopics} {
 		if step(ctx); d.conn.IsClosed() {
 			d.facts.Connection = &pg.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
 			return
 		}
+	}
+}
+
+// resolvePatterns replaces the patterns of postgres.tables by the tables that they match.
+func (d *database) resolvePatterns(ctx context.Context) {
+	if d.connector != nil && len(d.connector.Tables) == 0 {
+		d.selector = start.Selector(d.connector.Spec)
+	}
+	if !d.cfg.Postgres.HasPatterns() {
+		return
+	}
+	d.selector = d.translation.Selector
+	cfg, err := rows.ResolvePatterns(ctx, d.conn, d.cfg, true)
+	if d.unresolved = err; err == nil {
+		d.cfg = cfg
+		d.translation, d.unresolved = rows.OwnTranslation(cfg)
 	}
 }
 

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,12 @@ func (d *database) checkPublication(ctx context.Context) {
 			o.Statement = step.Statement
 		}
 		if err != nil || step != nil {
+			return
+		}
+	}
+	if d.selector != nil {
+		matches, err := d.selector.Select(ctx, d.conn, false)
+		if o.CheckOutcome = outcome(cmp.Or(err, matches.Err)); o.Err != nil {
 			return
 		}
 	}

@@ -108,7 +108,7 @@ func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
 	defer func() { db.closeAfter(ctx, err) }()
 	var tables []*slot.Definition
 	var failed error
-	for _, t := range j.Translation.Tables {
+	for _, t := range j.Translation.Current() {
 		def, err := slot.FindTable(ctx, conn, t)
 		if def != nil {
 			tables = append(tables, def)

@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -55,7 +56,9 @@ type Translator struct {
 	allow  route.Allow
 
 	mu     sync.Mutex
-	tables []slot.Table    // Adopt adds to them
+	tables []slot.Table // add appends to them
+	names  []string
+	index  map[slot.Table]int
 	known  [][]column.Info // of the tables, as they were last seen
 
 	allowed map[string]bool // topics that were looked at
@@ -87,17 +90,49 @@ func Start(ctx context.Context, opt Options) (*Translator, error) {
 		return nil, err
 	}
 	t := &Translator{
-		opt: opt, router: r, tables: tables, allow: allow, known: make([][]column.Info, len(tables)), allowed: map[string]bool{}, silent: map[string]bool{}, extras: map[*decoder.Relation]*extraPlan{},
+		opt: opt, router: r, allow: allow, index: map[slot.Table]int{}, allowed: map[string]bool{}, silent: map[string]bool{}, extras: map[*decoder.Relation]*extraPlan{},
 	}
 	if t.selection, err = start.Compile(opt.Spec); err != nil {
 		return nil, err
 	}
-	for i, table := range tables {
-		if _, t.known[i], err = catalog.ByName(ctx, conn, table.Schema, table.Name); err != nil {
-			return nil, err
-		}
+	if err := t.include(ctx, conn, tables); err != nil {
+		return nil, err
 	}
 	return t, nil
+}
+
+// Selector follows the connector's lists while a relay runs. It is nil if Options.Tables take their place.
+func (t *Translator) Selector() *selection.Selector {
+	if len(t.opt.Tables) > 0 {
+		return nil
+	}
+	s := start.Selector(t.opt.Spec)
+	s.Adopt = t.include
+	return s
+}
+
+// include adds the tables that are new.
+func (t *Translator) include(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+	for _, table := range tables {
+		if _, known := t.Lookup(table.Schema, table.Name); known {
+			continue
+		}
+		_, columns, err := catalog.ByName(ctx, conn, table.Schema, table.Name)
+		if err != nil {
+			return err
+		}
+		t.add(table, columns)
+	}
+	return nil
+}
+
+func (t *Translator) add(table slot.Table, columns []column.Info) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, known := t.index[table]; !known { // the stream and the Selector can find it at the same time
+		t.index[table] = len(t.tables)
+		t.tables, t.names, t.known = append(t.tables, table), append(t.names, table.String()), append(t.known, columns)
+	}
 }
 
 func newRouter(opt Options) (*router.Router, error) {
@@ -134,22 +169,17 @@ func (t *Translator) Selected() []slot.Table {
 
 // Lookup implements route.Translator.
 func (t *Translator) Lookup(schema, name string) (int, bool) {
-	for i, table := range t.Selected() {
-		if table.Schema == schema && table.Name == name {
-			return i, true
-		}
-	}
-	return 0, false
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i, ok := t.index[slot.Table{Schema: schema, Name: name}]
+	return i, ok
 }
 
 // Tables implements route.Translator.
 func (t *Translator) Tables() []string {
-	tables := t.Selected()
-	names := make([]string, len(tables))
-	for i, table := range tables {
-		names[i] = table.String()
-	}
-	return names
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clip(t.names)
 }
 
 // Adopt implements route.Adopter: Debezium, too, asks its lists about a table when its first row comes.
@@ -173,9 +203,7 @@ func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, n
 			zap.String("hint", "Debezium would stop here; take it out of table.include.list, or give the router a predicate"))
 		return false, nil
 	}
-	t.mu.Lock()
-	t.tables, t.known = append(t.tables, table), append(t.known, columns)
-	t.mu.Unlock()
+	t.add(table, columns)
 	t.opt.Log.Info("the connector's lists select a new table", zap.Stringer("table", table))
 	return true, nil
 }

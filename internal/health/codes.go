@@ -33,6 +33,7 @@ const (
 	StandbyMissing      = "standby_missing"
 	SynchronousStandby  = "synchronous_standby"
 	TableLocked         = "table_locked"
+	TableUnpublished    = "table_unpublished"
 	TopicMissing        = "topic_missing"
 	TwoPrimaries        = "two_primaries"
 	WALNearLimit        = "wal_near_limit"
@@ -102,6 +103,7 @@ var kinds = map[string]kind{
 	"server_setting":       {Postgres, Stops, false, byDBA, "a PostgreSQL setting is unsuitable"},
 	Publication:            {Postgres, Stops, false, byOwner, "the publication is missing or does not cover the outbox"},
 	"table":                {Postgres, Stops, false, byOwner, "an outbox table is missing or unsuitable"},
+	TableUnpublished:       {Postgres, Delays, false, byOwner, "a selected table is not published"},
 	TableLocked:            {Postgres, Stops, true, byDBA, "another session has locked a table"},
 	"open_transaction":     {Postgres, Stops, true, byDBA, "an old transaction blocks the relay's snapshot"},
 	SynchronousStandby:     {Postgres, Attention, false, byDBA, "every commit waits for the relay"},

@@ -27,6 +27,7 @@ type Facts struct {
 	Tables         []slot.Table
 	Published      *slot.Published
 	PublicationErr error
+	Unpublished    error       // a selected table is not published; the others are
 	Locked         *slot.Error // another role keeps the relay from reading the table
 	Standbys       []slot.OnStandby
 	TwoPrimaries   *slot.Error // an older primary has the slot

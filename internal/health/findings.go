@@ -42,7 +42,7 @@ func (l list) has(codes ...string) bool {
 }
 
 // seenByBoth are causes that PostgreSQL and the relay report in different words.
-var seenByBoth = []string{Clone, SlotMissing, SlotLost, PostgresUnreachable, SynchronousStandby}
+var seenByBoth = []string{Clone, SlotMissing, SlotLost, PostgresUnreachable, SynchronousStandby, TableUnpublished}
 
 // merge adds what a relay reports. A cause that is listed already only gains its time.
 func (l *list) merge(reported []Finding) {
@@ -157,6 +157,7 @@ func (f *Facts) slotFindings(l *list, reported []Finding) {
 		l.add(f.slotFault())
 	}
 	l.addErr(sourceCode(f.PublicationErr), f.PublicationErr)
+	l.addErr(TableUnpublished, f.Unpublished)
 	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
 		if err := f.Published.ChangedSince(r.Publication); err != nil {
 			l.add(finding("publication_changed", err.Error(), "the relay sees it at its next look (postgres.poll_interval), and notes what may be missing"))

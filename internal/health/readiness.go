@@ -62,6 +62,7 @@ type Process struct {
 	SlotErr           error
 	SlotAt            time.Time
 	PublicationBroken bool
+	Unpublished       error // a selected table is not published
 	Gaps              []checkpoint.Gap
 	CheckpointOff     string // why no checkpoint is written
 
@@ -149,6 +150,8 @@ func (p *Process) findReason() {
 		p.tell("standby_behind", p.Slot.Standstill.String(), p.Slot.Standstill.Hint())
 	case k.Moved != nil: // before a gap: "walpost recover" would publish to the previous cluster
 		p.explain(sink.Moved, k.Moved)
+	case p.Unpublished != nil:
+		p.explain(TableUnpublished, p.Unpublished)
 	case len(p.Gaps) > 0: // events flow, and earlier ones may be missing (I9)
 		p.tell(Gap, p.Gaps[0].String(), p.Gaps[0].Hint())
 		if p.Gaps[0].ID == 0 && p.CheckpointOff != "" {

@@ -74,7 +74,7 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 func (a *App) RelayTranslation(t *debezium.Translator, cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) *wire.Translation {
 	spec := a.Connector
 	translation := &wire.Translation{
-		Translator: t, Tables: t.Selected(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
+		Translator: t, Tables: a.NamedTables(cfg), Selector: t.Selector(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
 		SnapshotMode: spec.SnapshotMode, SnapshotSelects: spec.SnapshotSelects, Failover: spec.SlotFailover, ConfirmNone: spec.FlushManual, DropsSlot: spec.SlotDropOnStop,
 		IDColumn: t.IDColumn, EventID: t.EventID, NoID: spec.DropsID(), Timed: spec.Router.FieldEventTimestamp == "",
 		Delivered: t.Delivered(), Named: t.Named, HeartbeatQuery: spec.HeartbeatQuery, AskTopics: true,

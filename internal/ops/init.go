@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/internal/setup"
 	"github.com/walpost/walpost/internal/status"
 	"github.com/walpost/walpost/internal/tablecheck"
@@ -31,6 +32,11 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 	}
 	if a.Connector != nil {
 		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
+			return nil, nil, Exit(err)
+		}
+	}
+	if opt.Change == nil {
+		if opt.Change, err = addMatched(ctx, cfg); err != nil {
 			return nil, nil, Exit(err)
 		}
 	}
@@ -86,6 +92,24 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
 	return result, granted, nil
+}
+
+// addMatched returns the change that adds the tables which a pattern has matched to an existing publication, or nil.
+func addMatched(ctx context.Context, cfg *config.Config) (*setup.PublicationChange, error) {
+	matched := slices.DeleteFunc(slices.Clone(cfg.Postgres.Tables), func(t config.Table) bool { return t.MatchedBy == nil })
+	if len(matched) == 0 {
+		return nil, nil
+	}
+	conn, err := Connect(ctx, cfg, "init", pg.Newest)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	lacking, err := selection.Addable(ctx, conn, cfg.Postgres.Publication, rows.SlotTables(matched))
+	if len(lacking) == 0 {
+		return nil, err
+	}
+	return &setup.PublicationChange{Statement: selection.AddStatement(cfg.Postgres.Publication, lacking), Note: "added " + selection.Quoted(lacking)}, nil
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.

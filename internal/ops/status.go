@@ -1,21 +1,24 @@
 package ops
 
 import (
-	"context"
-
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/status"
-	"github.com/walpost/walpost/slot"
 )
 
 func (a *App) Gatherer(cfg *config.Config) *status.Gatherer {
-	g := &status.Gatherer{Config: cfg, ReadFile: a.ReadFile, Connector: a.Connector != nil}
+	g := &status.Gatherer{Config: cfg, ReadFile: a.ReadFile, Connector: a.Connector != nil, Tables: a.NamedTables(cfg)}
 	if a.Connector != nil {
-		own := &App{Connector: new(*a.Connector)} // the page asks while the relay reads the connector
-		g.Tables = func(ctx context.Context, conn *pgx.Conn) ([]slot.Table, error) { return own.tables(ctx, conn, cfg) }
+		spec := *a.Connector // the page asks while the relay reads the connector
+		if spec.PublicationName = cfg.Postgres.Publication; g.Tables == nil {
+			g.Select = start.Selector(&spec).Select
+		}
+		g.IDColumn = spec.Router.IDColumn
+	} else if t, err := rows.OwnTranslation(cfg); err == nil { // "run" reports a mapping that is wrong
+		if g.IDColumn = t.IDColumn; t.Selector != nil {
+			g.Select = t.Selector.Select
+		}
 	}
-	g.IDColumn, _ = a.idColumn(cfg) // "run" reports a mapping that is wrong
 	return g
 }

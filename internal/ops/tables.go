@@ -45,9 +45,25 @@ func (a *App) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *p
 func (a *App) NamedTables(cfg *config.Config) []slot.Table {
 	c := a.Connector
 	if c == nil || c.Partial && len(c.TableInclude) == 0 && (!c.Selects() || cfg.Origin("postgres.tables") != "default") {
-		return rows.SlotTables(cfg.Postgres.Tables)
+		return rows.SlotTables(cfg.Postgres.Named())
 	}
 	return nil
+}
+
+// ResolvePatterns is rows.ResolvePatterns on a connection of its own.
+func ResolvePatterns(ctx context.Context, cfg *config.Config, unpublished bool) (*config.Config, error) {
+	if !cfg.Postgres.HasPatterns() {
+		return cfg, nil
+	}
+	conn, err := Connect(ctx, cfg, "tables", pg.Newest)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if cfg, err = rows.ResolvePatterns(ctx, conn, cfg, unpublished); err != nil {
+		return nil, Exit(err)
+	}
+	return cfg, nil
 }
 
 // tables are the outbox tables: the configured ones, or those that a connector
@@ -77,6 +93,10 @@ func (a *App) idColumn(cfg *config.Config) (func(*decoder.Relation) string, erro
 
 // CheckTables looks at the outbox tables with the eyes of run.
 func (a *App) CheckTables(ctx context.Context, cfg *config.Config) error {
+	cfg, err := ResolvePatterns(ctx, cfg, true)
+	if err != nil {
+		return err
+	}
 	check, err := rows.CheckTable(cfg)
 	if err != nil {
 		return &cli.Exit{Code: cli.Usage, Err: err}

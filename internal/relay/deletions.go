@@ -77,7 +77,7 @@ func (c *chores) lastCount(ctx context.Context) *checkpoint.Deletions {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	published := c.publication.current()
-	if c.opt.Source.Polls || published == nil || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
+	if c.opt.Source.Polls || published == nil || published.Incomplete || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
 		return nil
 	}
 	defer c.turnLock.Unlock()
@@ -127,7 +127,7 @@ func (c *chores) countDeleted(ctx context.Context) {
 		d.forget()
 		return
 	}
-	if c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) {
+	if c.gaps.Unwritten() || published.Incomplete || !c.checkpointer.advancedKept(ctx) {
 		return // a gap begins with the earlier count
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)

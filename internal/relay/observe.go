@@ -76,6 +76,7 @@ func (r *Relay) Snapshot() Snapshot {
 	if ahead := sinkStatus.ClockAhead; ahead != nil && s.SkewKnown {
 		s.ClockErr = wrongClock(s.ClockSkew+*ahead, *ahead)
 	}
+	s.selectionErr = observed.SelectionErr
 	s.HeadersErr = t.headers.err()
 	s.Ignored = maps.Clone(t.ignored)
 	s.explain(t.err)
@@ -248,7 +249,7 @@ func (s *Snapshot) judge(now time.Time, t *status, events int, recovering bool) 
 		Events: events, Moved: later(t.lastAck, s.OldestPending.Add(-s.ClockSkew)), LastServerMessage: s.LastServerMessage,
 		CaughtUp: s.AgeKnown && (s.AgeExact || events > 0) && s.Age < catchUpAge,
 		Sink:     &s.Sink, Slot: s.Slot, SlotErr: s.SlotErr, SlotAt: s.SlotAt, PublicationBroken: s.PublicationOK != nil && !*s.PublicationOK,
-		Gaps: s.Gaps, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.Hint,
+		Gaps: s.Gaps, Unpublished: s.selectionErr, Unread: s.unread, OpenTransaction: t.openTransaction, Locked: t.locked, HintOf: health.Hint,
 	}
 	if s.CheckpointOff != "" {
 		p.CheckpointOff = s.CheckpointOff + ". " + afterRestart

@@ -144,7 +144,9 @@ type Options struct {
 	Heartbeat *Heartbeat
 	// Translator makes the records.
 	Translator route.Translator
-	Metrics    Metrics
+	// Selects says that the monitor finds new outbox tables while the relay runs.
+	Selects bool
+	Metrics Metrics
 	// ConfirmNothing leaves the slot where it is, for looking without taking.
 	ConfirmNothing bool
 	// DrainTimeout bounds a soft stop. Default 20 s.

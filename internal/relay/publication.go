@@ -1,12 +1,12 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/jackc/pglogrepl"
@@ -39,12 +39,17 @@ type publication struct {
 	uncompared string          // the mark that the checkpoint keeps until there is expected; see term.sinceLastLook
 	// unpublished are tables that had the name of an outbox table outside of the publication, since expected was set.
 	unpublished []slot.Unpublished
+	// completeBefore is slot.Published.CompleteBefore.
+	completeBefore string
 }
 
 // changed is called by the monitor when the publication is as it must be,
 // and was not in between, or may not have been. What committed meanwhile is a gap; the
 // stream goes on. A change that lost nothing is only noted: a cleanup compares with it.
 func (p *publication) changed(change slot.PublicationChange) {
+	if !change.Again {
+		p.noteSelected(change)
+	}
 	if change.Err == nil {
 		p.set(change.Now)
 		return
@@ -120,6 +125,15 @@ func (p *publication) current() *slot.Published {
 // expect takes the publication as the first session finds it. Where it changed since
 // the checkpoint was written, while no relay looked, what committed since is a gap.
 func (p *publication) expect(now *slot.Published, session *resume) {
+	stored := session.stored
+	continues := stored != nil && (stored.LSN > 0 || stored.Began > 0) && stored.SystemID == session.found.SystemID
+	completeBefore := ""
+	if continues {
+		completeBefore = slot.CompleteBefore(stored.Publication)
+	}
+	if server := session.found.Info; server != nil {
+		p.noteIncomplete(now, cmp.Or(completeBefore, server.OldestXID))
+	}
 	p.set(now)
 	if server := session.found.Info; server.PassesOver() && !p.opt.Source.Messages {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
@@ -128,8 +142,7 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
 	}
 	p.monitor.Expect(now, session.found.Info)
-	stored := session.stored
-	if stored == nil || stored.LSN == 0 && stored.Began == 0 || stored.SystemID != session.found.SystemID {
+	if !continues {
 		return
 	}
 	asked := *now
@@ -137,32 +150,25 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 		return t.Inherited && slices.Contains(stored.Tables, entry(t.OID, t.Table)) // a relay has adopted it, and had all its rows
 	})
 	from := max(stored.LSN, stored.Began)
-	added := asked.AddedSince(stored.Publication, p.notPassedOver(stored))
-	if len(added) > 0 {
-		gap := checkpoint.Gap{From: from, Tables: published(added), Only: true} // their rows may be of any age
-		if stored.LSN == 0 {
-			gap.PublishedBefore = stored.PublishedBefore // rows from before the first slot are not wanted
-		}
-		var why []string
-		for _, t := range added {
-			why = append(why, fmt.Sprintf("table %s is new in the configuration, and may have rows that were not published", t.Table))
-		}
-		p.noteLeftOut(now, session, gap, errors.New(strings.Join(why, "; ")))
+	gap := checkpoint.Gap{From: from, To: session.found.WALEnd} // rows of any age
+	if stored.LSN == 0 {
+		gap.PublishedBefore = stored.PublishedBefore // rows from before the first slot are not wanted
 	}
+	p.noteAdded(now, session.found.Info, gap, asked.AddedSince(p.lastKnown(now, stored), p.notPassedOver(stored)), completeBefore)
 	if err := now.ChangedSince(stored.Publication); err != nil {
-		gap := checkpoint.Gap{From: from, PublishedBefore: stored.PublishedBefore, Tables: append(published(now.Tables), replacedIn(err)...)}
+		gap := checkpoint.Gap{From: from, To: session.found.WALEnd, PublishedBefore: stored.PublishedBefore, Tables: append(published(now.Tables), replacedIn(err)...)}
 		if looked := slot.LookedAt(stored.Publication); looked != nil && gap.PublishedBefore != "" {
 			// The last relay went on until it would have looked again.
 			gap.From, gap.PublishedBefore = min(from, looked.LSN), looked.OldestXID // the checkpoint's own may be older still
 		}
-		p.noteLeftOut(now, session, gap, err)
+		p.noteLeftOut(now, session.found.Info, gap, err)
 	}
 }
 
-// noteLeftOut notes that rows were left out until this session.
-func (p *publication) noteLeftOut(now *slot.Published, session *resume, gap checkpoint.Gap, why error) {
-	gap.To, gap.Reason, gap.Detail = session.found.WALEnd, checkpoint.PublicationChanged, why.Error()
-	p.awaitPassed(session.found.Info, &gap)
+// noteLeftOut notes that rows were left out until the gap's end.
+func (p *publication) noteLeftOut(now *slot.Published, server *slot.Info, gap checkpoint.Gap, why error) {
+	gap.Reason, gap.Detail = checkpoint.PublicationChanged, why.Error()
+	p.awaitPassed(server, &gap)
 	p.gaps.Note(gap)
 	p.monitor.Outlast(slot.PublicationChange{
 		Err: why, Before: &slot.Info{CurrentLSN: gap.From, OldestXID: gap.PublishedBefore}, Now: now,
@@ -173,6 +179,9 @@ func (p *publication) noteLeftOut(now *slot.Published, session *resume, gap chec
 // connector's configuration they publish each table that its lists select, and leave others out on purpose.
 func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(slot.PublishedTable) bool {
 	_, adopts := p.opt.Translator.(route.Adopter)
+	if _, own := p.opt.Translator.(*route.Rows); own {
+		adopts = false // it passes over tables that no pattern matches
+	}
 	return func(t slot.PublishedTable) bool {
 		return adopts || slices.Contains(stored.Tables, entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
 			return g.Reason == checkpoint.TableUnknown && slices.Contains(g.Tables, t.Table.String())
@@ -259,11 +268,11 @@ func (p *publication) state() string {
 // mark describes the publication, for the next relay to compare.
 func (p *publication) mark() string {
 	p.mu.Lock()
-	now, uncompared, unpublished := p.expected, p.uncompared, p.unpublished
+	now, uncompared, unpublished, completeBefore := p.expected, p.uncompared, p.unpublished, p.completeBefore
 	p.mu.Unlock()
 	if now != nil {
 		marked := *now
-		marked.Unpublished = unpublished
+		marked.Unpublished, marked.CompleteBefore = unpublished, completeBefore
 		return marked.MarkAt(p.monitor.Latest().Good)
 	}
 	return uncompared

@@ -54,6 +54,7 @@ type Snapshot struct {
 	blocked       bool  // the relay reads nothing of the stream, as while there is no room in the sink
 	undated       bool  // see backlog.undated
 	unread        error // see checkpointer.unread
+	selectionErr  error // see slot.Matches.Err
 
 	Received  pglogrepl.LSN // newest position seen on the stream
 	LowWater  pglogrepl.LSN // everything below is settled

@@ -14,36 +14,58 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// OwnTranslation builds the Translation of walpost's own configuration.
+// OwnTranslation builds the Translation of walpost's own configuration. It knows the tables that patterns select
+// only after Translation.Select has run.
 func OwnTranslation(cfg *config.Config) (*Translation, error) {
-	router, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow})
+	mapper, err := namedMapper(cfg)
 	if err != nil {
 		return nil, err
 	}
-	again := func(context.Context) (route.Translator, error) {
-		t, err := OwnTranslation(cfg)
-		if err != nil {
-			return nil, err
-		}
-		return t.Translator, nil
+	translator, router, err := ownTranslator(cfg, mapper)
+	if err != nil {
+		return nil, err
+	}
+	t := &Translation{Translator: translator, Failover: true, Topics: router.Reaches}
+	t.Again = func(context.Context) (route.Translator, error) {
+		again, _, err := ownTranslator(cfg, mapper)
+		return again, err
+	}
+	if cfg.Messages() {
+		t.Messages, t.Timed = true, true
+		return t, nil
+	}
+	t.Tables, t.Fits, t.IDColumn = SlotTables(cfg.Postgres.Named()), Fits(mapper, router), IDColumn(mapper)
+	t.Timed = !slices.ContainsFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Columns.Timestamp != "" })
+	if cfg.Postgres.HasPatterns() {
+		t.followPatterns(cfg, mapper)
+	}
+	return t, nil
+}
+
+// namedMapper has the tables that the configuration names in full.
+func namedMapper(cfg *config.Config) (*event.Mapper, error) {
+	named := cfg.Postgres.Named()
+	if len(named) == 0 && (cfg.Messages() || cfg.Postgres.HasPatterns()) {
+		return new(event.Mapper), nil
+	}
+	return event.NewMapper(EventTables(named))
+}
+
+func ownTranslator(cfg *config.Config, mapper *event.Mapper) (route.Translator, *route.Router, error) {
+	router, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow})
+	if err != nil {
+		return nil, nil, err
 	}
 	if cfg.Messages() {
 		messages, err := route.NewMessages(router)
-		if err != nil {
-			return nil, err
-		}
-		return &Translation{Translator: messages, Messages: true, Failover: true, Topics: router.Reaches, Timed: true, Again: again}, nil
+		return messages, router, err
 	}
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
-	if err != nil {
-		return nil, err
+	rows := route.NewRows(mapper, router)
+	rows.Match = func(schema, name string) (event.Table, bool) {
+		t, ok := cfg.Postgres.Table(schema, name)
+		return eventTable(t), ok
 	}
-	return &Translation{
-		Translator: route.NewRows(mapper, router), Tables: SlotTables(cfg.Postgres.Tables), Fits: Fits(mapper, router),
-		Failover: true, IDColumn: IDColumn(mapper), Topics: router.Reaches,
-		Timed: !slices.ContainsFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Columns.Timestamp != "" }),
-		Again: again,
-	}, nil
+	return rows, router, nil
 }
 
 // SlotTables are the configured tables as the catalog names them.
@@ -59,12 +81,29 @@ func SlotTables(configured []config.Table) []slot.Table {
 func EventTables(configured []config.Table) []event.Table {
 	list := make([]event.Table, len(configured))
 	for i, t := range configured {
-		list[i] = event.Table{Name: t.String(), Schema: t.Schema, Table: t.Name, Columns: event.Columns(t.Columns)}
-		for _, h := range t.Headers {
-			list[i].Headers = append(list[i].Headers, event.HeaderColumn(h))
-		}
+		list[i] = eventTable(t)
 	}
 	return list
+}
+
+func eventTable(t config.Table) event.Table {
+	table := event.Table{Name: t.String(), Schema: t.Schema, Table: t.Name, Columns: event.Columns(t.Columns)}
+	for _, h := range t.Headers {
+		table.Headers = append(table.Headers, event.HeaderColumn(h))
+	}
+	for _, h := range t.HeaderValues {
+		table.Values = append(table.Values, event.HeaderValue(h))
+	}
+	return table
+}
+
+// mapperOf has one configured table, at index 0.
+func mapperOf(cfg *config.Config, schema, name string) (*event.Mapper, error) {
+	t, ok := cfg.Postgres.Table(schema, name)
+	if !ok {
+		return nil, fmt.Errorf("table %s is not configured", slot.Table{Schema: schema, Name: name})
+	}
+	return event.NewMapper([]event.Table{eventTable(t)})
 }
 
 // CheckTable returns a check that a table in the catalog fits the configured mapping, or nil if the source has no
@@ -123,17 +162,13 @@ func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, p
 // PlanOf compiles a configured table, including its generated columns. It returns nil on failure, which other
 // checks explain.
 func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
-	mapper, err := event.NewMapper(EventTables(cfg.Postgres.Tables))
+	mapper, err := mapperOf(cfg, def.Schema, def.Name)
 	if err != nil {
-		return nil
-	}
-	index, ok := mapper.Lookup(def.Schema, def.Name)
-	if !ok {
 		return nil
 	}
 	all := *def
 	all.Columns = slices.Concat(def.Columns, def.Generated)
-	plan, err := mapper.Compile(relay.RelationOf(&all), index)
+	plan, err := mapper.Compile(relay.RelationOf(&all), 0)
 	if err != nil {
 		return nil
 	}
@@ -143,10 +178,11 @@ func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
 // IDColumn returns a lookup of the event id column, for configured tables and for renamed ones.
 func IDColumn(mapper *event.Mapper) func(*decoder.Relation) string {
 	return func(rel *decoder.Relation) string {
-		for i := range mapper.Tables() {
-			if at, ok := mapper.Lookup(rel.Namespace, rel.Name); ok && at != i {
-				continue
-			}
+		first, end := 0, len(mapper.Tables())
+		if at, ok := mapper.Lookup(rel.Namespace, rel.Name); ok {
+			first, end = at, at+1
+		}
+		for i := first; i < end; i++ {
 			if plan, err := mapper.Compile(rel, i); err == nil {
 				return plan.IDColumn()
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -14,7 +15,9 @@ import (
 // walpost's own configuration or from a connector's.
 type Translation struct {
 	Translator route.Translator
-	Tables     []slot.Table
+	Tables     []slot.Table // those that the configuration names
+	// Selector finds those that it selects by pattern, and gives them to the Translator; nil: there are no patterns.
+	Selector *selection.Selector
 	// Selected are Tables with those that the Translator has adopted since; nil: it adopts none.
 	Selected func() []slot.Table
 	Fits     func(*decoder.Relation) error // says why rows of a table make no records

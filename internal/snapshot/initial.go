@@ -71,7 +71,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	if what == planNothing {
 		return nil, r.inherit(ctx, conn, info)
 	}
-	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Translation.Tables); err != nil {
+	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Translation.Current()); err != nil {
 		return nil, err
 	}
 	failover := r.Translation.Failover

@@ -26,8 +26,9 @@ import (
 type Gatherer struct {
 	Config   *config.Config
 	ReadFile func(path string) ([]byte, error)
-	// Tables resolves the tables of a Debezium connector; nil: they are those of Config.
-	Tables func(context.Context, *pgx.Conn) ([]slot.Table, error)
+	// Tables are those that the configuration names, and Select, which may be nil, finds those that it selects by pattern.
+	Tables []slot.Table
+	Select slot.Selector
 	// IDColumn names a table's id column; nil: reused ids are not looked for.
 	IDColumn func(*decoder.Relation) string
 	// Connector says that the publication is a Debezium connector's, which may filter rows.

@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -78,8 +79,14 @@ const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz fr
 
 // queryPublication resolves the outbox tables and checks what depends on them.
 func (g *Gatherer) queryPublication(ctx context.Context, conn *pgx.Conn, f *health.Facts) (err error) {
-	if f.Tables = rows.SlotTables(g.Config.Postgres.Tables); g.Tables != nil {
-		f.Tables, err = g.Tables(ctx, conn)
+	if f.Tables = g.Tables; g.Select != nil {
+		var matches slot.Matches
+		matches, err = g.Select(ctx, conn, false)
+		if f.Tables = slices.Concat(g.Tables, matches.Tables); err == nil && len(f.Tables) == 0 {
+			err = matches.Err
+		} else {
+			f.Unpublished = matches.Err
+		}
 	}
 	if err == nil {
 		f.Published, err = slot.CheckPublication(ctx, conn, g.Config.Postgres.Publication, f.Tables)

@@ -2,6 +2,7 @@ package tablecheck
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -24,6 +25,9 @@ func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (st
 	var defs []*slot.Definition
 	keepTopic := cfg.Origin("topic") != "default"
 	for _, t := range cfg.Postgres.Tables {
+		if slices.ContainsFunc(proposed.Postgres.Tables, func(first config.Table) bool { return t.MatchedBy != nil && first.MatchedBy == t.MatchedBy }) {
+			continue // a pattern gets the mapping of its first table
+		}
 		def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name})
 		if err != nil {
 			return "", err

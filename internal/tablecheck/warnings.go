@@ -161,11 +161,11 @@ func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
 	published := *def
 	published.Generated = nil
 	plan := rows.PlanOf(cfg, &published)
-	at := slices.IndexFunc(cfg.Postgres.Tables, func(t config.Table) bool { return t.Schema == def.Schema && t.Name == def.Name })
-	if plan == nil || at < 0 {
+	entry, ok := cfg.Postgres.Table(def.Schema, def.Name)
+	if plan == nil || !ok {
 		return nil
 	}
-	return mapping.Notes(cfg.Postgres.Tables[at], def, plan, cfg.Postgres.MarkColumn)
+	return mapping.Notes(entry, def, plan, cfg.Postgres.MarkColumn)
 }
 
 // Unpublished returns the generated columns that events would use if PostgreSQL published them. It can from

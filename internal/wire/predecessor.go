@@ -15,7 +15,10 @@ import (
 // locate chooses the server. Before the relay can create a slot or publish anything, it also checks that no other
 // slot has older events in quarantine. A check that fails does not stop delivery (I10).
 func (w *wiring) locate(ctx context.Context) error {
-	if err := w.servers.Locate(ctx); err != nil || w.predecessorsChecked || w.confirmsNothing() {
+	if err := w.servers.Locate(ctx); err != nil {
+		return err
+	}
+	if err := w.resolvePatterns(ctx); err != nil || w.predecessorsChecked || w.confirmsNothing() {
 		return err
 	}
 	at := w.hosts.Config()
@@ -30,7 +33,7 @@ func (w *wiring) locate(ctx context.Context) error {
 		topic = ""
 	}
 	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
-		return setup.CheckPredecessors(ctx, conn, w.opt.Config.Postgres.Slot, topic, w.translation.Tables)
+		return setup.CheckPredecessors(ctx, conn, w.opt.Config.Postgres.Slot, topic, w.translation.Current())
 	})
 	if errors.Is(err, slot.ErrUnfit) {
 		return err

@@ -116,6 +116,9 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	}
 	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m}
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
+	if s := translation.Selector; s != nil {
+		s.ReadOnly, s.Log, w.selector = cfg.Sink == config.SinkStdout, log, s.Select
+	}
 	w.useOutbox()
 	w.buildServices()
 	options := relay.Options{
@@ -145,6 +148,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		CopyDetector:   w.servers.CopyDetector(func() *sink.Kafka { return w.kafka }),
 		Store:          w.store,
 		Translator:     translation.Translator,
+		Selects:        w.selector != nil,
 		Heartbeat:      translation.Heartbeat,
 		Metrics:        m,
 		DrainTimeout:   cfg.Relay.DrainTimeout,
@@ -246,6 +250,7 @@ type wiring struct {
 	hosts       *pg.Hosts
 	name        string // application_name
 	translation *Translation
+	selector    slot.Selector // nil: the configuration names all tables
 	metrics     *metrics.Metrics
 	store       *checkpoint.Store
 	servers     *topology.Follower
@@ -259,6 +264,7 @@ type wiring struct {
 	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
 	migration           atomic.Int32                   // see migrate
 	predecessorsChecked bool
+	patternsResolved    bool
 	topicNoted          bool     // the topic template
 	noted               sync.Map // the tables whose mapping the log has described
 }
@@ -293,10 +299,10 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	at := w.hosts.Config()
 	s, err := slot.Open(ctx, slot.StreamOptions{
 		Config: at, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.translation.Tables, Expected: expected, Fits: w.fits,
+		Begin: begin, Tables: w.translation.Tables, Select: w.selector, Expected: expected, Fits: w.fits,
 		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
-			return CheckOwner(ctx, conn, w.opt.Config, w.translation.Tables)
+			return CheckOwner(ctx, conn, w.opt.Config, w.translation.Current())
 		},
 		LongMessage:    int(w.opt.Config.Relay.MaxEventBytes),
 		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,
@@ -333,7 +339,7 @@ func (w *wiring) confirmsNothing() bool {
 func (w *wiring) monitor(watcher relay.Watcher) relay.Monitor {
 	p := &w.opt.Config.Postgres
 	m := slot.NewMonitor(slot.MonitorOptions{
-		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.translation.Tables,
+		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.translation.Tables, Select: w.selector,
 		Application: w.name, Connector: w.opt.Translation != nil, Interval: p.PollInterval, Log: w.opt.Log,
 		Primary: w.servers.PrimaryWas,
 	})

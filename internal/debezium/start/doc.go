@@ -2,9 +2,9 @@
 // the tables that the connector's lists of regular expressions select, and makes
 // the publication and, without a snapshot, the slot.
 //
-// It makes what is missing and adds tables that a publication lacks; it never
-// removes anything. It refuses a table that is no outbox if its rows would
-// reach the router: they would stop it.
+// It creates what is missing and adds tables that a publication lacks, also for a
+// running relay (see Selector); it never removes anything. It refuses a table that
+// is no outbox if its rows would reach the router: they would stop it.
 //
 // It does not read rows: slot.Snapshot does that, before the stream.
 package start

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -36,40 +37,36 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	if p == nil {
 		return create(ctx, conn, spec, tables, len(found.Others) > 0 || spec.Router.TransactionTopic != "")
 	}
-	if p.AllTables || spec.PublicationAutocreate != "filtered" {
-		return nil, nil // as it is; whether it will do is for the slot to say
+	if extend, err := mayExtend(ctx, conn, spec, p); !extend {
+		return nil, err // as it is; whether it will do is for the slot to say
 	}
-	var lacking []string
-	for _, t := range tables {
-		_, err := slot.CheckPublication(ctx, conn, name, []slot.Table{t})
-		if err == nil {
-			continue
-		}
-		if there, e := published(ctx, conn, name, t); e != nil || there {
-			continue // in it, but not as it should be: the slot will say how
-		}
-		quoted := pg.QuoteQualified(t.Schema, t.Name)
-		if err := checkWritable(ctx, conn, p, quoted); err != nil {
-			return nil, err
-		}
-		lacking = append(lacking, quoted)
-	}
+	lacking, err := selection.Addable(ctx, conn, name, tables)
 	if len(lacking) == 0 {
-		return nil, nil
+		return nil, err
 	}
-	list := strings.Join(lacking, ", ")
+	list := selection.Quoted(lacking)
 	return []Step{{
 		Text:      "publication " + name + " gets " + list + "; what was written to it before is not in the stream",
-		Statement: "alter publication " + pg.QuoteIdent(name) + " add table " + list,
+		Statement: selection.AddStatement(name, lacking),
 		Note:      "added " + list + "; rows written before are not in the stream",
 	}}, nil
 }
 
-func published(ctx context.Context, conn *pgx.Conn, name string, t slot.Table) (bool, error) {
-	var there bool
-	err := conn.QueryRow(ctx, "select exists (select from pg_publication_tables where pubname = $1 and schemaname = $2 and tablename = $3)",
-		name, t.Schema, t.Name).Scan(&there)
-	return there, err
+// allTablesComment marks a publication that walpost created where Debezium would have created one of all tables. It
+// is a stored format.
+const allTablesComment = "walpost adds the tables that its connectors select"
+
+// mayExtend reports whether walpost adds selected tables to an existing publication. Like Debezium, it leaves one alone
+// that somebody else has created, unless the mode is filtered.
+func mayExtend(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, p *slot.Publication) (may bool, err error) {
+	if p.AllTables || spec.PublicationAutocreate != "all_tables" {
+		return spec.PublicationAutocreate == "filtered", nil
+	}
+	err = conn.QueryRow(ctx, `select obj_description($1::bigint::oid, 'pg_publication') is not distinct from $2`, int64(p.OID), allTablesComment).Scan(&may)
+	if err != nil {
+		return false, pg.Describe(err)
+	}
+	return may, nil
 }
 
 func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tables []slot.Table, deletes bool) ([]Step, error) {
@@ -94,6 +91,7 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, tab
 		}
 	case "all_tables":
 		step.Text += ", of the tables that the connector needs only, where Debezium would take all tables"
+		step.Statement += "; comment on publication " + pg.QuoteIdent(name) + " is " + pg.QuoteLiteral(allTablesComment)
 	}
 	if limit != nil {
 		step.Note = "it publishes only inserts, because " + limit.String()
@@ -120,33 +118,12 @@ func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 	return "insert, update", nil, nil
 }
 
-// checkWritable refuses to add a table to a publication that would make its updates or deletes fail.
-func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, table string) error {
-	if !p.Update && !p.Delete {
-		return nil
-	}
-	lacks, err := pg.FindNoIdentity(ctx, conn, table, p.Name)
-	if lacks == nil {
-		return err
-	}
-	return &slot.Error{
-		Kind: slot.ErrPublication,
-		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
-		HintText: "give the table a replica identity, usually a primary key that is not deferrable; or, if no subscriber needs more than inserts: alter publication " +
-			pg.QuoteIdent(p.Name) + " set (publish = 'insert')",
-	}
-}
-
 func splitOperations(spec *connectorconfig.Spec) []string {
 	return strings.Split(strings.ReplaceAll(spec.SkippedOperations, " ", ""), ",")
 }
 
 func statement(spec *connectorconfig.Spec, tables []slot.Table, operations string) string {
-	names := make([]string, len(tables))
-	for i, t := range tables {
-		names[i] = pg.QuoteQualified(t.Schema, t.Name)
-	}
-	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for table " + strings.Join(names, ", ") +
+	s := "create publication " + pg.QuoteIdent(spec.PublicationName) + " for table " + selection.Quoted(tables) +
 		" with (publish = '" + operations + "'"
 	if spec.PublishViaRoot {
 		s += ", publish_via_partition_root = true"

@@ -63,7 +63,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	if err := snapshotHasAll(opt.Spec, tables); err != nil {
 		return nil, err
 	}
-	for _, t := range tables {
+	for _, t := range opt.Tables { // those that the lists select exist
 		if def, err := slot.FindTable(ctx, conn, t); err != nil {
 			return nil, err
 		} else if def == nil {
@@ -76,22 +76,39 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 			}
 		}
 	}
-	steps, err := Publication(ctx, conn, opt.Spec, found)
-	if err != nil {
+	err = ensurePublication(ctx, conn, opt, found)
+	if err == nil {
+		return tables, nil
+	}
+	if opt.Look || len(opt.Tables) > 0 || slot.IsPassing(err) && !pg.IsLocked(err) {
 		return nil, err
 	}
-	if opt.Look || len(steps) == 0 {
-		return tables, nil
+	// A table that cannot be added does not stop the others. The relay reports it for as long as it is missing.
+	matches, again := Selector(opt.Spec).Select(ctx, conn, false)
+	if again == nil {
+		_, again = slot.CheckPublication(ctx, conn, opt.Spec.PublicationName, matches.Tables)
+	}
+	if again != nil {
+		return nil, err
+	}
+	return matches.Tables, nil
+}
+
+// ensurePublication creates the publication, or adds the tables that it lacks.
+func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found Selected) error {
+	steps, err := Publication(ctx, conn, opt.Spec, found)
+	if err != nil || opt.Look || len(steps) == 0 {
+		return err
 	}
 	info, err := slot.Inspect(ctx, conn, opt.Slot)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if p, err := slot.FindPublication(ctx, conn, opt.Spec.PublicationName); err != nil {
-		return nil, err
+		return err
 	} else if p == nil && info.Exists {
 		// The server looks publications up as of the WAL that it decodes.
-		return nil, &slot.Error{
+		return &slot.Error{
 			Kind: slot.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, and publication %q does not: made now, it would not be there for the WAL that the slot holds",
 				opt.Slot, opt.Spec.PublicationName),
@@ -103,18 +120,18 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 			d := pg.Describe(err)
 			if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
 				// Another instance did it at this moment: look again.
-				return nil, &slot.Error{Kind: slot.ErrInUse, Text: s.Text + ": " + d.Text, SQLState: d.SQLState, Err: err}
+				return &slot.Error{Kind: slot.ErrInUse, Text: s.Text + ": " + d.Text, SQLState: d.SQLState, Err: err}
 			}
 			kind := slot.ErrServer
 			if d.SQLState == pgerrcode.InsufficientPrivilege {
 				kind = slot.ErrDenied
 			}
-			return nil, &slot.Error{
+			return &slot.Error{
 				Kind: kind, Text: s.Text + ": " + d.Text, SQLState: d.SQLState, Err: err,
 				HintText: "let the owner of the tables, with the right to create in the database, run: " + s.Statement,
 			}
 		}
 		opt.Log.Info(s.Text, zap.String("statement", s.Statement))
 	}
-	return tables, nil
+	return nil
 }

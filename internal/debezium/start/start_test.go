@@ -85,7 +85,7 @@ func TestPublication(t *testing.T) {
 		"filtered, all tables":     {mode: "filtered", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
 		"all_tables, none":         {mode: "all_tables", want: "out +insert +update"},
 		"all_tables, all tables":   {mode: "all_tables", before: []string{"create publication p for all tables"}, want: "all +insert +update +delete +truncate"},
-		"all_tables, without":      {mode: "all_tables", before: []string{other, "create publication p for table other"}, fault: "no table is selected", hint: "table.include.list"},
+		"all_tables, without":      {mode: "all_tables", before: []string{other, "create publication p for table other"}, want: "other +insert +update +delete +truncate"},
 		"disabled, none":           {mode: "disabled", fault: `publication "p" does not exist, and publication.autocreate.mode is disabled`, hint: `create publication "p" for table "public"."out"`, want: "none"},
 		"disabled, complete":       {mode: "disabled", before: []string{"create publication p for table out"}, want: "out +insert +update +delete +truncate"},
 		"no_tables, none":          {mode: "no_tables", fault: "it would publish nothing", hint: "create publication", want: "none"},

@@ -2,6 +2,7 @@ package start
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,12 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/selection"
 	"github.com/walpost/walpost/slot"
 )
 
 // candidate is a table that could be captured.
 type candidate struct {
 	slot.Table
+	oid       uint32
 	partition bool
 	columns   []string
 }
@@ -27,12 +30,39 @@ type candidate struct {
 // Debezium looks at ordinary and partitioned tables outside the system's
 // schemas. Temporary ones have no WAL.
 const candidatesSQL = `
-select n.nspname, c.relname, c.relispartition,
-       array(select a.attname::text from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped order by a.attnum)
+select n.nspname, c.relname, c.oid, c.relispartition
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
  where c.relkind in ('r', 'p') and c.relpersistence = 'p'
    and n.nspname not in ('pg_catalog', 'information_schema', 'pg_toast') and n.nspname not like 'pg\_temp\_%'
  order by 1, 2`
+
+const columnsSQL = `
+select array(select attname::text from pg_attribute where attrelid = t.oid and attnum > 0 and not attisdropped order by attnum)
+  from unnest($1::oid[]) with ordinality t (oid, place) order by place`
+
+// candidates lists the tables that keep accepts. Only their columns are read: a relay asks every few seconds.
+func candidates(ctx context.Context, conn *pgx.Conn, keep func(slot.Table) bool) (list []candidate, err error) {
+	var c candidate
+	var oids []uint32
+	rows, _ := conn.Query(ctx, candidatesSQL)
+	if _, err = pgx.ForEachRow(rows, []any{&c.Schema, &c.Name, &c.oid, &c.partition}, func() error {
+		if keep(c.Table) {
+			list, oids = append(list, c), append(oids, c.oid)
+		}
+		return nil
+	}); err != nil {
+		return nil, pg.Describe(err)
+	}
+	rows, _ = conn.Query(ctx, columnsSQL, oids)
+	columns, err := pgx.CollectRows(rows, pgx.RowTo[[]string])
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	for i := range list {
+		list[i].columns = columns[i]
+	}
+	return list, nil
+}
 
 // Selection is the connector's lists and what stands in front of its router, compiled.
 type Selection struct {
@@ -110,6 +140,11 @@ type Selected struct {
 	Outbox []slot.Table
 	// Beside are those whose changes go out as they are, or are counted.
 	Others []slot.Table
+	// Outside are outbox tables that an include list selects, and that a publication lacks which walpost leaves alone.
+	Outside []slot.Table
+
+	extend bool  // see mayExtend
+	unfit  error // names a table that would be added to the publication if it were an outbox
 }
 
 // Unrouted says that no table comes to the router.
@@ -123,29 +158,36 @@ func Tables(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) ([]
 	return selected.Outbox, err
 }
 
-// Select finds the tables that the connector selects. A publication that Debezium would
-// use as it is limits them further.
+// Selector compares the connector's lists with the catalog.
+func Selector(spec *connectorconfig.Spec) *selection.Selector {
+	return &selection.Selector{Publication: spec.PublicationName, Find: func(ctx context.Context, conn *pgx.Conn) (selection.Found, error) {
+		s, err := Select(ctx, conn, spec)
+		found := selection.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, Err: s.unfit}
+		if errors.Is(err, slot.ErrTable) {
+			found.Err, err = err, nil
+		}
+		return found, err
+	}}
+}
+
+// Select finds the tables that the connector selects. A publication that walpost leaves alone limits them further.
 func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (found Selected, err error) {
 	s, err := Compile(spec)
 	if err != nil {
 		return found, err
 	}
-	rows, err := conn.Query(ctx, candidatesSQL)
-	if err != nil {
-		return found, pg.Describe(err)
-	}
-	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (candidate, error) {
-		var c candidate
-		err := row.Scan(&c.Schema, &c.Name, &c.partition, &c.columns)
-		return c, err
-	})
-	if err != nil {
-		return found, pg.Describe(err)
-	}
-	within, err := publishedOnly(ctx, conn, spec)
+	within, extend, err := publishedOnly(ctx, conn, spec)
 	if err != nil {
 		return found, err
 	}
+	// Without include lists, a publication that walpost leaves alone is what selects the tables.
+	listed := len(s.tableInclude) > 0 || len(s.schemaInclude) > 0
+	outside := func(t slot.Table) bool { return within != nil && !within[t] }
+	all, err := candidates(ctx, conn, func(t slot.Table) bool { return (extend || listed || !outside(t)) && s.Captured(t) })
+	if err != nil {
+		return found, err
+	}
+	found.extend = extend
 	excepted, err := slot.Excepted(ctx, conn, spec.PublicationName)
 	if err != nil {
 		return found, err
@@ -154,7 +196,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 	var left []slot.Table // outbox tables that the router's predicate leaves out
 	for _, c := range all {
 		switch {
-		case !s.Captured(c.Table) || within != nil && !within[c.Table]:
+		case outside(c.Table) && !extend && s.Fate(c.Table) != router.Routed:
 		case missing(c, spec) != "" && slices.ContainsFunc(excepted, func(t slot.Unpublished) bool { return t.Table == c.Table }):
 			// Debezium sees none of its changes. An excluded outbox stays selected, so that the publication is refused.
 		case c.partition && len(s.tableInclude) == 0:
@@ -175,9 +217,19 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			}
 			lacks := missing(c, spec)
 			switch {
+			case lacks == "" && outside(c.Table) && !extend:
+				found.Outside = append(found.Outside, c.Table)
 			case lacks == "":
 				found.Outbox = append(found.Outbox, c.Table)
-			case !Serves(c.Table, spec):
+			case Serves(c.Table, spec):
+			case outside(c.Table): // none of its rows reach the router
+				if extend && len(s.tableInclude) > 0 {
+					found.unfit = &slot.Error{
+						Kind: slot.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
+						HintText: "add the columns, or take the table out of table.include.list",
+					}
+				}
+			default:
 				others = append(others, c.String())
 				misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
 			}
@@ -193,6 +245,8 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			Kind: slot.ErrTable, Text: text,
 			HintText: "Debezium stops at the first row that is inserted there, unless errors.tolerance is all: take them out of table.include.list, or give the router a predicate, and they go out as they are",
 		}
+	case len(found.Outbox) == 0 && len(found.Outside) > 0: // the check of the publication names the statement
+		found.Outbox, found.Outside = found.Outside, nil
 	case len(found.Outbox) == 0 && len(left) > 0:
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
@@ -294,27 +348,27 @@ family as (
   union select t.relid from published p cross join lateral pg_partition_tree(p.oid::regclass) t)
 select n.nspname::text, c.relname::text from family f join pg_class c on c.oid = f.oid join pg_namespace n on n.oid = c.relnamespace`
 
-// publishedOnly gives the tables of a publication that is used as it is; nil
-// when it does not limit anything, or will be made.
-func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (map[slot.Table]bool, error) {
+// publishedOnly returns the tables of an existing publication, or nil where the lists alone decide. extend says that
+// walpost adds selected tables to it.
+func publishedOnly(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (within map[slot.Table]bool, extend bool, err error) {
 	if spec.PublicationAutocreate == "filtered" {
-		return nil, nil
+		return nil, true, nil
 	}
 	p, err := slot.FindPublication(ctx, conn, spec.PublicationName)
 	if err != nil || p == nil || p.AllTables {
-		return nil, err
+		return nil, false, err
 	}
-	rows, err := conn.Query(ctx, publishedSQL, p.Name)
-	if err != nil {
-		return nil, pg.Describe(err)
+	if extend, err = mayExtend(ctx, conn, spec, p); err != nil {
+		return nil, false, err
 	}
+	rows, _ := conn.Query(ctx, publishedSQL, p.Name)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
 	if err != nil {
-		return nil, pg.Describe(err)
+		return nil, false, pg.Describe(err)
 	}
-	within := make(map[slot.Table]bool, len(list))
+	within = make(map[slot.Table]bool, len(list))
 	for _, t := range list {
 		within[t] = true
 	}
-	return within, nil
+	return within, extend, nil
 }

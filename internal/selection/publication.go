@@ -1,0 +1,136 @@
+package selection
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// AddStatement is the statement that adds tables to a publication.
+func AddStatement(publication string, tables []slot.Table) string {
+	return "alter publication " + pg.QuoteIdent(publication) + " add table " + Quoted(tables)
+}
+
+// Quoted lists tables for an SQL statement.
+func Quoted(tables []slot.Table) string {
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = pg.QuoteQualified(t.Schema, t.Name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// Addable returns those of the tables that an existing publication lacks, or an error if one of them must not be added.
+func Addable(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) ([]slot.Table, error) {
+	p, err := slot.FindPublication(ctx, conn, publication)
+	if p == nil {
+		return nil, err
+	}
+	lacking, err := p.Lacking(ctx, conn, tables)
+	for _, t := range lacking {
+		if err := checkWritable(ctx, conn, p, t); err != nil {
+			return nil, err
+		}
+	}
+	return lacking, err
+}
+
+// checkWritable refuses to add a table to a publication that would make its updates or deletes fail.
+func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, t slot.Table) error {
+	if !p.Update && !p.Delete {
+		return nil
+	}
+	lacks, err := pg.FindNoIdentity(ctx, conn, pg.QuoteQualified(t.Schema, t.Name), p.Name)
+	if lacks == nil {
+		return err
+	}
+	return &slot.Error{
+		Kind: slot.ErrPublication,
+		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
+		HintText: "give the table a replica identity, usually a primary key that is not deferrable; or, if no subscriber needs more than inserts: alter publication " +
+			pg.QuoteIdent(p.Name) + " set (publish = 'insert')",
+	}
+}
+
+// ofTables selects the tables in $1 and $2 as c, with their schemas as n.
+const ofTables = `unnest($1::text[], $2::text[]) t (schema, name)
+  join pg_namespace n on n.nspname = t.schema::name join pg_class c on c.relnamespace = n.oid and c.relname = t.name::name`
+
+// ownedSQL is asked first, because a failing statement every few seconds would fill the server's log.
+const ownedSQL = `
+select n.nspname, c.relname from ` + ofTables + `, pg_publication p
+ where p.pubname = $3 and pg_has_role(p.pubowner, 'usage') and pg_has_role(c.relowner, 'usage') and has_schema_privilege(n.oid, 'usage')
+   and not pg_is_in_recovery()`
+
+// addOwned adds those of the tables to the publication that the role may add, and returns them.
+func (s *Selector) addOwned(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]slot.Table, error) {
+	schemas, names := split(tables)
+	rows, _ := conn.Query(ctx, ownedSQL, schemas, names, s.Publication)
+	owned, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	if len(owned) == 0 {
+		return nil, nil
+	}
+	statement := AddStatement(s.Publication, owned)
+	switch _, err := conn.Exec(ctx, statement); {
+	case err == nil:
+		s.Log.Info("new tables added to the publication", zap.String("statement", statement))
+		return owned, nil
+	case pg.SQLState(err) == "":
+		return nil, pg.Describe(err)
+	default: // such as a migration's lock; the tables are reported, and tried again at the next look
+		s.Log.Warn("new tables not added to the publication", zap.String("statement", statement), zap.Error(pg.Describe(err)))
+		return nil, nil
+	}
+}
+
+// mostNamed limits how many tables a message names.
+const mostNamed = 20
+
+const unreadableSQL = `
+select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(n.oid, 'usage') or not has_table_privilege(c.oid, 'select')), false) from ` + ofTables
+
+// notPublished describes selected tables that the publication lacks. The grants come first: the backfill of the earlier
+// rows starts as soon as the tables are added.
+func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) (problem, err error) {
+	more := len(tables) - mostNamed
+	tables = tables[:min(len(tables), mostNamed)]
+	schemas, names := split(tables)
+	var role string
+	var unreadable bool
+	if err := conn.QueryRow(ctx, unreadableSQL, schemas, names).Scan(&role, &unreadable); err != nil {
+		return nil, pg.Describe(err)
+	}
+	for i, t := range tables {
+		schemas[i], names[i] = pg.QuoteIdent(t.Schema), t.String()
+	}
+	list := strings.Join(names, ", ")
+	if more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	hint := AddStatement(publication, tables)
+	if unreadable {
+		hint = fmt.Sprintf("grant usage on schema %s to %s; grant select on %s to %[2]s; %[4]s", strings.Join(slices.Compact(schemas), ", "), role, Quoted(tables), hint)
+	}
+	return &slot.Error{
+		Kind:     slot.ErrPublication,
+		Text:     fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
+		HintText: hint + "; or change the configuration so that it does not select the table. The relay needs SELECT on the table to backfill its earlier rows",
+	}, nil
+}
+
+func split(tables []slot.Table) (schemas, names []string) {
+	for _, t := range tables {
+		schemas, names = append(schemas, t.Schema), append(names, t.Name)
+	}
+	return schemas, names
+}
