@@ -9,9 +9,12 @@ import (
 // createFill makes the procedure that writes a backlog: rows of 10,000
 // aggregates with about 300 bytes of jsonb text, perTx of them in a transaction.
 const createFill = `
-create procedure fill(total int, per_tx int, aggregates int, note int, types int) language plpgsql as $$
+create procedure fill(total int, per_tx int, aggregates int, note int, types int, schemas int default 0) language plpgsql as $$
 begin
   for i in 0 .. total / per_tx - 1 loop
+    if schemas > 0 then
+      perform set_config('search_path', 'tenant_' || i % schemas, true);
+    end if;
     insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
     select gen_random_uuid(), 'Bench' || case when types > 0 then (g % types)::text else '' end, 'customer-' || g % aggregates, 'OrderPlaced',
            jsonb_build_object('seq', g, 'order', md5(g::text), 'customer', md5((g % 10000)::text),
@@ -35,7 +38,7 @@ func (r *rig) fillWith(ctx context.Context, p point) (end string, err error) {
 	// The call commits inside, so it must not run in a transaction of ours.
 	err = r.exec(ctx,
 		"set synchronous_commit = off",
-		fmt.Sprintf("call fill(%d, %d, %d, %d, %d)", p.rows, p.perTx, p.aggregates, p.payload, p.types),
+		fmt.Sprintf("call fill(%d, %d, %d, %d, %d, %d)", p.rows, p.perTx, p.aggregates, p.payload, p.types, p.schemas),
 		"reset synchronous_commit",
 		"checkpoint")
 	if err != nil {

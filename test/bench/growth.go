@@ -20,6 +20,7 @@ type point struct {
 	payload    int // bytes of the payload's note
 	types      int // aggregate types, each of which has its topic
 	partitions int // of each topic
+	schemas    int // tenants, each with an outbox table; zero: there is one table
 }
 
 // Growth is what an event costs at a point.
@@ -50,6 +51,7 @@ func points() []point {
 	add("bytes of payload", func(p *point, v int) { p.payload = v; p.rows = min(p.rows, 400_000_000/v) }, 100, 1000, 10_000, 100_000)
 	add("partitions", func(p *point, v int) { p.partitions = v }, 1, 48, 192)
 	add("topics", func(p *point, v int) { p.types = v }, 10, 100, 1000)
+	add("schemas", func(p *point, v int) { p.schemas = v }, 10, 100, 1000)
 	return list
 }
 
@@ -68,6 +70,12 @@ func (r *rig) growth(ctx context.Context) ([]Growth, error) {
 }
 
 func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err error) {
+	var flags []string
+	if p.schemas > 0 {
+		if flags, err = r.createTenants(ctx, name, p.schemas); err != nil {
+			return g, err
+		}
+	}
 	if err := r.createSlot(ctx, name); err != nil {
 		return g, err
 	}
@@ -80,7 +88,7 @@ func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err err
 			return g, err
 		}
 	}
-	w, err := r.startWalpost(ctx, name, name+".<aggregate_type>")
+	w, err := r.startWalpostAt(ctx, r.pg.DSN(database), r.cluster.Addr(), name, name+".<aggregate_type>", flags...)
 	if err != nil {
 		return g, err
 	}
@@ -116,6 +124,18 @@ func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err err
 	return Growth{
 		Axis: p.axis, Rows: p.rows, CPUMicros: d.cpuMicros(), Allocs: d.allocs(), PeakRSSMB: d.rssMB(), Rate: d.wholeRate(),
 	}, r.dropSlots(ctx, name)
+}
+
+// createTenants creates the schemas tenant_0 and following, and a publication of their outbox tables. Those of an earlier
+// point stay. It returns the relay's flags.
+func (r *rig) createTenants(ctx context.Context, name string, schemas int) ([]string, error) {
+	statements := []string{"create publication " + name + " with (publish = 'insert')"}
+	for i := range schemas {
+		statements = append(statements,
+			fmt.Sprintf("create schema if not exists tenant_%d; create table if not exists tenant_%[1]d.outbox_events (like outbox_events including all)", i),
+			fmt.Sprintf("alter publication %s add table tenant_%d.outbox_events", name, i))
+	}
+	return []string{"--publication", name, "--table", "tenant_*.outbox_events"}, r.exec(ctx, statements...)
 }
 
 func printGrowth(w io.Writer, list []Growth) error {
