@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -177,9 +176,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 		}
 		s.log.Warn("notice from PostgreSQL", zap.String("sqlstate", n.Code), zap.String("notice", n.Message))
 	}
-	if _, set := conf.RuntimeParams["wal_sender_timeout"]; !set && !strings.Contains(conf.RuntimeParams["options"], "wal_sender_timeout") {
-		conf.RuntimeParams["wal_sender_timeout"] = walSenderTimeoutDefault
-	}
+	pg.SetDefault(conf, "wal_sender_timeout", walSenderTimeoutDefault)
 	if err = s.connect(ctx, conf, side); err != nil {
 		return nil, err
 	}

@@ -46,11 +46,9 @@ const OwnPath = "reset search_path"
 func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx.Conn, error) {
 	shared := IsPooled(cfg)
 	cfg = Prepared(cfg, application)
-	if _, ok := cfg.RuntimeParams["statement_timeout"]; !ok && !shared {
-		cfg.RuntimeParams["statement_timeout"] = statementTimeout
-	}
-	if _, ok := cfg.RuntimeParams["lock_timeout"]; !ok && !shared {
-		cfg.RuntimeParams["lock_timeout"] = lockTimeout
+	if !shared {
+		SetDefault(&cfg.Config, "statement_timeout", statementTimeout)
+		SetDefault(&cfg.Config, "lock_timeout", lockTimeout)
 	}
 	cfg.Tracer = locks{}
 	var conn *pgx.Conn
@@ -129,9 +127,7 @@ func prepare(cfg *pgconn.Config, application string) {
 	delete(cfg.RuntimeParams, pooled)
 	renew(cfg)
 	keepSecret(cfg)
-	if !shared {
-		begin(cfg)
-	}
+	begin(cfg, shared)
 	if cfg.ConnectTimeout == 0 {
 		cfg.ConnectTimeout = connectTimeout
 	}
@@ -147,28 +143,10 @@ func prepare(cfg *pgconn.Config, application string) {
 	cfg.RuntimeParams["application_name"] = application
 }
 
-// writable lets walpost keep its notes where a role or a database is set to read-only
-// transactions, as before a move to another server. A standby stays read-only.
-const writable = "set default_transaction_read_only = off"
-
-// committed does for all transactions of a connection what ReadCommitted does for one.
-const committed = "set default_transaction_isolation = 'read committed'"
-
-// patient takes off the limits that an administrator has set for people's sessions. The server replays each
-// transaction of the stream inside one of its own, and other connections wait between two looks. Servers
-// before 14 and 17 do not know these settings, and refuse them as parameters of the connection.
-const patient = `select set_config(name, '0', false) from unnest(array['idle_session_timeout', 'transaction_timeout']) name
- where current_setting(name, true) is not null`
-
-// begin makes SafePath, writable, committed and patient the first statements of a connection. Parameters of the
-// connection would not do: there are poolers that leave them out.
-func begin(cfg *pgconn.Config) {
-	wanted := cfg.ValidateConnect
-	cfg.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		if _, err := conn.Exec(ctx, SafePath+"; "+writable+"; "+committed+"; "+patient).ReadAll(); err != nil || wanted == nil {
-			return err
-		}
-		return wanted(ctx, conn)
+// SetDefault sets a parameter unless the DSN does, by its name or in options.
+func SetDefault(cfg *pgconn.Config, name, value string) {
+	if _, given := cfg.RuntimeParams[name]; !given && !strings.Contains(cfg.RuntimeParams["options"], name) {
+		cfg.RuntimeParams[name] = value
 	}
 }
 

@@ -46,6 +46,7 @@ var followed = []string{"client_encoding", "DateStyle", "TimeZone"}
 // security is an error instead of rows that are missing. Where this process is frozen, the server ends the transaction,
 // which would keep the next instance from what it has locked.
 const LocalSettings = `select set_config('search_path', 'pg_catalog, pg_temp', true), set_config('synchronous_commit', 'on', true),
+ set_config('DateStyle', 'ISO, MDY', true), set_config('TimeZone', 'UTC', true),
  set_config('IntervalStyle', 'postgres', true), set_config('extra_float_digits', '1', true), set_config('bytea_output', 'hex', true),
  set_config('jit', 'off', true), set_config('row_security', 'off', true), set_config('lock_timeout', '2s', true),
  set_config('idle_in_transaction_session_timeout', '10s', true),

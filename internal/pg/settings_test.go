@@ -1,0 +1,99 @@
+package pg
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+// droppingProxy forwards only the startup parameters that Neon's proxy forwards.
+type droppingProxy struct {
+	io.Writer
+	started bool
+}
+
+func (p *droppingProxy) Write(data []byte) (int, error) {
+	if p.started {
+		return p.Writer.Write(data)
+	}
+	p.started = true
+	var startup pgproto3.StartupMessage
+	if err := startup.Decode(data[4:]); err != nil {
+		return 0, err
+	}
+	maps.DeleteFunc(startup.Parameters, func(name, _ string) bool {
+		return !slices.Contains([]string{"user", "database", "application_name", "replication", "options"}, name)
+	})
+	kept, err := startup.Encode(nil)
+	if err == nil {
+		_, err = p.Writer.Write(kept)
+	}
+	return len(data), err
+}
+
+func TestSettingsSurviveAProxy(t *testing.T) {
+	t.Parallel()
+	for _, major := range testkit.Majors(t) {
+		ctx, dsn := t.Context(), testkit.Postgres(t, major).NewDB(t)
+		admin := testkit.Connect(t, dsn)
+		for _, setting := range []string{
+			"client_encoding = 'LATIN1'", "datestyle = 'SQL, DMY'", "intervalstyle = 'iso_8601'", "timezone = 'Europe/Berlin'", "extra_float_digits = 0",
+			"bytea_output = 'escape'", "jit = on", "statement_timeout = '1min'", "lock_timeout = '1min'", "client_min_messages = 'error'",
+		} {
+			testkit.ExecOn(t, admin, "alter database "+QuoteIdent(admin.Config().Database)+" set "+setting)
+		}
+		proxied := func(dsn string) *pgx.ConnConfig {
+			cfg, err := ParseDSN(dsn)
+			must.OK(t, err)
+			cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+				return pgproto3.NewFrontend(r, &droppingProxy{Writer: w})
+			}
+			return cfg
+		}
+		connect := func(cfg *pgx.ConnConfig) *pgx.Conn {
+			conn, err := Connect(ctx, cfg, "test")
+			must.OK(t, err)
+			t.Cleanup(func() { _ = conn.Close(ctx) })
+			return conn
+		}
+		expect := func(kind string, conn *pgconn.PgConn, settings map[string]string) {
+			for name, want := range settings {
+				row, err := ask(ctx, conn, "select current_setting("+QuoteLiteral(name)+")", 1)
+				must.OK(t, err)
+				if got := string(row[0]); got != want {
+					t.Errorf("PostgreSQL %d, %s connection: %s is %q, want %q", major, kind, name, got, want)
+				}
+			}
+		}
+
+		conn := connect(proxied(dsn + "&options=-c%20work_mem%3D7MB%20-c%20TimeZone%3DAsia/Tokyo%20-c%20lock_timeout%3D3s" +
+			"&walpost.trust_table_owners=on&row_security=off&search_path=public&only_for_the_proxy=1&ignore_system_indexes=off"))
+		expect("ordinary", conn.PgConn(), pinned)
+		expect("ordinary", conn.PgConn(), map[string]string{
+			"statement_timeout": "10s", "lock_timeout": "3s", "work_mem": "7MB", "row_security": "off", trustSetting: "on", "search_path": "pg_catalog, pg_temp",
+		})
+
+		cfg := ReplicationConfig(conn.Config(), "test")
+		SetDefault(cfg, "wal_sender_timeout", "7s")
+		repl, err := ConnectReplication(ctx, cfg)
+		must.OK(t, err)
+		t.Cleanup(func() { _ = repl.Close(ctx) })
+		expect("replication", repl, pinned)
+		expect("replication", repl, map[string]string{"statement_timeout": "0", "wal_sender_timeout": "7s", "client_min_messages": "warning"})
+
+		shared := connect(proxied(Pooled(dsn)))
+		must.OK(t, InTransaction(ctx, shared, func() error {
+			expect("pooled", shared.PgConn(), pinned)
+			return nil
+		}))
+		expect("idle pooled", shared.PgConn(), map[string]string{"DateStyle": "ISO, MDY", "TimeZone": "Europe/Berlin", "bytea_output": "escape", "statement_timeout": "1min"})
+	}
+}
