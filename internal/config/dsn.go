@@ -45,7 +45,8 @@ func (l *loader) checkDSN() {
 
 // adoptDSN replaces an application's connection string with libpq's form of it.
 func (l *loader) adoptDSN() bool {
-	dsn, ignored, bad := translateDSN(strings.TrimSpace(l.cfg.Postgres.DSN))
+	envMode := l.env["PGSSLMODE"]
+	dsn, ignored, bad := translateDSN(strings.TrimSpace(l.cfg.Postgres.DSN), envMode)
 	if bad != nil {
 		l.failAt(dsnKey, bad.what, bad.hint)
 		return false
@@ -53,7 +54,7 @@ func (l *loader) adoptDSN() bool {
 	l.cfg.Postgres.DSN, l.cfg.shownDSN = dsn, maskDSN(dsn)
 	if read := l.cfg.reread[dsnKey]; read != nil {
 		l.cfg.reread[dsnKey] = func() string {
-			dsn, _, _ := translateDSN(read())
+			dsn, _, _ := translateDSN(read(), envMode)
 			return dsn
 		}
 	}

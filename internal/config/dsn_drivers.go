@@ -20,7 +20,7 @@ var libpqNames = map[string]string{
 	"connecttimeout": "connect_timeout", "applicationname": "application_name", "options": "options",
 	"targetsessionattrs": "target_session_attrs", "service": "service",
 	// translateTLS resolves these.
-	"ssl": "ssl", "sslaccept": "sslaccept", "sslidentity": "sslidentity", "sslfactory": "sslfactory",
+	"ssl": "ssl", "requiressl": "requiressl", "sslaccept": "sslaccept", "sslidentity": "sslidentity", "sslfactory": "sslfactory",
 	"trustservercertificate": "trustservercertificate",
 }
 
@@ -61,8 +61,8 @@ func (p dsnParam) mayBeSecret() bool {
 }
 
 // translateDSN rewrites an application's connection string in libpq's syntax, and returns the names
-// of the parameters that it dropped. What it cannot take apart is left for pg.ParseDSN to refuse.
-func translateDSN(text string) (dsn string, ignored []string, bad *fault) {
+// of the parameters that it dropped. What it cannot take apart is left for pg.ParseDSN to refuse. envMode is PGSSLMODE.
+func translateDSN(text, envMode string) (dsn string, ignored []string, bad *fault) {
 	npgsql, split := isNpgsql(text), splitDSN
 	if npgsql {
 		split = splitNpgsql
@@ -81,7 +81,7 @@ func translateDSN(text string) (dsn string, ignored []string, bad *fault) {
 	if ignored, bad = c.translateNames(); bad != nil {
 		return "", nil, bad
 	}
-	if bad = c.translateTLS(); bad != nil {
+	if bad = c.translateTLS(envMode); bad != nil {
 		return "", nil, bad
 	}
 	if npgsql {
@@ -117,8 +117,13 @@ func (c *connString) translateNames() (ignored []string, bad *fault) {
 			continue
 		}
 		value := p.value
-		if slices.Contains([]string{"ssl", "sslmode", "sslnegotiation", "channel_binding", "require_auth"}, name) {
-			value = cmp.Or(libpqValues[fold(value)], strings.ToLower(value))
+		if name == "require_auth" || tlsValues[name] != nil && name != "sslfactory" {
+			value = cmp.Or(libpqValues[fold(value)], strings.ToLower(strings.TrimSpace(value)))
+		}
+		if earlier, ok := c.get(name); ok && stronger(name, earlier, value) {
+			continue
+		} else if ok && stronger(name, value, earlier) {
+			c.take(name)
 		}
 		if earlier, ok := c.get(name); ok && earlier != value && written[name] != p.key && (c.foreign || name != "dbname") {
 			return nil, &fault{written[name] + " and " + p.key + " name the same parameter of the DSN and have different values", "keep one of them"}
@@ -131,70 +136,3 @@ func (c *connString) translateNames() (ignored []string, bad *fault) {
 	}
 	return ignored, nil
 }
-
-// sslModes are in order of strength.
-var sslModes = []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
-
-// translateTLS expresses other drivers' TLS parameters in libpq's. The result checks at least what
-// the application's driver checks.
-func (c *connString) translateTLS() *fault {
-	mode, hasMode := c.get("sslmode")
-	least := ""
-	atLeast := func(m string) {
-		if slices.Index(sslModes, m) > slices.Index(sslModes, least) {
-			least = m
-		}
-	}
-	factory, _ := c.take("sslfactory")
-	trust, _ := c.take("trustservercertificate")
-	trusting := strings.HasSuffix(factory, ".NonValidatingFactory") || strings.EqualFold(trust, "true")
-	switch ssl, has := c.get("ssl"); {
-	case !has || ssl == "true" && !c.foreign && c.base != "": // libpq reads this in a URL as sslmode=require
-	case slices.Contains(sslModes, ssl): // asyncpg
-		c.take("ssl")
-		atLeast(ssl)
-	default:
-		c.take("ssl")
-		on, bad := parseBool(cmp.Or(ssl, "true"))
-		switch {
-		case bad != nil:
-			return &fault{"ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full"}
-		case on && (trusting || hasMode):
-			atLeast("require")
-		case on:
-			atLeast("verify-full")
-		}
-	}
-	switch {
-	case strings.HasSuffix(factory, ".DefaultJavaSSLFactory") && mode == "require":
-		atLeast("verify-ca")
-	case factory != "" && !standardFactory.MatchString(factory):
-		return &fault{"sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert"}
-	case strings.EqualFold(trust, "false") && mode == "require":
-		atLeast("verify-full")
-	}
-
-	accept, prisma := c.take("sslaccept")
-	if prisma && accept != "accept_invalid_certs" && mode != "disable" {
-		atLeast("verify-full")
-	}
-	identity, hasIdentity := c.take("sslidentity")
-	cert, hasCert := c.get("sslcert")
-	if _, hasKey := c.get("sslkey"); hasCert && !hasKey {
-		if prisma || hasIdentity { // Prisma's sslcert is the certificate authority
-			c.take("sslcert")
-			c.set("sslrootcert", cert)
-		} else if c.foreign { // one PKCS #12 or PEM file has both
-			c.set("sslkey", cert)
-		}
-	}
-	if hasIdentity {
-		c.set("sslkey", identity)
-	}
-	if rank := slices.Index(sslModes, mode); slices.Index(sslModes, least) > rank && (rank >= 0 || !hasMode) {
-		c.set("sslmode", least)
-	}
-	return nil
-}
-
-var standardFactory = lazyregexp.New(`^org\.postgresql\.ssl\.(jdbc4\.)?(NonValidating|DefaultJavaSSL|LibPQ)Factory$`)

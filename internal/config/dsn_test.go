@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -13,7 +14,7 @@ func TestApplicationDSNs(t *testing.T) {
 	for _, test := range []struct{ dsn, shown, password, ignored string }{
 		// libpq's forms keep their meaning.
 		{"postgres://u:p%40+@db/shop?sslmode=require&TimeZone=UTC", "postgres://u:********@db/shop?sslmode=require&TimeZone=UTC", "p@+", ""},
-		{"postgres://u@db/shop?password=a+b&ssl=true", "postgres://u@db/shop?password=********&ssl=true", "a+b", ""},
+		{"postgres://u@db/shop?password=a+b&ssl=true", "postgres://u@db/shop?password=********&sslmode=require", "a+b", ""},
 		{`host=db password='a \' b' dbname=shop`, "host=db password=******** dbname=shop", "a ' b", ""},
 		{"host=db password=a;Host=b user=u", "host=db password=******** user=u", "a;Host=b", ""},
 		{"password=a;b=c host=db", "password=******** host=db", "a;b=c", ""},
@@ -78,10 +79,67 @@ func TestApplicationDSNsThatAreRefused(t *testing.T) {
 		"jdbc:postgresql:///shop?socketFactory=com.example.Cloud": "socketFactory",
 		"jdbc:postgresql://db/shop?sslfactory=com.example.Mine":   "sslfactory",
 		"jdbc:postgresql://db/shop?password=hunter2%":             "begins no escape",
+		"postgres://db/shop?sslmode=verify_ful&sslmode=disable":   "sslmode is none of",
 		"postgres://db/shop?gssencmode=require":                   "gssencmode",
 	} {
 		if _, err := inEnv("WALPOST_DSN=" + dsn).load(t); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want an error with %q", dsn, err, want)
+		}
+	}
+}
+
+// TestStrongerTLSParameterHolds checks both orders, in what is printed and in what pgx does.
+func TestStrongerTLSParameterHolds(t *testing.T) {
+	t.Parallel()
+	const url, jdbc, keywords, npgsql = "postgres://db/shop?%s&%s", "jdbc:postgresql://db/shop?%s&%s", "host=db %s %s", "Host=db;%s;%s"
+	for _, test := range []struct{ form, a, b, env, want string }{
+		{url, "sslmode=verify-full", "ssl=true", "", "verify-full"},
+		{url, "sslmode=verify-ca", "ssl=true", "", "verify-ca"},
+		{url, "sslmode=disable", "ssl=true", "", "require"},
+		{url, "sslmode=", "ssl=true", "", "require"},
+		{url, "sslmode=verify-full", "ssl=false", "", "verify-full"},
+		{url, "sslmode=verify-full", "sslmode=disable", "", "verify-full"},
+		{url, "sslmode=verify-full", "sslmode= require", "", "verify-full"},
+		{url, "sslmode=verify-full", "sslmode=", "", "verify-full"},
+		{url, "sslMode=VerifyFull", "sslmode=no-verify", "", "verify-full"},
+		{url, "ssl=verify-full", "ssl=true", "", "verify-full"},
+		{url, "sslaccept=strict", "sslaccept=accept_invalid_certs", "", "verify-full"},
+		{url, "sslmode=disable", "sslrootcert=system", "", "verify-full"},
+		{url, "sslrootcert=", "sslrootcert=system", "", "verify-full"},
+		{url, "sslmode=prefer", "sslnegotiation=direct", "", "require"},
+		{url, "ssl=true", "user=u", "verify-full", "verify-full"},
+		{url, "ssl=true", "sslmode=require", "verify-full", "require"},
+		{jdbc, "ssl=true", "ssl=false", "", "verify-full"},
+		{jdbc, "sslmode=verify-full", "sslmode=require", "", "verify-full"},
+		{jdbc, "sslmode=verify-full", "sslfactory=org.postgresql.ssl.NonValidatingFactory", "", "verify-full"},
+		{keywords, "sslmode=verify-full", "sslmode=prefer", "", "verify-full"},
+		{keywords, "sslmode=verify-full", "requiressl=1", "", "verify-full"},
+		{keywords, "sslmode=disable", "requiressl=1", "", "require"},
+		{npgsql, "SSL Mode=VerifyFull", "SslMode=Disable", "", "verify-full"},
+		{npgsql, "SSL Mode=VerifyFull", "Trust Server Certificate=true", "", "verify-full"},
+		{npgsql, "SSL Mode=Require;Trust Server Certificate=False", "Trust Server Certificate=True", "", "verify-full"},
+	} {
+		for _, dsn := range []string{fmt.Sprintf(test.form, test.a, test.b), fmt.Sprintf(test.form, test.b, test.a)} {
+			cfg, err := inEnv("WALPOST_DSN="+dsn, "PGSSLMODE="+test.env).load(t)
+			if err != nil {
+				t.Errorf("%s: %v", dsn, err)
+				continue
+			}
+			conn, err := pg.ParseDSN(cfg.Postgres.DSN)
+			must.OK(t, err)
+			got := "require"
+			switch c := conn.TLSConfig; {
+			case c == nil || len(conn.Fallbacks) > 0:
+				got = "optional TLS"
+			case !c.InsecureSkipVerify:
+				got = "verify-full"
+			case c.VerifyPeerCertificate != nil:
+				got = "verify-ca"
+			}
+			shown := strings.ReplaceAll(cfg.Settings()[0].Text(), "'", "")
+			if got != test.want || strings.Count(shown, "sslmode=") != 1 || !strings.Contains(shown, "sslmode="+test.want) {
+				t.Errorf("%s: connects with %s and prints %s, want %s", dsn, got, shown, test.want)
+			}
 		}
 	}
 }
@@ -92,7 +150,7 @@ func TestCertificateFilesOfOtherDrivers(t *testing.T) {
 		"postgres://db/a?sslcert=/ca.pem&sslidentity=/me.p12&sslaccept=strict": "postgres://db/a?sslrootcert=/ca.pem&sslkey=/me.p12&sslmode=verify-full",
 		"Host=db;Root Certificate=/ca.pem;SSL Certificate=/me.pfx":             "postgres://db:5432/?sslrootcert=/ca.pem&sslcert=/me.pfx&sslkey=/me.pfx",
 	} {
-		if got, _, bad := translateDSN(dsn); got != want {
+		if got, _, bad := translateDSN(dsn, ""); got != want {
 			t.Errorf("%s: got %s, %v, want %s", dsn, got, bad, want)
 		}
 	}

@@ -1,9 +1,7 @@
 package connectorconfig
 
 import (
-	"fmt"
 	"net"
-	"path"
 	"slices"
 	"strings"
 
@@ -53,7 +51,7 @@ func decideTopicPrefix(r *reading, s *setting) verdict {
 // databaseRules say how to connect.
 func databaseRules() []rule {
 	const pooled = "walpost sets its own limits on connections"
-	return []rule{
+	return slices.Concat(tlsRules("database.", "prefer"), tlsRules("driver.", ""), []rule{
 		{key: "database.hostname", show: true, own: true, decide: decideHost},
 		{key: "database.port", def: "5432", own: true, decide: decidePort},
 		{key: "database.user", show: true, own: true, decide: required("user", "add database.user", func(r *reading, v string) { r.spec.Database.User = v })},
@@ -62,17 +60,6 @@ func databaseRules() []rule {
 			return same("password")
 		}},
 		{key: "database.dbname", show: true, own: true, decide: required("database", "add database.dbname", func(r *reading, v string) { r.spec.Database.Name = v })},
-		{key: "database.sslmode", def: "prefer", own: true, decide: decideSSLMode},
-		{key: "database.sslrootcert", own: true, decide: pemFile("certificate authority", "openssl x509 -inform DER -in %[1]s -out %[1]s.pem",
-			func(r *reading, v string) { r.spec.Database.SSLRootCert = v })},
-		{key: "database.sslcert", own: true, decide: text("client certificate",
-			func(r *reading, v string) { r.spec.Database.SSLCert = v })},
-		{key: "database.sslkey", own: true, decide: text("client key",
-			func(r *reading, v string) { r.spec.Database.SSLKey = v })},
-		{key: "database.sslpassword", own: true, decide: func(r *reading, s *setting) verdict {
-			r.spec.Database.SSLPassword = s.value
-			return same("password of the client key")
-		}},
 		{key: "database.sslfactory", own: true, decide: refuseUnless([]string{""},
 			"a Java class makes the TLS connection", "remove it, and use database.sslmode, sslrootcert, sslcert and sslkey")},
 		{key: "database.tcpKeepAlive", def: "true", own: true, decide: func(r *reading, s *setting) verdict {
@@ -93,7 +80,7 @@ func databaseRules() []rule {
 		{key: "database.loginTimeout", decide: ignore(pooled)},
 		{key: "database.socketTimeout", decide: ignore(pooled)},
 		{key: "connection.validation.timeout.ms", decide: ignore(pooled)},
-	}
+	})
 }
 
 // harmless is a setting of the session.
@@ -136,31 +123,4 @@ func decidePort(r *reading, s *setting) verdict {
 	}
 	r.spec.Database.Port = n
 	return same("port")
-}
-
-func decideSSLMode(r *reading, s *setting) verdict {
-	modes := []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
-	v := oneOf(modes, "TLS to PostgreSQL", func(r *reading, v string) { r.spec.Database.SSLMode = v })(r, s)
-	if r.spec.Database.SSLMode == "require" && r.set("database.sslrootcert") {
-		v.severity = SeverityNote
-		v.difference = "with database.sslrootcert set, the server's certificate is verified, as libpq does it; the Java driver does not"
-	}
-	return v
-}
-
-// pemFile takes the name of a file, which must be PEM: the Java driver reads DER
-// as well.
-func pemFile(what, convert string, put func(r *reading, v string)) decide {
-	return func(r *reading, s *setting) verdict {
-		name := strings.TrimSpace(s.value)
-		der := path.Ext(name) == ".pk8" || path.Ext(name) == ".der" || path.Ext(name) == ".p12" || path.Ext(name) == ".pfx"
-		if data, err := r.opt.ReadFile(name); err == nil {
-			der = !strings.Contains(string(data), "-----BEGIN ")
-		}
-		if der {
-			return refused("the file is not PEM, and walpost reads PEM alone", fmt.Sprintf("convert it: "+convert+", and name the result", name))
-		}
-		put(r, name)
-		return same(what)
-	}
 }

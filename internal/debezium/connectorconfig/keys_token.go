@@ -223,15 +223,15 @@ func decideFactory(r *reading, s *setting) verdict {
 	}
 	const does = "IAM login to RDS or Aurora"
 	r.over("postgres.token.source", config.TokenAWS, s)
-	switch mode := strings.ToLower(r.value("database.sslmode", "prefer")); {
+	switch mode := r.sslMode(); {
 	case mode == "disable":
 		return refused("walpost sends a database token only over verified TLS, and database.sslmode is disable", "set database.sslmode=verify-full")
-	case mode == "verify-full", r.set("database.sslrootcert") && (mode == "verify-ca" || mode == "require"):
+	case mode == "verify-full", r.hasRootCert() && (mode == "verify-ca" || mode == "require"):
 		return same(does)
 	}
 	r.spec.Database.VerifyFull = true
 	const difference = "walpost connects with sslmode=verify-full, because it sends a token only to a verified server"
-	if r.set("database.sslrootcert") || r.env["PGSSLROOTCERT"] != "" {
+	if r.hasRootCert() || r.env["PGSSLROOTCERT"] != "" {
 		return noted(does, difference)
 	}
 	return differs(Honoured, does, difference, "name Amazon's certificate bundle for RDS in PGSSLROOTCERT or database.sslrootcert")
