@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 	"outbox/outboxprom":      {"outbox"},
 	"outbox/outboxtest":      {"outbox"},
 	"internal/setup":         {"outbox", "checkpoint", "slot", "internal/pg", "internal/poll", "internal/shell"},
-	"internal/config":        {"internal/pg", "internal/keystore", "internal/lazyregexp"},
+	"internal/config":        {"internal/pg", "internal/keystore", "internal/lazyregexp", "internal/smallfile"},
 	"internal/cloudlogin":    {"internal/config", "internal/retry"},
 	"internal/keystore":      {},
 	"internal/kafkafacts":    {},
@@ -64,7 +64,8 @@ var mayImport = map[string][]string{
 	"internal/retry":         {},
 	"internal/singleflight":  {},
 	"internal/failpoint":     {},
-	"internal/pg":            {"internal/keystore", "internal/socket"},
+	"internal/pg":            {"internal/keystore", "internal/smallfile", "internal/socket"},
+	"internal/smallfile":     {},
 	"internal/overwrite":     {},
 	"internal/shell":         {},
 	"internal/socket":        {},
@@ -99,7 +100,7 @@ var mayImport = map[string][]string{
 	"internal/wire": {
 		"internal/setup", "checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
 		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/quarantine", "internal/relay", "internal/retention", "internal/route", "internal/rows",
-		"internal/shell", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
+		"internal/shell", "internal/smallfile", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
 	},
 	"internal/check": {
 		"checkpoint", "decoder", "internal/config", "internal/health", "internal/kafkafacts", "internal/pg", "internal/poll", "internal/relay", "internal/route",
@@ -115,12 +116,12 @@ var mayImport = map[string][]string{
 	"internal/debezium/column":       {"internal/debezium/kafkaconnect"},
 	"internal/debezium/kafkaconnect": {},
 	"internal/debezium/connectorconfig": {
-		"internal/lazyregexp", "internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
+		"internal/lazyregexp", "internal/smallfile", "internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
 	},
 	"internal/debezium/expand":    {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex": {},
 	"internal/debezium/offsets":   {},
-	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/keystore"},
+	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/keystore", "internal/smallfile"},
 	"internal/debezium/router": {
 		"decoder", "sink", "internal/event", "internal/route",
 		"internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",

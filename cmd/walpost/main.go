@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 func main() {
@@ -31,7 +32,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, logging.Scrub, nil)
 		return cli.Usage
 	}
-	a := &app{App: ops.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: os.ReadFile}, stdin: stdin, waits: &waits{}}
+	a := &app{App: ops.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))

@@ -18,7 +18,7 @@
 // the same forms of values.
 //
 // What is guaranteed: a Config that Load returned has no contradiction in it,
-// every value knows its origin, all faults are found in one go, and neither an
+// every value knows its origin, up to 20 faults are reported in one go, and neither an
 // error nor a printed value holds a secret.
 //
 // The package opens no connection and reads no global state apart from what

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 const dsnKey = "postgres.dsn"
@@ -21,9 +22,10 @@ func (l *loader) checkDSN() {
 		if l.needs(NeedPostgres) && l.env["PGHOST"] == "" && l.env["PGSERVICE"] == "" {
 			l.failAt(name, "no PostgreSQL server is named", "set --dsn-file, WALPOST_DSN or --dsn; or libpq's PGHOST or PGSERVICE")
 		}
+		l.checkDriverFiles()
 		return
 	}
-	if !l.adoptDSN() {
+	if !l.adoptDSN() || !l.checkDriverFiles() {
 		return
 	}
 	conn, err := pg.ParseDSN(l.cfg.Postgres.DSN)
@@ -41,6 +43,29 @@ func (l *loader) checkDSN() {
 		l.warn("nobody looks at the certificate of PostgreSQL: whoever is in the network can answer in its place",
 			"set sslmode=verify-full and sslrootcert in the DSN")
 	}
+}
+
+// checkDriverFiles applies the size limit to the files that pgx reads by itself, and reports whether all are within it.
+func (l *loader) checkDriverFiles() bool {
+	c, ok := splitDSN(l.cfg.Postgres.DSN)
+	if !ok {
+		c = &connString{}
+	}
+	for _, name := range []string{"sslrootcert", "sslcert", "sslkey", "passfile", "servicefile"} {
+		path, given := c.get(name)
+		if !given {
+			name = "PG" + strings.ToUpper(name)
+			path = l.env[name]
+		}
+		if path == "" {
+			continue
+		}
+		if _, err := l.src.ReadFile(path); errors.Is(err, smallfile.ErrTooLarge) {
+			l.failAt(dsnKey, name+": "+fileFault(err), "correct the path")
+			return false
+		}
+	}
+	return true
 }
 
 // adoptDSN replaces an application's connection string with libpq's form of it.

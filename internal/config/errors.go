@@ -1,6 +1,9 @@
 package config
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // exitCode is the process's exit code for a configuration that does not do.
 const exitCode = 2
@@ -22,6 +25,19 @@ func (e *Error) ExitCode() int { return exitCode }
 
 // Errors are all faults that were found, in the order in which they were found.
 type Errors []*Error
+
+// maxErrors is how many errors are reported. A file of the wrong kind has one on each line.
+const maxErrors = 20
+
+// Capped shortens a long list, and ends it with an error that says so.
+func (es Errors) Capped() Errors {
+	if len(es) <= maxErrors {
+		return es
+	}
+	return append(es[:maxErrors:maxErrors], &Error{
+		Text: fmt.Sprintf("only the first %d errors are shown", maxErrors), HintText: "check that this is the right file, then fix these errors to see the others",
+	})
+}
 
 func (es Errors) Error() string {
 	lines := make([]string, len(es))

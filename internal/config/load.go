@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/pflag"
+
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 // Need says which parts a command cannot do without.
@@ -78,7 +80,7 @@ func Load(src Sources) (*Config, error) {
 				src.OnFailure(w)
 			}
 		}
-		return nil, l.errs
+		return nil, l.errs.Capped()
 	}
 	return l.cfg, nil
 }
@@ -102,7 +104,7 @@ type loader struct {
 
 // note warns that a source may not say what its author meant.
 func (l *loader) note(text, hint string) {
-	if w := (Warning{Text: text, HintText: hint}); !slices.Contains(l.notes, w) {
+	if w := (Warning{Text: text, HintText: hint}); len(l.notes) < maxErrors && !slices.Contains(l.notes, w) {
 		l.notes = append(l.notes, w)
 		l.warn(text, hint)
 	}
@@ -359,7 +361,7 @@ func (l *loader) secret(o *Option, at any, path, origin, place string) {
 	text, err := read()
 	if err != nil {
 		text := "there is no such file" // its name may be the secret
-		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EISDIR) {
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EISDIR) || errors.Is(err, smallfile.ErrTooLarge) {
 			text = fileFault(err)
 		}
 		l.failAt(o.Name, text, "name a file that exists and can be read, not the secret itself")

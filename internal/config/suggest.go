@@ -7,6 +7,9 @@ import "strings"
 func Closest(s string, candidates []string) (string, bool) {
 	best, found := max(len(s)/3, 1)+1, ""
 	for _, c := range candidates {
+		if len(s)-len(c) >= best {
+			continue // too long to be close, and the distance of a very long text takes seconds
+		}
 		if d := distance(strings.ToLower(s), strings.ToLower(c)); d < best {
 			best, found = d, c
 		}

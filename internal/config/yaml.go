@@ -152,6 +152,9 @@ func lookup(options []Option, name string) keyKind {
 }
 
 func (f *file) unknown(prefix string, key, value *yaml.Node, options []Option) {
+	if len(f.errs) > maxErrors {
+		return // suggestions are expensive, and this one would not be shown
+	}
 	name := prefix + key.Value
 	if hint, ok := refused(name); ok {
 		f.fail(key.Line, name+" cannot be set", hint)

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"crypto/tls"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/keystore"
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 // certificate reads the files of sslcert and sslkey that are not PEM, which is the only
@@ -21,7 +21,7 @@ func certificate(dsn string) (rest string, pair *tls.Certificate, err error) {
 		return dsn, nil, nil
 	}
 	q := u.Query()
-	key, err := os.ReadFile(q.Get("sslkey"))
+	key, err := smallfile.Read(q.Get("sslkey"))
 	if err != nil || bytes.Contains(key, []byte("-----BEGIN ")) {
 		return dsn, nil, nil
 	}
@@ -30,7 +30,7 @@ func certificate(dsn string) (rest string, pair *tls.Certificate, err error) {
 		return dsn, nil, badDSN("the file of sslkey cannot be read: " + err.Error())
 	}
 	if name := q.Get("sslcert"); name != "" && !bytes.Contains(text, []byte("CERTIFICATE")) {
-		own, err := os.ReadFile(name)
+		own, err := smallfile.Read(name)
 		if err == nil {
 			own, err = keystore.PEM(own, "")
 		}

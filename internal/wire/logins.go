@@ -3,7 +3,6 @@ package wire
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/cloudlogin"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/smallfile"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -42,7 +42,7 @@ func Postgres(cfg *config.Config) (*pgx.ConnConfig, error) {
 	if err != nil || token.Source == "" {
 		return conn, err
 	}
-	source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: os.ReadFile, Warn: warnOfRenewal}), token, conn.Host)
+	source := sharedSource(cloudlogin.Postgres(token, conn.Host, cloudlogin.Env{ReadFile: smallfile.Read, Warn: warnOfRenewal}), token, conn.Host)
 	return pg.WithTokens(conn, pg.Tokens{Token: source.Token, Refused: refusal(source)}), nil
 }
 

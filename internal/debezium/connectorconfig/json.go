@@ -18,6 +18,8 @@ type jsonReader struct {
 	name string
 	data []byte
 	dec  *json.Decoder
+	// keyBytes counts the dotted keys that flatten would build.
+	keyBytes int
 }
 
 // readJSON reads one document.
@@ -27,7 +29,7 @@ func readJSON(name string, data []byte) (*node, error) {
 	}
 	r := &jsonReader{name: name, data: data, dec: json.NewDecoder(bytes.NewReader(data))}
 	r.dec.UseNumber()
-	n, err := r.value(0)
+	n, err := r.value(0, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +59,10 @@ func (r *jsonReader) syntax(err error) error {
 }
 
 // value reads the next value, with all that is in it.
-func (r *jsonReader) value(depth int) (*node, error) {
+func (r *jsonReader) value(depth, keyBytes int) (*node, error) {
+	if r.keyBytes += keyBytes; r.keyBytes > maxTreeBytes {
+		return nil, expandsTooFar(r.name, r.line())
+	}
 	if depth > maxDepth {
 		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, r.line()), HintText: jsonHint}
 	}
@@ -89,7 +94,7 @@ func (r *jsonReader) value(depth int) (*node, error) {
 				}
 				m.key, m.line = fmt.Sprint(key), r.line()
 			}
-			if m.value, err = r.value(depth + 1); err != nil {
+			if m.value, err = r.value(depth+1, keyBytes+len(m.key)); err != nil {
 				return nil, err
 			}
 			if n.kind == objectNode {

@@ -123,5 +123,5 @@ func (r *Report) refusals() Errors {
 		}
 		errs = append(errs, &Error{Text: place + e.Key + ": " + e.Does, HintText: e.HintText})
 	}
-	return errs
+	return errs.Capped()
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 // pair is a key and a value as a file has them.
@@ -25,7 +26,7 @@ type pair struct {
 }
 
 // maxFile bounds what is read: a configuration is some kilobytes.
-const maxFile = 1 << 20
+const maxFile = smallfile.Limit
 
 // content is what a file holds: a connector's settings, and what it says about the
 // worker that runs it.

@@ -17,8 +17,11 @@ import (
 // maxDepth of nested keys; the longest of Debezium have some ten parts.
 const maxDepth = 32
 
-// maxNodes bounds what aliases can make of a small file.
-const maxNodes = 100_000
+// maxNodes and maxTreeBytes bound what aliases can make of a small file. The latter counts the bytes of values and of their dotted keys.
+const (
+	maxNodes     = 100_000
+	maxTreeBytes = 16 * maxFile
+)
 
 // parserText is what the YAML parser says of a line.
 var parserText = lazyregexp.New(`^yaml: line (\d+): (.*)$`)
@@ -39,7 +42,7 @@ func readYAML(name string, data []byte) ([]*node, error) {
 			}
 			return nil, &Error{Text: place + ": not valid YAML" + what, HintText: "check indentation and quotes; a template of Helm has to be rendered first, with helm template"}
 		}
-		n, err := r.node(document.Content[0], 0)
+		n, err := r.node(document.Content[0], 0, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -75,23 +78,34 @@ func scalars(data []byte, want func([]byte) bool) []pair {
 	}
 }
 
+func expandsTooFar(name string, line int) error {
+	return &Error{
+		Text:     fmt.Sprintf("%s:%d: aliases or nested keys expand to more than %d MiB", name, line, maxTreeBytes>>20),
+		HintText: "name a file that has only the connector's configuration",
+	}
+}
+
 type yamlReader struct {
 	name  string
 	count int
+	bytes int
 }
 
-func (r *yamlReader) node(y *yaml.Node, depth int) (*node, error) {
+func (r *yamlReader) node(y *yaml.Node, depth, keyBytes int) (*node, error) {
 	if r.count++; depth > maxDepth || r.count > maxNodes {
 		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, y.Line), HintText: "write key: value, one a line"}
+	}
+	if r.bytes += keyBytes + len(y.Value); r.bytes > maxTreeBytes {
+		return nil, expandsTooFar(r.name, y.Line)
 	}
 	n := &node{line: y.Line}
 	switch y.Kind {
 	case yaml.AliasNode:
-		return r.node(y.Alias, depth+1)
+		return r.node(y.Alias, depth+1, keyBytes)
 	case yaml.SequenceNode:
 		n.kind = listNode
 		for _, item := range y.Content {
-			v, err := r.node(item, depth+1)
+			v, err := r.node(item, depth+1, keyBytes)
 			if err != nil {
 				return nil, err
 			}
@@ -101,7 +115,7 @@ func (r *yamlReader) node(y *yaml.Node, depth int) (*node, error) {
 		n.kind = objectNode
 		for i := 0; i+1 < len(y.Content); i += 2 {
 			key := y.Content[i]
-			v, err := r.node(y.Content[i+1], depth+1)
+			v, err := r.node(y.Content[i+1], depth+1, keyBytes+len(key.Value))
 			if err != nil {
 				return nil, err
 			}

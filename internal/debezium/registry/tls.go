@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/keystore"
+	"github.com/walpost/walpost/internal/smallfile"
 )
 
 const pemMark = "-----BEGIN "
@@ -92,7 +93,7 @@ func (r *reader) pem(option, password string) []byte {
 	for _, source := range sources {
 		data, err := []byte(source), error(nil)
 		if !inline {
-			data, err = os.ReadFile(strings.TrimSpace(source))
+			data, err = smallfile.Read(strings.TrimSpace(source))
 		}
 		if pathErr, ok := errors.AsType[*os.PathError](err); ok && r.shown(option) != value {
 			err = pathErr.Err // the supposed path may be a key
