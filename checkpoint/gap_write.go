@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/internal/logging"
 )
 
 const createGap = `create table if not exists walpost.gap (
@@ -104,7 +106,7 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) error {
 			return err
 		}
 	}
-	_, err := run(ctx, db, noteGap, slot, g.From.String(), g.To.String(), g.Reason, g.Detail, g.PublishedBefore, g.Lengthened, append([]string{}, g.Tables...), string(known), g.Only || g.Reason == TableUnknown, g.NewTables)
+	_, err := run(ctx, db, noteGap, slot, g.From.String(), g.To.String(), g.Reason, logging.Mask(g.Detail), g.PublishedBefore, g.Lengthened, append([]string{}, g.Tables...), string(known), g.Only || g.Reason == TableUnknown, g.NewTables)
 	if err != nil || len(g.Lost) == 0 {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -117,7 +118,7 @@ func Attend(ctx context.Context, conn *pgx.Conn, shares []string, we Worker) (w 
 	troubles, _ := json.Marshal(we.Troubles) // of strings alone
 	var rival []string
 	err = pg.InTransaction(ctx, conn, func() error {
-		return conn.QueryRow(ctx, attendSQL, shares[0], we.Instance, shares, int(WorkerSilence.Seconds()), ascii(we.Host), we.Topic, we.Excluded, ascii(string(troubles))).
+		return conn.QueryRow(ctx, attendSQL, shares[0], we.Instance, shares, int(WorkerSilence.Seconds()), ascii(we.Host), we.Topic, we.Excluded, ascii(string(logging.MaskJSON(troubles)))).
 			Scan(&w.Count, &w.Place, &w.Owners, &rival)
 	})
 	if len(rival) == 3 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -21,10 +22,10 @@ func isPlain(text string) bool {
 	return true
 }
 
-// storable gives a text as this database can store it, for people to read. One event of which the
+// storable gives a text as this database can store it, for people to read, and without secrets. One event of which the
 // database does not take the text would keep all others out of the quarantine.
 func storable(conn *pgx.Conn, text string) string {
-	switch {
+	switch text = logging.Mask(text); {
 	case isPlain(text):
 		return text
 	case pg.AnyBytes(conn.PgConn()):

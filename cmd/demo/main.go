@@ -17,7 +17,6 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -49,7 +48,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		d := &demonstration{opt: opt, stdout: stdout, stderr: stderr}
 		err = d.run(ctx)
 	}
-	cli.PrintError(stderr, err, logging.Scrub, nil)
+	cli.PrintError(stderr, err, nil)
 	return cli.ExitCode(err)
 }
 

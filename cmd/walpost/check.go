@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/check"
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
 )
 
 func newCheckCommand(a *app) *cobra.Command {
@@ -49,7 +48,7 @@ func (a *app) check(cmd *cobra.Command) error {
 	}
 	for i := range report.Lines {
 		l := &report.Lines[i]
-		l.Text, l.Next = logging.Scrub(l.Text), logging.Scrub(a.WithFlags(l.Next))
+		l.Next = a.WithFlags(l.Next)
 	}
 	failed := report.Count(health.Fail) > 0
 	if a.JSON() {

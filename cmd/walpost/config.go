@@ -52,7 +52,7 @@ func (a *app) printConfig(cfg *config.Config) error {
 			Settings []config.Setting `json:"settings"`
 		}{cfg.File, settings})
 	}
-	table := cli.NewTable(a.Stdout)
+	table := cli.NewTable(cli.Verbatim(a.Stdout))
 	for _, s := range settings {
 		table.Row(s.Name, s.Text(), "# "+s.Origin)
 	}

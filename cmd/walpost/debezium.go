@@ -98,7 +98,7 @@ func (a *app) convert(cmd *cobra.Command, file string) error {
 	if d.Worker != "" {
 		from += " and " + d.Worker
 	}
-	if err := connectorconfig.Convert(a.Stdout, spec, from); err != nil {
+	if err := connectorconfig.Convert(cli.Verbatim(a.Stdout), spec, from); err != nil {
 		return err
 	}
 	for _, e := range report.Sorted() {

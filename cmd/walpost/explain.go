@@ -61,7 +61,7 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 	if a.JSON() {
 		err = cli.WriteJSON(a.Stdout, explanation{file, d.Worker, report.Version, result, verdict, a.ConnectorState, entries})
 	} else {
-		err = printExplanation(a.Stdout, verdict, file, entries, all)
+		err = printExplanation(cli.Verbatim(a.Stdout), verdict, file, entries, all)
 		if a.ConnectorState != "" {
 			cli.PrintNote(a.Stderr, a.ConnectorState)
 		}

@@ -91,7 +91,7 @@ func (a *app) listHolds(ctx context.Context, conn *pgx.Conn) error {
 	if len(list) == 0 {
 		return a.Say("there is no hold")
 	}
-	t := cli.NewTable(a.Stdout)
+	t := cli.NewTable(cli.Verbatim(a.Stdout))
 	t.Row("ID", "SINCE", "ROWS OF", "REASON", "BY")
 	for i := range list {
 		h := &list[i]

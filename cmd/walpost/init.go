@@ -154,7 +154,7 @@ func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, erro
 			SQL string `json:"sql"`
 		}{sql})
 	}
-	_, err = fmt.Fprint(a.Stdout, sql)
+	_, err = fmt.Fprint(cli.Verbatim(a.Stdout), sql)
 	return err
 }
 

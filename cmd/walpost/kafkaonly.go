@@ -85,7 +85,7 @@ func (a *app) printKafkaOnly(sum checkpoint.KafkaOnlySummary, list []checkpoint.
 			Versions  []reportVersion   `json:"versions"`
 		}{sum.Events, sum.Uncertain, out, versions})
 	}
-	table := cli.NewTable(a.Stdout)
+	table := cli.NewTable(cli.Verbatim(a.Stdout))
 	table.Row("TIME", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT")
 	for _, e := range list {
 		id := cli.Printable([]byte(e.EventID))
@@ -104,7 +104,7 @@ func (a *app) printKafkaOnly(sum checkpoint.KafkaOnlySummary, list []checkpoint.
 		return err
 	}
 	_, _ = fmt.Fprintln(a.Stdout, "\nConsumers drop new events of these aggregates as stale, if their version is below this one:")
-	table = cli.NewTable(a.Stdout)
+	table = cli.NewTable(cli.Verbatim(a.Stdout))
 	table.Row("TOPIC", "KEY", "NEXT VERSION")
 	for _, v := range versions {
 		table.Row(v.Topic, cli.Printable([]byte(v.Key)), strconv.FormatInt(v.Next, 10))

@@ -15,7 +15,6 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/smallfile"
@@ -27,15 +26,15 @@ func main() {
 
 // run is the whole program; it returns the exit code.
 func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	stdout, stderr = cli.Clean(stdout), cli.Clean(stderr)
+	stdout, stderr = cli.Scrubbed(stdout), cli.Clean(stderr)
 	if err := failpoint.Arm(environ); err != nil {
-		cli.PrintError(stderr, err, logging.Scrub, nil)
+		cli.PrintError(stderr, err, nil)
 		return cli.Usage
 	}
 	a := &app{App: ops.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))
-	cli.PrintError(stderr, err, logging.Scrub, a.WithFlags)
+	cli.PrintError(stderr, err, a.WithFlags)
 	return cli.ExitCode(err)
 }

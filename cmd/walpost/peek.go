@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 )
 
@@ -38,7 +39,7 @@ func (a *app) printPeeked(out *ops.Peeked, f ops.PeekOptions) error {
 		return cli.WriteJSON(a.Stdout, out)
 	}
 	if len(out.Events) > 0 {
-		t := cli.NewTable(a.Stdout)
+		t := cli.NewTable(cli.Verbatim(a.Stdout))
 		t.Row("AT", "EVENT", "AGGREGATE", "TOPIC", "AGE", "WAITS FOR")
 		for _, e := range out.Events {
 			at := "quarantine "
@@ -48,7 +49,7 @@ func (a *app) printPeeked(out *ops.Peeked, f ops.PeekOptions) error {
 				at = *e.Commit
 			}
 			age := time.Duration(e.AgeSeconds * float64(time.Second)).Round(time.Second)
-			t.Row(at, cli.Printable([]byte(e.EventID)), e.Aggregate, e.Topic, age.String(), e.WaitsFor)
+			t.Row(at, cli.Printable([]byte(e.EventID)), e.Aggregate, e.Topic, age.String(), logging.Mask(e.WaitsFor))
 		}
 		if err := t.Flush(); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 )
 
@@ -102,7 +103,7 @@ func (a *app) listQuarantine(r *ops.QuarantineRun, ctx context.Context) error {
 	if l.Summary.Events == 0 {
 		return a.Say("the quarantine is empty")
 	}
-	table := cli.NewTable(a.Stdout)
+	table := cli.NewTable(cli.Verbatim(a.Stdout))
 	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "HELD BEHIND", "NEXT TRY")
 	for _, e := range l.Events {
 		key := ""
@@ -133,7 +134,7 @@ func (a *app) showQuarantined(ctx context.Context, r *ops.QuarantineRun, onlyPay
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, e)
 	}
-	table := cli.NewTable(a.Stdout)
+	table := cli.NewTable(cli.Verbatim(a.Stdout))
 	table.Row("state", e.State)
 	table.Row("event", cli.Printable([]byte(e.EventID)))
 	table.Row("table", e.Table)
@@ -158,9 +159,9 @@ func (a *app) showQuarantined(ctx context.Context, r *ops.QuarantineRun, onlyPay
 		table.Row("next try", e.NextTry)
 	}
 	table.Row("held behind", strconv.FormatInt(e.Behind, 10))
-	table.Row("reason", cli.SingleSpaced(e.Detail))
+	table.Row("reason", cli.SingleSpaced(logging.Mask(e.Detail)))
 	if e.Hint != "" {
-		table.Row("what to do", e.Hint)
+		table.Row("what to do", logging.Mask(e.Hint))
 	}
 	return table.Flush()
 }

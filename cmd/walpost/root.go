@@ -60,7 +60,7 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 		return showHelp(cmd, args)
 	}
 	root.SetIn(a.stdin)
-	root.SetOut(a.Stdout)
+	root.SetOut(cli.Verbatim(a.Stdout))
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c) })

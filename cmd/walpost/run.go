@@ -92,7 +92,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		return err
 	}
 	opt.Version, opt.Revision, opt.Translation = built.Version, built.Revision, translation
-	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = a.Stdout, a.ReadFile, a.CompleteHint, a.page
+	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
 	instance, err := wire.New(opt)
 	if err != nil {
 		return ops.StartExit(err)

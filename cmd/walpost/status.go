@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/retry"
@@ -132,8 +131,8 @@ func (a *app) watchStatus(cmd *cobra.Command) error {
 	defer func() { a.Stdout, a.Stderr = stdout, stderr }()
 	for {
 		var out, errs bytes.Buffer
-		a.Stdout, a.Stderr = &out, &errs
-		cli.PrintError(&errs, a.status(cmd), logging.Scrub, a.WithFlags)
+		a.Stdout, a.Stderr = cli.Scrubbed(&out), &errs
+		cli.PrintError(&errs, a.status(cmd), a.WithFlags)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -141,7 +140,7 @@ func (a *app) watchStatus(cmd *cobra.Command) error {
 			cli.ClearScreen(stdout)
 			_, _ = fmt.Fprintf(&errs, "\nas of %s; Ctrl-C stops\n\n", health.Stamp(time.Now()))
 		}
-		if _, err := out.WriteTo(stdout); err != nil {
+		if _, err := out.WriteTo(cli.Verbatim(stdout)); err != nil {
 			return err
 		}
 		_, _ = errs.WriteTo(stderr)

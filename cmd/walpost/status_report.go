@@ -8,7 +8,6 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -106,7 +105,7 @@ func (a *app) newReportHealth(f *health.Facts, found *health.Report) reportHealt
 	r := reportHealth{Healthy: len(found.Findings) == 0, Verdict: found.Verdict, Findings: slices.Clone(found.Findings), Problems: []reportProblem{}}
 	for i := range r.Findings {
 		x := &r.Findings[i]
-		x.Text, x.Next, x.Hint = logging.Scrub(x.Text), a.WithFlags(x.Next), a.WithFlags(x.Hint)
+		x.Next, x.Hint = a.WithFlags(x.Next), a.WithFlags(x.Hint)
 		r.Problems = append(r.Problems, reportProblem{Text: x.Text, Hint: x.Hint, Announced: f.Maintenance != nil && x.Planned})
 	}
 	return r

@@ -7,7 +7,6 @@ import (
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/ops"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
@@ -23,13 +22,13 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 		}
 	}
 	for _, line := range []string{r.Verdict.Text, "Missing: " + r.Missing, "WAL limit: " + r.WAL, "Next: " + next, ""} {
-		if _, err := fmt.Fprintln(a.Stdout, cli.Cut(cli.OneLine(logging.Scrub(line)))); err != nil {
+		if _, err := fmt.Fprintln(a.Stdout, cli.Cut(cli.OneLine(line))); err != nil {
 			return err
 		}
 	}
 	t := cli.NewTable(a.Stdout)
 	for _, p := range r.Parts {
-		t.Row(string(p.Part), p.State, logging.Scrub(p.Detail))
+		t.Row(string(p.Part), p.State, p.Detail)
 	}
 	if f.Relay != nil {
 		instanceRows(t, f.Relay, r.Verdict.Code)

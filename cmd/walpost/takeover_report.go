@@ -198,6 +198,6 @@ func writeSteps(w io.Writer, steps []takeover.Step) error {
 			b.WriteString("   " + strings.ReplaceAll(line, "\n", "\n   ") + end + "\n")
 		}
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(cli.Verbatim(w), b.String())
 	return err
 }

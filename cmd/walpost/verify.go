@@ -399,7 +399,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 		}
 		err = cli.WriteJSON(a.Stdout, out)
 	} else if err = a.Say(text); err == nil && (gap || len(r.Findings) > 0) {
-		t := cli.NewTable(a.Stdout)
+		t := cli.NewTable(cli.Verbatim(a.Stdout))
 		t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 		for _, g := range gaps {
 			t.Row("gap", "", "", "", "", g.String(), a.WithFlags(mendGap(g)))
@@ -438,7 +438,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 				cli.PrintNote(a.Stderr, "after a restore or a failover, look at these records first. One with the header "+sink.ReplacedHeader+
 					" is what an operator has published in place of the event, and a replay would publish the first form")
 			}
-			_, err = fmt.Fprintf(a.Stdout, "\nThis publishes %s:\n%s\n", what, again)
+			_, err = fmt.Fprintf(cli.Verbatim(a.Stdout), "\nThis publishes %s:\n%s\n", what, again)
 		}
 	}
 	return err

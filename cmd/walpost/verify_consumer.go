@@ -101,7 +101,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	if err := a.Say(text); err != nil || len(r.Findings) == 0 {
 		return err
 	}
-	t := cli.NewTable(a.Stdout)
+	t := cli.NewTable(cli.Verbatim(a.Stdout))
 	t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 	for i := range r.Findings {
 		f := &r.Findings[i]

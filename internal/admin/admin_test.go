@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -57,6 +58,19 @@ func TestHintsAreComplete(t *testing.T) {
 	for path, want := range map[string]int{"/readyz": 1, "/status.json": 5} {
 		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, ` of orders"`) != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)
+		}
+	}
+}
+
+func TestAnswersAreScrubbed(t *testing.T) {
+	t.Parallel()
+	refusal := errors.New(`cannot accept "auth=Bearer hunter2hunter2"`)
+	snapshot := full()
+	snapshot.Detail, snapshot.Hint, snapshot.SlotErr, snapshot.Sink.Holds[0].Err = refusal.Error(), refusal.Error(), refusal, refusal
+	s := setup(t, snapshot, refusal)
+	for _, path := range []string{"/status.json", "/readyz", "/livez", "/q/health/ready"} {
+		if _, body := ask(s, path, here); strings.Contains(body, "hunter2") || !strings.Contains(body, "Bearer ********") || !json.Valid([]byte(body)) {
+			t.Errorf("%s: %s", path, body)
 		}
 	}
 }

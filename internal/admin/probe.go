@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/internal/relay"
 )
 
@@ -138,5 +139,5 @@ func answer(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
-	_, _ = cli.Clean(w).Write(append(data, '\n')) // it may be read on a terminal
+	_, _ = cli.Clean(w).Write(append(logging.MaskJSON(data), '\n')) // it may be read on a terminal
 }

@@ -3,8 +3,11 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/walpost/walpost/internal/logging"
 )
 
 // Printed text can come from events, from names of topics, or from a false server. A terminal
@@ -12,12 +15,36 @@ import (
 
 // Clean writes to w what it is given, with such characters as JSON would write them: \u001b.
 // So JSON stays what it was. Everything that walpost prints goes through here.
-func Clean(w io.Writer) io.Writer { return &cleaner{w} }
+func Clean(w io.Writer) io.Writer { return &cleaner{w: w} }
 
-type cleaner struct{ w io.Writer }
+// Scrubbed is Clean for a command's results: it also masks secrets, in each line of each write.
+func Scrubbed(w io.Writer) io.Writer { return &cleaner{w: w, scrubs: true} }
+
+// Verbatim is w without the masking, for users' data and for SQL, files and commands that must run as printed.
+func Verbatim(w io.Writer) io.Writer {
+	if c, ok := w.(*cleaner); ok {
+		return Clean(c.w)
+	}
+	return w
+}
+
+type cleaner struct {
+	w      io.Writer
+	scrubs bool
+}
 
 // Write implements io.Writer. What is one line stays one write.
 func (c *cleaner) Write(p []byte) (int, error) {
+	if c.scrubs {
+		lines := strings.Split(string(p), "\n")
+		for i := range lines {
+			lines[i] = logging.Mask(lines[i])
+		}
+		if _, err := io.WriteString(Clean(c.w), strings.Join(lines, "\n")); err != nil {
+			return 0, err
+		}
+		return len(p), nil
+	}
 	var clean []byte
 	from := 0
 	for i := 0; i < len(p); {
@@ -68,7 +95,7 @@ func Raw(w io.Writer) io.Writer {
 	if c, ok := w.(*cleaner); ok && !IsTerminal(c.w) {
 		return c.w
 	}
-	return w
+	return Verbatim(w)
 }
 
 // mostShown is how much of one text is printed, in characters: an id or an error may have

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -52,11 +53,36 @@ func TestLongTextsAreCut(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("é", 1_000_000)
 	var b bytes.Buffer
-	PrintError(&b, errors.New(long), nil, nil)
+	PrintError(&b, errors.New(long), nil)
 	table := NewTable(&b)
 	table.Row("id", long)
 	must.OK(t, table.Flush())
 	if b.Len() > 10_000 || !strings.Contains(b.String(), "(2000000 bytes)") {
 		t.Errorf("%d bytes are printed", b.Len())
+	}
+}
+
+func TestEveryOutputIsScrubbed(t *testing.T) {
+	t.Parallel()
+	const text, masked = "refused: Bearer hunter2hunter2", "refused: Bearer ********"
+	for name, test := range map[string]struct {
+		print func(stdout, stderr io.Writer) error
+		want  string
+	}{
+		"warning": {func(_, w io.Writer) error { PrintWarning(w, text, text); return nil }, "warning: " + masked + "\nhint: " + masked + "\n"},
+		"note":    {func(_, w io.Writer) error { PrintNote(w, text); return nil }, "note: " + masked + "\n"},
+		"text":    {func(w, _ io.Writer) error { _, err := io.WriteString(w, "password 'a\n"+text); return err }, "password ********\n" + masked},
+		"table":   {func(w, _ io.Writer) error { t := NewTable(w); t.Row("kafka", text); return t.Flush() }, "kafka  " + masked + "\n"},
+		"JSON": {
+			func(w, _ io.Writer) error { return WriteJSON(w, map[string]string{"detail": text, "key": text}) },
+			"{\n  \"detail\": \"" + masked + "\",\n  \"key\": \"" + text + "\"\n}\n",
+		},
+		"verbatim": {func(w, _ io.Writer) error { _, err := io.WriteString(Verbatim(w), text+"\x1b"); return err }, text + `\u001b`},
+		"raw":      {func(w, _ io.Writer) error { _, err := io.WriteString(Raw(w), text+"\x1b"); return err }, text + "\x1b"},
+	} {
+		var b bytes.Buffer
+		if err := test.print(Scrubbed(&b), Clean(&b)); err != nil || b.String() != test.want {
+			t.Errorf("%s: got %q, %v, want %q", name, b.String(), err, test.want)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -68,17 +67,17 @@ func TestPrintError(t *testing.T) {
 		"hint over it":    {&Exit{Code: 4, Err: hinted{plain}, HintText: "or that"}, "error: slot is lost\nhint: or that\n"},
 		"list":            {fmt.Errorf("load: %w", list{hinted{plain}, plain}), "error: slot is lost\nhint: do this\nerror: slot is lost\n"},
 		"many lines":      {errors.New("failed to connect:\n\thost a: no\n\n\thost b: no\n"), "error: failed to connect: host a: no host b: no\n"},
-		"secret":          {errors.New("password=hunter2"), "error: password=***\n"},
+		"secret":          {errors.New("password=hunter2"), "error: password=********\n"},
 	}
 	for name, test := range tests {
 		var b bytes.Buffer
-		PrintError(&b, test.err, func(s string) string { return strings.ReplaceAll(s, "hunter2", "***") }, nil)
+		PrintError(&b, test.err, nil)
 		if got := b.String(); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
 	var b bytes.Buffer
-	PrintError(&b, plain, nil, nil)
+	PrintError(&b, plain, nil)
 	PrintWarning(&b, "careful", "")
 	PrintWarning(&b, "careful", "look")
 	if got, want := b.String(), "error: slot is lost\nwarning: careful\nwarning: careful\nhint: look\n"; got != want {

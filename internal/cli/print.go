@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,16 +9,15 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/walpost/walpost/internal/logging"
 )
 
 // PrintError writes the two lines of an error, or of each one in a list. The
-// texts pass scrub, and the hints pass complete before; both may be nil.
-func PrintError(w io.Writer, err error, scrub, complete func(string) string) {
+// hints pass complete, which may be nil.
+func PrintError(w io.Writer, err error, complete func(string) string) {
 	if err == nil {
 		return
-	}
-	if scrub == nil {
-		scrub = func(s string) string { return s }
 	}
 	if complete == nil {
 		complete = func(s string) string { return s }
@@ -25,11 +25,11 @@ func PrintError(w io.Writer, err error, scrub, complete func(string) string) {
 	var list interface{ Errors() []error }
 	if errors.As(err, &list) {
 		for _, each := range list.Errors() {
-			PrintError(w, each, scrub, complete)
+			PrintError(w, each, complete)
 		}
 		return
 	}
-	printLines(w, "error", scrub(err.Error()), scrub(complete(Hint(err))))
+	printLines(w, "error", err.Error(), complete(Hint(err)))
 }
 
 // PrintWarning writes a warning like an error.
@@ -39,9 +39,9 @@ func PrintWarning(w io.Writer, text, hint string) { printLines(w, "warning", tex
 func PrintNote(w io.Writer, text string) { printLines(w, "note", text, "") }
 
 func printLines(w io.Writer, kind, text, hint string) {
-	fmt.Fprintf(w, "%s: %s\n", kind, Cut(OneLine(text)))
+	fmt.Fprintf(w, "%s: %s\n", kind, Cut(OneLine(logging.Mask(text))))
 	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", Cut(OneLine(hint)))
+		fmt.Fprintf(w, "hint: %s\n", Cut(OneLine(logging.Mask(hint))))
 	}
 }
 
@@ -54,12 +54,22 @@ func OneLine(s string) string {
 	return strings.Join(lines, " ")
 }
 
-// WriteJSON writes v, indented, without escaping < and >.
-func WriteJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+// WriteJSON writes v, indented, without escaping < and >, and with secrets masked.
+func WriteJSON(w io.Writer, v any) error { return writeJSON(w, v, "  ") }
+
+// WriteJSONLine is WriteJSON on one line.
+func WriteJSONLine(w io.Writer, v any) error { return writeJSON(w, v, "") }
+
+func writeJSON(w io.Writer, v any, indent string) error {
+	var data bytes.Buffer
+	e := json.NewEncoder(&data)
 	e.SetEscapeHTML(false)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
+	e.SetIndent("", indent)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	_, err := Verbatim(w).Write(logging.MaskJSON(data.Bytes()))
+	return err
 }
 
 // Table aligns columns for people.

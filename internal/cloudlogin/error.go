@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/logging"
 )
 
 // Error says why there is no token. It does not wrap its cause: that may contain a secret,
@@ -85,8 +85,6 @@ func refusal(status int) bool {
 	return status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests
 }
 
-var jwtPattern = regexp.MustCompile(`eyJ[\w-]+\.[\w-]+\.[\w-]*`)
-
 // clean returns one short line without secrets. Some services quote the request.
 func clean(text string, secrets []string) string {
 	const longest = 600
@@ -95,7 +93,7 @@ func clean(text string, secrets []string) string {
 			text = strings.NewReplacer(secret, config.Masked, url.QueryEscape(secret), config.Masked).Replace(text)
 		}
 	}
-	text = strings.Join(strings.Fields(jwtPattern.ReplaceAllString(text, config.Masked)), " ")
+	text = strings.Join(strings.Fields(logging.Mask(text)), " ")
 	if len(text) > longest {
 		text = strings.ToValidUTF8(text[:longest], "") + "…"
 	}

@@ -34,6 +34,15 @@ func TestScrub(t *testing.T) {
 		"topic outbox.event.order: 3 records at 0/16B3748":       "topic outbox.event.order: 3 records at 0/16B3748",
 		"alter role u password 'hun''ter2' login":                "alter role u password ******** login",
 		"ALTER ROLE u ENCRYPTED PASSWORD\tE'hun\\'ter2":          "ALTER ROLE u ENCRYPTED PASSWORD\tE********",
+		"sasl.jaas.config: org.x.Plain required password=a;":     "sasl.jaas.config: ********",
+		"sasl.jaas.config: it names a Java class":                "sasl.jaas.config: it names a Java class",
+		"cannot accept \x00relay\x00hunter2":                     "cannot accept \x00relay\x00********",
+		"Endpoint=sb://a/;SharedAccessKey=hunter2":               "Endpoint=sb://a/;SharedAccessKey=********",
+		"bad db:5432/?X-Amz-Signature=0a1b&a=b":                  "bad db:5432/?X-Amz-Signature=********&a=b",
+		"expired: eyJhbGciOi.eyJzdWIi.c2ln":                      "expired: ********",
+		"expired: ya29.a0AfH6SMBx-hunter2-hunter2":               "expired: ********",
+		"Authorization: Basic dTpodW50ZXIy":                      "Authorization: Basic ********",
+
 		"the basic flow": "the basic flow",
 		"":               "",
 	}
@@ -45,6 +54,15 @@ func TestScrub(t *testing.T) {
 		if again := Scrub(got); again != got {
 			t.Errorf("Scrub(%q) is not stable: %q", got, again)
 		}
+	}
+}
+
+func TestMaskJSON(t *testing.T) {
+	t.Parallel()
+	const data = `{"key":"token=a","detail":"\\\"\": sasl.jaas.config=x \"y\"","headers":["a","token=b"],"plan":["a","password='c\\"],"n":{"token=d":1}}`
+	const want = `{"key":"token=a","detail":"\\\"\": sasl.jaas.config=********","headers":["a","token=b"],"plan":["a","password=********\\"],"n":{"token=d":1}}`
+	if got := string(MaskJSON([]byte(data))); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/walpost/walpost/internal/logging"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -174,7 +175,7 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 }
 
 // utf8Text is what a label may hold; a database may be named in any bytes.
-func utf8Text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+func utf8Text(s string) string { return strings.ToValidUTF8(logging.Mask(s), "\uFFFD") }
 
 // EventReceived counts decoded outbox rows.
 func (m *Metrics) EventReceived(n int) { m.received.Add(float64(n)) }

@@ -80,6 +80,17 @@ func TestLint(t *testing.T) {
 	}
 }
 
+func TestLabelsAreScrubbed(t *testing.T) {
+	t.Parallel()
+	m := metrics.New(metrics.Options{Slot: "orders"})
+	m.BatchRetried("token=hunter2")
+	families, err := m.Registry().Gather()
+	must.OK(t, err)
+	if text := fmt.Sprint(families); strings.Contains(text, "hunter2") || !strings.Contains(text, "token=********") {
+		t.Errorf("the label is not masked: %s", text)
+	}
+}
+
 // TestNames fixes what dashboards rely on: a rename shows up as a change of the
 // golden file.
 func TestNames(t *testing.T) {

@@ -236,7 +236,7 @@ func (a *App) proposeMapping(ctx context.Context, cfg *config.Config, failure er
 			Proposal string `json:"proposal"`
 		}{file})
 	} else {
-		_, err = fmt.Fprint(a.Stdout, file)
+		_, err = fmt.Fprint(cli.Verbatim(a.Stdout), file)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -304,7 +303,7 @@ func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
 	if inParts || q.Row && q.Reason == sink.RowTooLarge {
 		r.app.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
 	}
-	return json.NewEncoder(r.app.Stdout).Encode(e)
+	return cli.WriteJSONLine(r.app.Stdout, e)
 }
 
 // hintFor says what to do about one event, in the words of status; empty: nothing.

@@ -47,7 +47,7 @@ func (v *view) document() g.Node {
 }
 
 func (v *view) verdict() g.Node {
-	answers := g.Group{term("Missing", g.Text(v.Missing)), term("WAL limit", g.Text(v.WAL))}
+	answers := g.Group{term("Missing", scrubbed(v.Missing)), term("WAL limit", scrubbed(v.WAL))}
 	if len(v.Findings) > 0 && v.Findings[0].Next != "" {
 		f := v.Findings[0]
 		next := v.hint(f.Next)
@@ -152,7 +152,7 @@ func (v *view) gaps() g.Node {
 		return note(g.Text("None known."))
 	}
 	return h.Ul(g.Map(v.Gaps, func(open gap) g.Node {
-		return item(health.Fail, h.P(g.Textf("Gap %d: ", open.ID), scrubbed(open.Reason)), note(g.Text(open.Extent)))
+		return item(health.Fail, h.P(g.Textf("Gap %d: ", open.ID), scrubbed(open.Reason)), note(scrubbed(open.Extent)))
 	}))
 }
 
@@ -172,7 +172,7 @@ func (v *view) instances() g.Node {
 func (e entry) row() g.Node {
 	what := h.Code(scrubbed(e.What))
 	if e.Severity != "" {
-		what = g.Group{dot(), g.Text(e.What)}
+		what = g.Group{dot(), scrubbed(e.What)}
 	}
 	return h.Tr(h.Class(string(e.Severity)),
 		h.Td(h.Class("when dim"), g.Text(utc(e.At))),
