@@ -18,7 +18,8 @@ const begin = `
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, saved_at, published_before, next_before, next_lsn, counted_in, database_id)
 values ($1, $2, 0, '0/0', '', now(), $3::xid8, $3::xid8, $4::pg_lsn, ` + countedIn + `, ` + databaseID + `)
 on conflict (slot) do update set saved_at = excluded.saved_at,
-  published_before = excluded.published_before, next_before = excluded.next_before, next_lsn = excluded.next_lsn, counted_in = excluded.counted_in
+  published_before = excluded.published_before, next_before = excluded.next_before, next_lsn = excluded.next_lsn, counted_in = excluded.counted_in,
+  deletes = checkpoint.deletes or checkpoint.counted_in not in ('', excluded.counted_in)
  where checkpoint.lsn = '0/0' and checkpoint.published_before is null`
 
 // Begin makes a slot and notes where it begins: should it be gone before the first relay

@@ -47,7 +47,7 @@ select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint, (select n fr
        array(select virtualtransaction from pg_locks join pg_stat_activity using (pid)
               where locktype = 'virtualxid' and pid <> pg_backend_pid() and datid = (select oid from pg_database where datname = current_database())
              union all select '` + prepared + `' from pg_prepared_xacts where database = current_database()),
-       current_setting('server_version_num')::int < 150000 and exists (select from pg_stat_activity where ` + otherSession + `)
+       current_setting('server_version_num')::int < 150000, exists (select from pg_stat_activity where ` + otherSession + `)
   from part`
 
 // otherSession is a condition on pg_stat_activity: a session in this database that is not walpost's. Without
@@ -82,6 +82,8 @@ type Deletions struct {
 	// All says that no other session can have deleted rows that are not counted yet: one that
 	// is idle tells the server within CountedWithin.
 	All bool
+	// Delayed says that the server is PostgreSQL 14, whose sessions report to a collector that can lag and drop reports.
+	Delayed bool
 	// Silent says that All is no proof. On PostgreSQL 14 a session tells the server at most twice a second, and not while it is
 	// idle. So it may keep what it has deleted last for as long as it lives.
 	Silent bool
@@ -113,13 +115,23 @@ func (d *Deletions) StillBusy(before []string) (pid string) {
 // CountedWithin is how late the server learns what an idle session has deleted. For PostgreSQL 14, see Deletions.Silent.
 const CountedWithin = 11 * time.Second
 
-// Where the server does not count, the application may delete rows unseen. The timeline is that of the
-// mark: see reached.
+// Rows may have been deleted unseen where the server does not count, and between the last count and a reset
+// of its statistics. The timeline is that of the mark: see reached.
 var keepDeleted = `
-update walpost.checkpoint set deleted = $3, counted_in = $4, deletes = deletes or $4 = '' or $3 > case when counted_in = $4 then coalesce(deleted, 0) else 0 end,
+update walpost.checkpoint set deleted = $3, counted_in = $4,
+       deletes = deletes or $4 = '' or not starts_with($4 || ' ', counted_in || ' ') or $3 > coalesce(deleted, 0),
        recent = array(select r from unnest(recent) r where not exists (select from unnest($6::text[]) n where ` + rowOf("r") + ` = ` + rowOf("n") + `)) || $6::text[],
        parts = $5::jsonb, dropped = dropped or exists (select from jsonb_array_elements(parts) p where ` + missingPartition("$5::jsonb") + `), ` + setWrittenBy + `
  where slot = $1 and epoch = $2 and ` + sameWAL("timeline") + ` and ((deleted, counted_in, parts) is distinct from ($3, $4, $5::jsonb) or $6::text[] <> '{}')`
+
+// beginCounting notes the life of the statistics in a checkpoint that Begin has not written, before anything is
+// published. Otherwise the first count could not rule out a reset.
+func (s *Store) beginCounting(ctx context.Context, conn *pgx.Conn) error {
+	const begin = `update walpost.checkpoint set counted_in = ` + countedIn + `, ` + setWrittenBy + `
+ where slot = $1 and counted_in = '' and lsn = '0/0' and published_before is null`
+	_, err := pg.Inquire(ctx, conn, s.statement(begin), func(sql string) error { return runIfUsable(ctx, conn, sql, s.slot) })
+	return err
+}
 
 // rowOf is the table of a row that Newest gives; null where recent has something else.
 func rowOf(entry string) string {
@@ -151,8 +163,9 @@ func (s *Store) countDeleted(ctx context.Context, conn *pgx.Conn, tables []uint3
 	var end string
 	count := func(how string) error {
 		complete, err := pg.Inquire(ctx, conn, strings.Replace(s.statement(deletedSQL), "OWN", how, 1), func(sql string) error {
-			return conn.QueryRow(ctx, sql, s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running, &d.Silent)
+			return conn.QueryRow(ctx, sql, s.slot, tables).Scan(&d.Rows, &d.Cleaned, &d.Lately, &end, &d.In, &d.All, &d.Busy, &d.Parts, &d.Running, &d.Delayed, &d.Silent)
 		})
+		d.Silent = d.Silent && d.Delayed
 		if !complete { // the count proves nothing, and no transaction is known to have ended
 			d.In, d.All, d.Running = "", false, []string{prepared}
 		}

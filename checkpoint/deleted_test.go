@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pglogrepl"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -70,5 +72,35 @@ func TestI9DeletedRowsOfAnotherLife(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	}
+}
+
+// TestI9ResetHidesADeletion: a later gap knows that rows may have been deleted between the last count and a reset.
+func TestI9ResetHidesADeletion(t *testing.T) {
+	t.Parallel()
+	for _, steps := range []string{"count count", "begin count", "count reset count", "reset count", "reset begin count"} {
+		t.Run(steps, func(t *testing.T) {
+			t.Parallel()
+			dsn := withTables(t)
+			s := newStore(t, dsn, "orders")
+			claim(t, s, "first")
+			for step := range strings.FieldsSeq(steps) {
+				switch step {
+				case "reset":
+					testkit.Exec(t, dsn, "select pg_stat_reset()")
+				case "begin":
+					_, err := checkpoint.Begin(t.Context(), testkit.Connect(t, dsn), "orders", "7000", func() (pglogrepl.LSN, error) { return 0x100, nil })
+					must.OK(t, err)
+				case "count":
+					d, err := s.Deleted(t.Context(), nil)
+					must.OK(t, err)
+					must.OK(t, s.KeepDeleted(t.Context(), d))
+				}
+			}
+			must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.KafkaLost}))
+			if got, want := gaps(t, s)[0].Deletes, strings.Contains(steps, "reset"); got != want {
+				t.Errorf("deletes is %t, want %t", got, want)
+			}
+		})
 	}
 }

@@ -57,7 +57,8 @@ type Gap struct {
 	// server's statistics that CountedIn names: see DeletedSince. Nil: none was counted.
 	Deleted   *int64
 	CountedIn string
-	// Deletes says that the application, or an operator, has deleted rows before it, or while it was open.
+	// Deletes says that the application, or an operator, has deleted rows before it, or while it was open. It is
+	// also set if the server's statistics were reset before it, which may have hidden a deletion.
 	Deletes bool
 	// PartitionsDropped says that partitions are gone that were there before, also by walpost's cleanup.
 	PartitionsDropped bool

@@ -378,6 +378,9 @@ func (s *Store) Claim(ctx context.Context, of Checkpoint, owner string) (c *Chec
 			return err
 		}
 		s.kept, s.published, s.wentBack = "", 0, false
+		if err := s.beginCounting(ctx, conn); err != nil {
+			return err
+		}
 		// In a snapshot of its own, after the claim: it must see what was saved
 		// while the claim waited.
 		c, err = s.load(ctx, conn)

@@ -239,7 +239,6 @@ func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, 
 type Result struct {
 	Rows      int    // handed to the sink
 	Published uint64 // of those, the ones that Kafka lacked
-	Found     bool   // Kafka had some of them already
 	// Topics are those of Selection.Topics to which a row belonged.
 	Topics map[string]bool
 }
@@ -258,9 +257,6 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 	if from := j.Wanted.From; !from.IsZero() {
 		v.Summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
 	}
-	if result.Found && j.foundRowsAreOlder() {
-		j.tables[0].Anchored = true
-	}
 	if v.Doubt, err = j.outOfReach(ctx); err != nil || v.Doubt != nil {
 		return v, err
 	}
@@ -276,15 +272,6 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 		}
 	}
 	return v, nil
-}
-
-// foundRowsAreOlder reports whether a row that Kafka has already must be from before the gaps, because neither
-// the stream nor an earlier backfill has published since. That is the only anchor where the checkpoint does not
-// name the rows published last. With several tables it would not say which one still has such rows. Gaps without
-// offsets began before the first record, so what Kafka has is from a backfill that a restore has forgotten.
-func (j *Job) foundRowsAreOlder() bool {
-	publishedSince := func(g checkpoint.Gap) bool { return g.Read > 0 || j.rows.Start() > g.To }
-	return len(j.offsets()) > 0 && len(j.tables) == 1 && j.tables[0].NeverTruncated && !j.Scan.AnyProducer && !slices.ContainsFunc(j.Gaps, publishedSince)
 }
 
 // topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.

@@ -115,32 +115,21 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 	}
 }
 
-// TestI9RowsFoundInKafka checks when rows that Kafka has already count as rows from before the gap.
-func TestI9RowsFoundInKafka(t *testing.T) {
+// TestI9AnchorAfterACounterReset checks which resets of the delete counter the second proof outlasts.
+func TestI9AnchorAfterACounterReset(t *testing.T) {
 	t.Parallel()
-	written := map[checkpoint.Partition]int64{{Topic: "orders"}: 0}
 	for name, tt := range map[string]struct {
-		reason        string
-		to            pglogrepl.LSN
-		read          int64
-		offsets       map[checkpoint.Partition]int64
-		found, proven bool
+		gaps   []checkpoint.Gap
+		proven bool
 	}{
-		"published before the gap":  {checkpoint.SlotMissing, 100, 0, written, true, true},
-		"none found":                {checkpoint.SlotMissing, 100, 0, written, false, false},
-		"by an earlier backfill":    {checkpoint.SlotMissing, 100, 1, written, true, false},
-		"by a forgotten backfill":   {checkpoint.SlotMissing, 100, 0, nil, true, false},
-		"by the stream since":       {checkpoint.SlotMissing, 99, 0, written, true, false},
-		"mirrored to a new cluster": {checkpoint.AnotherKafka, 100, 0, written, true, false},
+		"pg_upgrade":               {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}}, true},
+		"dump":                     {[]checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}, true},
+		"pg_upgrade, then no slot": {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}, {Reason: checkpoint.SlotMissing, CountedIn: "now"}}, true},
+		"failover":                 {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}}, false},
+		"no slot, then pg_upgrade": {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}, {Reason: checkpoint.Upgraded}}, false},
+		"a crash, then pg_upgrade": {[]checkpoint.Gap{{Reason: checkpoint.Upgraded, Deletes: true}}, false},
 	} {
-		rows := outbox()
-		rows.anchors["outbox_events"] = slot.Anchor{NeverTruncated: true}
-		plan, _ := Next([]checkpoint.Gap{{Reason: tt.reason, To: tt.to, Read: tt.read, Offsets: tt.offsets, PublishedBefore: "700", CountedIn: "before a failover"}})
-		job, err := Prepare(t.Context(), plan, rows, Options{Store: &store{}, Log: zap.NewNop(), Now: time.Now})
-		must.OK(t, err)
-		v, err := job.Conclude(t.Context(), Result{Found: tt.found})
-		must.OK(t, err)
-		if (v.Doubt == nil) != tt.proven {
+		if v := conclude(t, &store{}, outbox(), tt.gaps...); (v.Doubt == nil) != tt.proven {
 			t.Errorf("%s: verdict %+v", name, v)
 		}
 	}

@@ -19,10 +19,12 @@ func TestJudge(t *testing.T) {
 		"deletions before the gap only": {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, EverDeleted: true}, proof: byCounter},
 		"deletions in the gap":          {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Deleted: 3}, doubt: "3 rows were deleted"},
 		"track_counts is off":           {tables: []Table{anchored}, doubt: "track_counts"},
-		"failover":                      {tables: []Table{anchored, anchored}, counter: Counter{Enabled: true}, proof: byAnchor},
-		"failover, one anchor is gone":  {tables: []Table{anchored, bare}, counter: Counter{Enabled: true}, doubt: unknown},
-		"failover, no table":            {counter: Counter{Enabled: true}, doubt: unknown},
-		"failover, others delete":       {tables: []Table{anchored}, counter: Counter{Enabled: true, EverDeleted: true}, doubt: unknown},
+		"failover":                      {tables: []Table{anchored}, counter: Counter{Enabled: true}, doubt: unknown},
+		"upgrade":                       {tables: []Table{anchored, anchored}, counter: Counter{Enabled: true, Upgraded: true}, proof: byAnchor},
+		"upgrade, one anchor is gone":   {tables: []Table{anchored, bare}, counter: Counter{Enabled: true, Upgraded: true}, doubt: unknown},
+		"upgrade, no table":             {counter: Counter{Enabled: true, Upgraded: true}, doubt: unknown},
+		"upgrade, others delete":        {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true, EverDeleted: true}, doubt: unknown},
+		"upgrade, Kafka lost records":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Upgraded: true}, wasPublished: true, doubt: unknown},
 		"one table is truncated":        {tables: []Table{anchored, truncated}, counter: Counter{Enabled: true, Valid: true}, doubt: "what was deleted from it"},
 		"truncated before the anchor":   {tables: []Table{{Anchored: true}}, counter: Counter{Enabled: true, Valid: true}, proof: byCounter},
 		"Kafka lost records":            {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true}, wasPublished: true, proof: byCounter},
@@ -30,8 +32,9 @@ func TestJudge(t *testing.T) {
 		"busy session, append-only":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, proof: byAnchor},
 		"busy session, no anchor":       {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42"}, doubt: "PID 42"},
 		"busy session, others delete":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, BusyPID: "42", EverDeleted: true}, doubt: "PID 42"},
-		"PostgreSQL 14, append-only":    {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, Late: true}, proof: byCounter},
-		"PostgreSQL 14, others delete":  {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Late: true, EverDeleted: true}, doubt: "PostgreSQL 14"},
+		"PostgreSQL 14, no session":     {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, proof: byAnchor},
+		"PostgreSQL 14, no anchor":      {tables: []Table{bare}, counter: Counter{Enabled: true, Valid: true, Delayed: true}, doubt: "PostgreSQL 14"},
+		"PostgreSQL 14, idle session":   {tables: []Table{anchored}, counter: Counter{Enabled: true, Valid: true, Delayed: true, Late: true}, doubt: "PostgreSQL 14"},
 	} {
 		proof, doubt := Evidence{Tables: tt.tables, Counter: tt.counter, WasPublished: tt.wasPublished}.Judge()
 		if (proof == "") != (tt.proof == "") || !strings.Contains(proof, tt.proof) {

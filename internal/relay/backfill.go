@@ -152,9 +152,8 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan)
 
 // publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
 func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Rows, job *backfill.Job) (backfill.Result, error) {
-	unnoted := t.noteProgress(intake)
-	if unnoted != nil && !errors.Is(unnoted, checkpoint.ErrNoStore) { // the tables of an older release lack the column
-		return backfill.Result{}, unnoted
+	if err := t.noteProgress(intake); err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // the tables of an older release lack the column
+		return backfill.Result{}, err
 	}
 	before := t.status.published.Load()
 	stop := t.reportProgress(intake)
@@ -165,11 +164,11 @@ func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Ro
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled
 	}
-	result.Published, result.Found = t.status.published.Load()-before, t.found.Load() && unnoted == nil
+	result.Published = t.status.published.Load() - before
 	return result, err
 }
 
-// noteProgress stores how many rows were read, at least one: a later backfill must know that this one has begun.
+// noteProgress stores how many rows were read, at least one, which shows that the backfill has begun.
 func (t *term) noteProgress(ctx context.Context) error {
 	return callStore(ctx, func(ctx context.Context) error { return t.opt.Store.Refilling(ctx, max(1, int64(t.pump.turns.Load()))) })
 }

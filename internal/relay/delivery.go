@@ -35,7 +35,6 @@ func (t *term) acked(acks []sink.Ack) {
 			lsn, _ := t.tracker.CommitLSN(a.Tx)
 			commit, m := t.tracker.Done(a.Tx, a.N)
 			t.compare.came(lsn, commit)
-			t.found.Store(true)
 			moved = moved || m
 			t.status.ignoreN("already_in_kafka", a.N)
 			failpoint.Hit("relay.already-there")

@@ -33,7 +33,6 @@ type term struct {
 	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already.
 	replayEnd        atomic.Uint64
 	replayed         atomic.Bool   // the stream has passed replayEnd
-	found            atomic.Bool   // Kafka had an event already
 	taken            atomic.Uint64 // the stream has brought everything below
 	releasesEnded    atomic.Bool   // see endReleases
 	readsReplacement atomic.Bool   // the next rows are of a table that replaced another

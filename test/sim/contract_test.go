@@ -83,6 +83,7 @@ func realBackend(t *testing.T, dsn, slot string) backend {
 		return list
 	}
 	ok(checkpoint.Begin(ctx, conn, slot, "7000", func() (pglogrepl.LSN, error) { return walStart, nil }))
+	ok(conn.Exec(ctx, "update walpost.checkpoint set counted_in = 'life 1' where slot = $1", slot))
 	return backend{
 		close:   func() { _ = conn.Close(ctx) },
 		connect: func() wholeStore { return checkpoint.NewStore(config, slot, "walpost/test") },
@@ -115,6 +116,7 @@ func simulatedBackend() backend {
 	w.cluster, w.postgres = newCluster(w, 1), newPostgres(w)
 	pg := w.postgres
 	pg.begin(walStart)
+	pg.checkpoint.countedIn = "life 1"
 	decide := func(how func(*kept)) func(checkpoint.Quarantined) {
 		return func(q checkpoint.Quarantined) {
 			if k := pg.byID(q.ID); k.changeable() {

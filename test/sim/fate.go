@@ -138,7 +138,8 @@ func (pg *postgres) accountedFor(t *committed, e *row) bool {
 }
 
 // mayStayOpen says that only --give-up may close a gap: rows of it may be deleted, or neither proof of the
-// contrary can exist, because the delete counter was reset and no row is older than the gaps.
+// contrary can exist, because the delete counter was reset. Only a first reset by pg_upgrade leaves the
+// second proof, if a row is older than the gaps.
 func (pg *postgres) mayStayOpen(g *gapRow) bool {
 	together, rows := []checkpoint.Gap{g.Gap}, pg.table(0)
 	if g.Reason != checkpoint.KafkaLost {
@@ -147,11 +148,13 @@ func (pg *postgres) mayStayOpen(g *gapRow) bool {
 	ofKafka := slices.ContainsFunc(together, func(g checkpoint.Gap) bool {
 		return g.Reason == checkpoint.KafkaLost || g.Reason == checkpoint.AnotherKafka
 	})
-	if pg.applicationDeletes || ofKafka && pg.cleaned > 0 {
+	if pg.applicationDeletes || ofKafka && (pg.cleaned > 0 || pg.resets > 0) {
 		return true
 	}
 	older := len(rows) > 0 && rows[0].commit < parseXID(checkpoint.OldestOf(together))
-	return !older && slices.ContainsFunc(together, func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() })
+	return slices.ContainsFunc(together, func(g checkpoint.Gap) bool {
+		return g.CountedIn != pg.countedIn() && (g.Reason != checkpoint.Upgraded || pg.resets > 1 || !older)
+	})
 }
 
 // decide discards or replaces an event in quarantine.

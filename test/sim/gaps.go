@@ -251,10 +251,10 @@ func (s *store) KeepDeleted(ctx context.Context, d checkpoint.Deletions) error {
 			return nil
 		}
 		var before int64
-		if c.countedIn == d.In && c.deleted != nil {
+		if c.deleted != nil {
 			before = *c.deleted
 		}
-		c.deleted, c.countedIn, c.deletes = &d.Rows, d.In, c.deletes || d.In == "" || d.Rows > before
+		c.deleted, c.countedIn, c.deletes = &d.Rows, d.In, c.deletes || d.In == "" || c.countedIn != d.In || d.Rows > before
 		return nil
 	})
 }

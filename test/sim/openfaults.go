@@ -21,11 +21,9 @@ const (
 	deletedWhileWaiting openFault = "deleted-while-waiting"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	deletedBeforeStreamed openFault = "deleted-before-streamed"
-	// A gap for what Kafka has lost closes over rows that were deleted just before the delete counter was reset.
-	deletedBeforeCounterReset openFault = "deleted-before-counter-reset"
 )
 
-var openFaults = []openFault{repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, deletedBeforeCounterReset}
+var openFaults = []openFault{repeatRefused, lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed}
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
 
@@ -36,9 +34,6 @@ func (c *cluster) refusable(e *copyOf) bool {
 
 // deletable limits the transactions whose rows the application deletes. The server's mutex is held.
 func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
-	if w.avoids(deletedBeforeCounterReset) && w.plan.has("topic-lost", "kafka-moved") && w.plan.has("pg-crash", "restore", "upgrade") {
-		return 0
-	}
 	pg := w.postgres
 	if w.avoids(deletedWhileWaiting) && !w.plan.Continue && w.plan.has("topic-lost", "kafka-moved") {
 		pg.events(func(t *committed, e *row) {

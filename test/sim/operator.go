@@ -59,6 +59,7 @@ func (pg *postgres) begin(lsn pglogrepl.LSN) {
 	if c.SystemID == "" {
 		c.SystemID = pg.systemID
 	}
+	c.deletes = c.deletes || c.countedIn != "" && c.countedIn != pg.countedIn()
 	c.SavedAt, c.publishedBefore, c.nextBefore, c.nextLSN, c.countedIn = time.Now(), pg.end, pg.end, lsn, pg.countedIn()
 }
 

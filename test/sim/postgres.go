@@ -54,6 +54,7 @@ type postgres struct {
 	forgotten          map[string]*row    // events that a restore has taken
 	repeating          map[[2]string]bool // by topic and key; see keptForgotten
 	applicationDeletes bool
+	resets             int // of the statistics
 }
 
 func newPostgres(w *world) *postgres {

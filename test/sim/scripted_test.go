@@ -56,6 +56,11 @@ func TestScripted(t *testing.T) {
 			{At: 8*s + 50*ms, Kind: "topic-lost"},
 			{At: 19 * s, For: 500 * ms, Kind: "slot-drop", N: 1},
 		}),
+		"rows deleted just before a crash, then a lost topic": script([]step{
+			{At: 6 * s, Kind: "delete-rows"},
+			{At: 6*s + 10*ms, For: s, Kind: "pg-crash"},
+			{At: 23 * s, Kind: "topic-lost"},
+		}),
 		"topics wait on another cluster": script([]step{
 			{At: 10 * s, Kind: "kafka-moved"},
 			{At: 20 * s, Kind: "recover"},

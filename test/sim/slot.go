@@ -35,7 +35,10 @@ func (pg *postgres) history(lsn pglogrepl.LSN) slot.History {
 // countedIn names the life of the statistics.
 func (pg *postgres) countedIn() string { return fmt.Sprint(pg.life, "/", pg.resetAt.UnixNano()) }
 
-func (pg *postgres) resetStatistics() { pg.resetAt, pg.counted, pg.used = time.Now(), 0, false }
+func (pg *postgres) resetStatistics() {
+	pg.resetAt, pg.counted, pg.used = time.Now(), 0, false
+	pg.resets++
+}
 
 // found is what a session learns before it streams. The mutex is held.
 func (pg *postgres) found() slot.Found {

@@ -191,6 +191,9 @@ func (s *store) Claim(ctx context.Context, of checkpoint.Checkpoint, owner strin
 		c.SystemID, c.Timeline, c.KafkaCluster = cmp.Or(c.SystemID, of.SystemID), cmp.Or(c.Timeline, of.Timeline), cmp.Or(c.KafkaCluster, of.KafkaCluster)
 		c.Owner, c.Ahead = owner, of.Ahead
 		c.Epoch++
+		if c.countedIn == "" && !s.pg.knowsSlot() {
+			c.countedIn = s.pg.countedIn()
+		}
 		s.pg.end += 104
 		s.pg.world.log("postgres", "checkpoint claimed by %s as %d", owner, c.Epoch)
 		return s.pg.load()
