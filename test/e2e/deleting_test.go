@@ -46,6 +46,19 @@ func (o *outbox) wantNumbers(r *relay, want ...int) {
 	r.stop()
 }
 
+// TestI9FirstDeletionByAnIdleSession is TestI9DeletedByAnIdleSession for a table from which nothing was deleted before.
+func TestI9FirstDeletionByAnIdleSession(t *testing.T) {
+	tier.Long(t, tier.Gaps)
+	t.Parallel()
+	onMajors(t, func(t *testing.T, major int) {
+		o := afterTen(t, major)
+		o.dropSlot()
+		o.insertMany("order", 11, 3, 1)
+		testkit.ExecOn(t, testkit.Connect(t, o.dsn), `delete from `+o.table+` where payload->>'n' = '12'`)
+		o.says(3, "the gap stays open", "recover", "--offline")
+	})
+}
+
 // TestI9DeletedByAnIdleSession: a session deletes a row of the gap right after it has connected, and is idle from then on.
 // PostgreSQL 14 does not count that row. The gap stays open all the same.
 func TestI9DeletedByAnIdleSession(t *testing.T) {

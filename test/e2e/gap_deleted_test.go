@@ -138,23 +138,16 @@ func TestI9TruncatedAndReloaded(t *testing.T) {
 	o.says(3, "what was deleted from it may be missing", "recover", "--offline")
 }
 
-// TestI9DeletedWhileAway: no relay runs, the server's counter is reset, and the slot is lost. A cleanup that
-// has passed the rows published last leaves the gap open, though no relay ever saw a deletion. While those
-// rows are there, the gap closes, also after a rollback.
+// TestI9DeletedWhileAway: no relay runs, the server's counter is reset, and the slot is lost. The gap stays open,
+// though no relay ever saw a deletion, and even if the rows published last are still there.
 func TestI9DeletedWhileAway(t *testing.T) {
 	tier.Long(t, tier.Gaps)
 	t.Parallel()
 	for _, promoted := range []bool{false, true} {
 		server := testkit.PrivatePostgres(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
-		cases := []struct{ name, sql, doubt string }{
-			{"kept", `select 1`, ""},
-			{"deleted", `delete from outbox_events where (payload->>'n')::int <= 15`, "nothing tells how many rows were deleted"},
-			{"rolled_back", `do $$ begin
-				insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at) values (gen_random_uuid(), 'order', '1', 'E', '{}', now());
-				raise 'no'; exception when raise_exception then null; end $$`, ""},
-		}
-		if promoted {
-			cases = cases[:2]
+		cases := []struct{ name, sql string }{
+			{"older", `delete from outbox_events where (payload->>'n')::int <= 15`},
+			{"newer", `delete from outbox_events where (payload->>'n')::int > 15`},
 		}
 		var outboxes []*outbox
 		for _, tc := range cases {
@@ -179,39 +172,15 @@ func TestI9DeletedWhileAway(t *testing.T) {
 			o.exec(`select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1`, o.slot)
 			o.recoverAlone()
 			r := o.start()
-			if tc.doubt == "" {
-				o.heals(r, "slot_missing")
-				r.stop()
-				continue
-			}
 			testkit.Await(t, "a gap that is tried, or closed", func() bool {
 				return query[bool](o, `select problem <> '' or closed_at is not null from walpost.gap`)
 			})
 			problem := query[string](o, `select problem from walpost.gap`)
-			if !strings.Contains(problem, tc.doubt) || !strings.Contains(problem, "--give-up") {
+			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, "--give-up") {
 				t.Errorf("promoted %t, %s: %q", promoted, tc.name, problem)
 			}
 			r.awaitReason("gap")
 			r.stop()
 		}
 	}
-}
-
-// TestI9DeletionsOutlastACrash: the relay has counted rows that were deleted in a gap. Then a crash takes the server's
-// number away, and the rows published last are still there. The gap stays open.
-func TestI9DeletionsOutlastACrash(t *testing.T) {
-	tier.Long(t, tier.Gaps)
-	t.Parallel()
-	o, server := privateOutbox(t, pgserver.Options{Major: testkit.Majors(t)[0], FsyncOff: true})
-	o.publishTen().stop()
-	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
-	o.insertMany("order", 11, 5, 3)
-	testkit.Exec(t, o.dsn, `delete from outbox_events where seq > 10`)
-	o.says(3, "5 rows were deleted", "recover", "--offline")
-	o.exec(`create table flushed ()`)
-	must.OK(t, server.Kill9(t.Context()))
-	startAgain(t, server)
-	o = o.at(server)
-	o.insertMany("order", 16, 5, 3)
-	o.says(3, "nothing tells how many rows were deleted", "recover", "--offline")
 }

@@ -117,8 +117,9 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 		t.Errorf("recover: exit %d\n%s", code, stderr)
 	}
 	r = o.start()
-	// The dump's gap closes. The old server's has no evidence, so it is backfilled and left to the operator.
+	// The dump's gap closes, except on PostgreSQL 14. The old server's has no evidence, so it is backfilled and left to the operator.
 	testkit.Await(t, "both backfills", func() bool {
+		o.giveUpDoubted(o.usualDoubt())
 		return query[bool](o, `select count(*) = 1 and bool_and(from_lsn = 'F00/0' and problem like '% published from the table%') from walpost.gap where closed_at is null`)
 	})
 	o.must("recover", "--give-up", "compared by hand")
@@ -137,7 +138,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 	o.must("init")
 	r = o.start()
 	r.awaitReason("gap")
-	o.must("recover")
+	o.recover(o.usualDoubt())
 	o.insertMany("order", 71, 10, 3)
 	o.awaitConfirmed()
 	r.stop()
@@ -189,6 +190,8 @@ func TestI9SwappedBeforeTheDump(t *testing.T) {
 				})
 				o.exec(insert)
 				o.must("recover", "--give-up", "the rows are published")
+			} else {
+				o.awaitClosed(o.usualDoubt())
 			}
 			r.awaitReady()
 			o.must("status")

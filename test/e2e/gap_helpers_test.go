@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -50,14 +51,68 @@ func (o *outbox) wantGap(r *relay, reason string) {
 	}
 }
 
+// The doubts of a backfill that has published everything, but cannot rely on the delete counter.
+const (
+	counterReset   = "nothing tells how many rows were deleted since the gap began"
+	counterDelayed = "PostgreSQL 14 does not count deleted rows reliably"
+)
+
+// usualDoubt is why even a plain gap stays open, or "". On PostgreSQL 14, the test's own session is enough.
+func (o *outbox) usualDoubt() string {
+	o.t.Helper()
+	if query[bool](o, `select current_setting('server_version_num')::int < 150000`) {
+		return counterDelayed
+	}
+	return ""
+}
+
+// giveUpDoubted gives up the gaps that a backfill has left open with this doubt.
+func (o *outbox) giveUpDoubted(doubt string) {
+	o.t.Helper()
+	for _, id := range query[[]string](o, `select array(select id::text from walpost.gap
+		where slot = $1 and closed_at is null and requested_at is null and $2 <> '' and strpos(problem, $2) > 0)`, o.slot, doubt) {
+		o.must("recover", "--give-up", doubt, "--gap", id)
+	}
+}
+
+// awaitClosed waits until all gaps are backfilled and closed: by a proof, or else by giving them up after exactly this doubt.
+func (o *outbox) awaitClosed(doubt string) {
+	o.t.Helper()
+	testkit.Await(o.t, "the gaps to be closed", func() bool {
+		o.giveUpDoubted(doubt)
+		return query[bool](o, `select coalesce(bool_and(closed_at is not null), false) from walpost.gap where slot = $1`, o.slot)
+	})
+	if doubt != "" && !query[bool](o, `select bool_or(strpos(closed_because, $2) > 0) from walpost.gap where slot = $1`, o.slot, doubt) {
+		o.t.Errorf("no gap stayed open with the doubt %q", doubt)
+	}
+}
+
+// recover runs that command. It must close the gaps, or if a doubt is given, leave them to be given up.
+func (o *outbox) recover(doubt string, flags ...string) string {
+	o.t.Helper()
+	command := append([]string{"recover"}, flags...)
+	if doubt == "" {
+		return o.must(command...)
+	}
+	said := o.says(3, doubt, command...)
+	o.awaitClosed(doubt)
+	return said
+}
+
 // recovers follows the hint: one command, with the relay running, after which each of
 // the n events is in Kafka and everything is green.
 func (o *outbox) recovers(r *relay, n int) {
 	o.t.Helper()
+	o.recoversWith(o.usualDoubt(), r, n)
+}
+
+// recoversWith is recovers for a gap that has to be given up after this doubt.
+func (o *outbox) recoversWith(doubt string, r *relay, n int) {
+	o.t.Helper()
 	if plan := o.must("recover", "--plan"); !strings.Contains(plan, "rows written since transaction") && !strings.Contains(plan, "all rows") {
 		o.t.Errorf("plan:\n%s", plan)
 	}
-	if out := o.must("recover", "--wait", "1m"); !strings.Contains(out, "are published from the table") {
+	if out := o.recover(doubt, "--wait", "1m"); !strings.Contains(out, "are published from the table") {
 		o.t.Errorf("recover: %s", out)
 	}
 	r.awaitReady()
@@ -114,15 +169,24 @@ func (o *outbox) recoverAlone() {
 // the table has is in Kafka, and all is green.
 func (o *outbox) heals(r *relay, reason string) {
 	o.t.Helper()
+	o.healsWith(o.usualDoubt(), r, reason)
+}
+
+// healsWith is heals for a gap that has to be given up after this doubt.
+func (o *outbox) healsWith(doubt string, r *relay, reason string) {
+	o.t.Helper()
 	testkit.Await(o.t, "a gap "+reason+" that is filled", func() bool {
-		return query[bool](o, `select coalesce(bool_and(closed_because like '%are published from the table%'), false) from walpost.gap where slot = $1 and reason = $2`, o.slot, reason)
+		o.giveUpDoubted(doubt)
+		return query[bool](o, `select coalesce(bool_and(strpos(coalesce(closed_because, ''), $3) > 0), false) from walpost.gap where slot = $1 and reason = $2`,
+			o.slot, reason, cmp.Or(doubt, "are published from the table"))
 	})
-	r.awaitReady()
 	// The stream may begin once more, after what the server cannot decode.
 	testkit.Await(o.t, "status without a problem", func() bool {
+		o.giveUpDoubted(doubt)
 		_, _, code := o.run("status")
 		return code == 0
 	})
+	r.awaitReady()
 }
 
 // awaitGapWritten waits until the database has a gap. The relay shows one at once, and writes it a moment later. Commands ask only the database.

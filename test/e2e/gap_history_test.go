@@ -118,7 +118,7 @@ func TestI9HistoryThatNothingTells(t *testing.T) {
 		if plan := o.must("recover", "--plan"); !strings.Contains(plan, "Kafka lacks 15 of 20 events") { // the topic keeps records for ever, so they may have been lost as well
 			t.Errorf("plan:\n%s", plan)
 		}
-		if out := o.must("recover", "--from", from, "--wait", "1m"); !strings.Contains(out, "are published from the table") {
+		if out := o.recover(o.usualDoubt(), "--from", from, "--wait", "1m"); !strings.Contains(out, "are published from the table") {
 			t.Errorf("recover: %s", out)
 		}
 		r.awaitReady()
@@ -152,6 +152,7 @@ func TestI9HistoryOfADump(t *testing.T) {
 	o.restore(old)
 	o.recoverAlone()
 	r = o.start()
+	o.awaitClosed(o.usualDoubt())
 	r.awaitReady()
 	o.must("status")
 	o.insertMany("order", 16, 5, 3)

@@ -44,7 +44,7 @@ func TestI9NewTableWithOtherColumns(t *testing.T) {
 			r = both.start("--config", file)
 			r.awaitReason("gap")
 			o.awaitCount("order", 5)
-			both.must("recover", "--config", file, "--wait", "1m")
+			both.recover(o.usualDoubt(), "--config", file, "--wait", "1m")
 			r.awaitReady()
 			r.stop()
 			seen := map[int]bool{}

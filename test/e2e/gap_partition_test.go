@@ -187,6 +187,7 @@ func TestI9UnloggedPartition(t *testing.T) {
 					// Nothing proves that no row was truncated, where the relay has seen the partition before.
 					closed := false
 					testkit.Await(t, "a gap that names the partition, or is filled", func() bool {
+						o.giveUpDoubted(o.usualDoubt())
 						closed = query[bool](o, `select coalesce(bool_and(closed_at is not null), false) from walpost.gap where slot = $1`, o.slot)
 						return closed && name == "new" ||
 							query[bool](o, `select coalesce(bool_or(problem like '%written anew%public.'||$2||'%'), false) from walpost.gap where slot = $1`, o.slot, tc.partition)

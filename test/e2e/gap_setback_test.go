@@ -58,7 +58,7 @@ func TestI9SlotBeyondTheWAL(t *testing.T) {
 	o.says(3, "newer than its data", "status")
 	o.says(4, `"walpost recover" makes the slot anew`, "run", "--admin-listen", "off")
 	o.outgrowSlot()
-	o.must("recover", "--offline")
+	o.recover(counterReset, "--offline")
 	o.noRepeats("order", 20)
 }
 
@@ -78,7 +78,7 @@ func TestI9SlotOfAnotherHistory(t *testing.T) {
 			})
 			if value(s.Reason) != "postgres_refuses" {
 				o.wantGap(r, "slot_moved")
-				o.recovers(r, 20)
+				o.recoversWith(counterReset, r, 20)
 				r.stop()
 				return
 			}
@@ -88,7 +88,7 @@ func TestI9SlotOfAnotherHistory(t *testing.T) {
 			r.stop()
 			o.awaitSlotFree()
 			o.must("slot", "drop", "--leave-gap", "--reason", "restored")
-			o.must("recover", "--offline")
+			o.recover(counterReset, "--offline")
 			o.noRepeats("order", 20)
 		})
 	}

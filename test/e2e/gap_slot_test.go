@@ -127,7 +127,7 @@ func TestI9SlotMadeAfterPromotion(t *testing.T) {
 		now.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
 		line.Route(func(int) string { return standby.Addr() })
 		now.insertMany("order", 16, 5, 1)
-		now.heals(r, "slot_missing")
+		now.healsWith(counterReset, r, "slot_missing")
 		r.stop()
 		if ids := now.missing("order"); len(ids) > 0 {
 			t.Errorf("%d events are missing", len(ids))
@@ -168,6 +168,7 @@ func TestI9SlotNeverRead(t *testing.T) {
 				r := o.start()
 				o.insertMany("order", 11, 10, 3)
 				o.awaitCount("order", 20)
+				o.awaitClosed(o.usualDoubt())
 				r.awaitReady()
 				o.must("status")
 				r.stop()

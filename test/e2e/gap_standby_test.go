@@ -41,7 +41,7 @@ func TestI9GapThatTheStandbyLacks(t *testing.T) {
 	}
 	must.OK(t, standby.Promote(t.Context()))
 	after := o.at(standby)
-	after.heals(r, "publication_changed")
+	after.healsWith(counterReset, r, "publication_changed")
 	if ids := after.missing("order"); len(ids) > 0 {
 		t.Errorf("%d events are missing", len(ids))
 	}
@@ -82,7 +82,7 @@ func TestI9SlotMadeOnTheStandby(t *testing.T) {
 		must.OK(t, standby.Promote(t.Context()))
 		now := o.at(standby)
 		r := now.start()
-		now.heals(r, "slot_missing")
+		now.healsWith(counterReset, r, "slot_missing")
 		r.stop()
 		if ids := now.missing("order"); len(ids) > 0 {
 			t.Errorf("%d events are missing", len(ids))

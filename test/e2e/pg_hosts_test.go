@@ -279,6 +279,7 @@ func TestI9SlotLeftOver(t *testing.T) {
 				r = o.start()
 			}
 			o.awaitCount("order", 30)
+			o.awaitClosed(counterReset)
 			r.awaitReady()
 			o.awaitConfirmed()
 			r.stop()
@@ -315,6 +316,7 @@ func TestI2SecondRestoreSoon(t *testing.T) {
 	o.insertMany("order", 21, 5, 3)
 	must.OK(t, line.Accept())
 	o.awaitCount("order", 25)
+	o.awaitClosed(counterReset)
 	r.awaitReady()
 	r.stop()
 	o.inOrder("order", 25)

@@ -105,7 +105,7 @@ func TestSlotLost(t *testing.T) {
 				if out := o.must("slot", "drop", "--reason", "lost"); !strings.Contains(out, `"walpost recover" makes it anew`) || o.slots() != 0 {
 					t.Errorf("slot drop: %s", out)
 				}
-				o.must("recover", "--offline")
+				o.recover(o.usualDoubt(), "--offline")
 				if ids := o.missing("order"); len(ids) > 0 {
 					t.Errorf("%d events are missing", len(ids))
 				}
@@ -197,6 +197,7 @@ func TestSlotWithoutItsWAL(t *testing.T) {
 		o.recoverAlone()
 		r = o.start()
 		o.awaitCount("order", 20)
+		o.awaitClosed(o.usualDoubt())
 		r.awaitReady()
 		r.stop()
 	})

@@ -317,6 +317,7 @@ func TestStandbyOfADeadPrimary(t *testing.T) {
 	there = now.viaHosts(next.Addr(), standbyOf(t, next, pgserver.StandbyOptions{}).Addr()).withParam("target_session_attrs", "standby")
 	there.recoverAlone()
 	r = there.start()
+	now.awaitClosed(counterReset)
 	r.awaitReady()
 	r.stop()
 	if ids := now.missing("order"); len(ids) > 0 {
@@ -356,6 +357,7 @@ func TestDecodingStandbyMadeAnew(t *testing.T) {
 	r = there.start()
 	now.insertMany("order", 21, 10, 3)
 	r.awaitPublished(20)
+	now.awaitClosed(counterReset)
 	r.awaitReady()
 	there.wantKafkaOnly(r, 101, 102, 103, 104, 105)
 	r.stop()

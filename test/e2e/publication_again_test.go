@@ -40,6 +40,7 @@ func TestPublicationAgain(t *testing.T) {
 				o.awaitCount("order", before+15)
 				o.awaitConfirmed()
 				testkit.Await(t, "no gap", func() bool {
+					o.giveUpDoubted(o.usualDoubt())
 					return query[bool](o, `select coalesce(bool_and(closed_at is not null), true) from walpost.gap where slot = $1`, o.slot)
 				})
 				r.awaitReady()

@@ -212,7 +212,7 @@ func TestReplaceLostByARestore(t *testing.T) {
 			if c.slotLost {
 				o.dropSlot()
 				o.exec(`update walpost.checkpoint set published_before = (select min(xmin::text::xid8) from ` + o.table + `), written_by = pg_current_xact_id()`) // all rows are read
-				o.must("recover", "--offline")
+				o.recover(counterReset, "--offline")
 			}
 			if !c.running {
 				r = o.start()
@@ -275,7 +275,7 @@ func TestI2DiscardLostByARestore(t *testing.T) {
 			o.insertLarge("doc", "a", 4, 10)
 			if c.slotLost {
 				o.dropSlot()
-				o.says(3, "1 event went into quarantine", "recover", "--offline")
+				o.recover(counterReset, "--offline")
 			}
 			if c.stopped {
 				r = o.start()

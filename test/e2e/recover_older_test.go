@@ -52,6 +52,7 @@ func TestRecoverDuringALongTransaction(t *testing.T) {
 			o.awaitConfirmed()
 			must.OK(t, long.Commit(t.Context()))
 			o.awaitCount("order", 20)
+			o.awaitClosed(o.usualDoubt())
 			r.awaitReady()
 			if ids := o.missing("order"); len(ids) > 0 {
 				t.Errorf("%d events are missing", len(ids))
