@@ -122,12 +122,11 @@ func TestI9AnchorAfterACounterReset(t *testing.T) {
 		gaps   []checkpoint.Gap
 		proven bool
 	}{
-		"pg_upgrade":               {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}}, true},
-		"dump":                     {[]checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}, true},
-		"pg_upgrade, then no slot": {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}, {Reason: checkpoint.SlotMissing, CountedIn: "now"}}, true},
-		"failover":                 {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}}, false},
-		"no slot, then pg_upgrade": {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}, {Reason: checkpoint.Upgraded}}, false},
-		"a crash, then pg_upgrade": {[]checkpoint.Gap{{Reason: checkpoint.Upgraded, Deletes: true}}, false},
+		"pg_upgrade":                  {[]checkpoint.Gap{{Reason: checkpoint.Upgraded}}, true},
+		"dump":                        {[]checkpoint.Gap{{Reason: checkpoint.AnotherCluster}}, true},
+		"failover":                    {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}}, false},
+		"pg_upgrade without the slot": {[]checkpoint.Gap{{Reason: checkpoint.SlotMissing, CountedIn: "before"}, {Reason: checkpoint.Upgraded}}, true},
+		"a crash, then pg_upgrade":    {[]checkpoint.Gap{{Reason: checkpoint.Upgraded, Deletes: true}}, false},
 	} {
 		if v := conclude(t, &store{}, outbox(), tt.gaps...); (v.Doubt == nil) != tt.proven {
 			t.Errorf("%s: verdict %+v", name, v)

@@ -43,7 +43,7 @@ type Counter struct {
 	Enabled bool  // track_counts is on
 	Valid   bool  // it was not reset since any of the gaps began
 	Deleted int64 // since then, if it is valid
-	// Upgraded says that every gap either has a valid count or comes from pg_upgrade or a dump.
+	// Upgraded says that one of the gaps comes from pg_upgrade or a dump, which explains a reset.
 	Upgraded bool
 	// EverDeleted says that others delete rows at all, or may have before an earlier reset. With
 	// Evidence.WasPublished, cleanup counts too.
@@ -112,11 +112,11 @@ func ask(format string, args ...any) *slot.Error {
 
 // counterOf compares the server's count with the one that each gap began with.
 func counterOf(gaps []checkpoint.Gap, now checkpoint.Deletions, wasPublished bool) Counter {
-	c := Counter{Enabled: now.In != "", Valid: true, Upgraded: true, EverDeleted: now.Rows > 0 || wasPublished && now.Cleaned > 0, Delayed: now.Delayed, Late: now.Silent}
+	c := Counter{Enabled: now.In != "", Valid: true, EverDeleted: now.Rows > 0 || wasPublished && now.Cleaned > 0, Delayed: now.Delayed, Late: now.Silent}
 	for _, gap := range gaps {
 		deleted, valid := gap.DeletedSince(now)
 		c.Valid = c.Valid && valid && !gap.FromDump() // the count is of other tables, even on a server from the same disk image
-		c.Upgraded = c.Upgraded && (valid || gap.FromDump() || gap.Reason == checkpoint.Upgraded)
+		c.Upgraded = c.Upgraded || gap.FromDump() || gap.Reason == checkpoint.Upgraded
 		c.Deleted = max(c.Deleted, deleted)
 		c.EverDeleted = c.EverDeleted || gap.Deletes
 	}

@@ -182,6 +182,7 @@ func TestKafkaOnlyAfterAYoungBackup(t *testing.T) {
 	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
 	o.must("init")
 	r = o.start()
+	o.awaitClosed(counterReset)
 	o.wantKafkaOnly(r, 11, 12, 13)
 	r.stop()
 }

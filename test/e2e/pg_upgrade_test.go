@@ -85,6 +85,7 @@ func TestUpgradeTakesTheSlot(t *testing.T) {
 		}
 		r := o.publishHundred(options...)
 		if serverFirst {
+			o.awaitNewest() // without a clean stop, only that row shows that nothing was deleted
 			must.OK(t, server.Stop(t.Context(), pgserver.Fast))
 			r.signal(syscall.SIGTERM)
 			r.wait()

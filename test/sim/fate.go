@@ -139,7 +139,7 @@ func (pg *postgres) accountedFor(t *committed, e *row) bool {
 
 // mayStayOpen says that only --give-up may close a gap: rows of it may be deleted, or neither proof of the
 // contrary can exist, because the delete counter was reset. Only a first reset by pg_upgrade leaves the
-// second proof, if a row is older than the gaps.
+// second proof, if a row is older than the gaps and they all began before it.
 func (pg *postgres) mayStayOpen(g *gapRow) bool {
 	together, rows := []checkpoint.Gap{g.Gap}, pg.table(0)
 	if g.Reason != checkpoint.KafkaLost {
@@ -152,9 +152,11 @@ func (pg *postgres) mayStayOpen(g *gapRow) bool {
 		return true
 	}
 	older := len(rows) > 0 && rows[0].commit < parseXID(checkpoint.OldestOf(together))
-	return slices.ContainsFunc(together, func(g checkpoint.Gap) bool {
-		return g.CountedIn != pg.countedIn() && (g.Reason != checkpoint.Upgraded || pg.resets > 1 || !older)
-	})
+	has := func(match func(checkpoint.Gap) bool) bool { return slices.ContainsFunc(together, match) }
+	before := func(g checkpoint.Gap) bool { return g.CountedIn != pg.countedIn() }
+	since := func(g checkpoint.Gap) bool { return !before(g) }
+	upgraded := pg.resets == 1 && has(func(g checkpoint.Gap) bool { return g.Reason == checkpoint.Upgraded })
+	return has(before) && (!upgraded || !older || has(since))
 }
 
 // decide discards or replaces an event in quarantine.
