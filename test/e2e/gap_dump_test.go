@@ -69,7 +69,7 @@ func TestI9RestoredBesideTheOld(t *testing.T) {
 		o.slot = testkit.Unique("another")
 		o.must("init")
 		r := o.start()
-		o.heals(r, "slot_missing")
+		o.healsWith(counterReset, r, "slot_missing")
 		r.stop()
 		o.noRepeats("order", 20)
 		old.must("slot", "drop", "--reason", "another database has taken its place")

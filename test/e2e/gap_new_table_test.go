@@ -27,6 +27,9 @@ func TestI9NewTableWithOtherColumns(t *testing.T) {
 				add = `select`
 			}
 			r := o.publishTen()
+			if all { // the gap of the recreated publication
+				o.awaitClosed(o.usualDoubt())
+			}
 			o.statements(`begin; create table orders_out (uid uuid, kind text, ref text, name text, body jsonb); ` + add + `; commit`)
 			write := func(first, last int) {
 				o.exec(`insert into orders_out select gen_random_uuid(), 'order', 'new', 'Created', jsonb_build_object('n', n) from generate_series($1::int, $2::int) n`, first, last)

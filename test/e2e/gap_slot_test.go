@@ -246,6 +246,14 @@ func TestI9AnotherSlotName(t *testing.T) {
 			o.heals(r, "slot_missing")
 			o.awaitCount("order", 30)
 			checkNumbers(t, o.read("order"), 30)
+			if o.usualDoubt() != "" { // a gap that was given up does not vouch for the old slot's events
+				r.stop()
+				if !dropped {
+					old.must("slot", "drop", "--skip-undelivered", "--reason", "renamed")
+				}
+				o.dropSlot()
+				continue
+			}
 			if !dropped {
 				r = old.dropRenamed(o, r)
 			}

@@ -112,6 +112,7 @@ func TestSlotDrop(t *testing.T) {
 		o.run("init") // it warns of the gap
 		r = o.start()
 		r.awaitPublished(5)
+		o.awaitClosed(o.usualDoubt())
 		r.awaitReady()
 		r.stop()
 		if n := len(o.read("order")); n != 15 {
