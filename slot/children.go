@@ -26,6 +26,13 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 	}
 	for _, child := range children {
 		if !slices.Contains(tables, child) {
+			// The hint below would lose the rows of a chunk: a hypertable routes them back into it before it is dropped.
+			if child.Schema == "_timescaledb_internal" {
+				return hypertable(t)
+			}
+			if err := CheckExtensions(ctx, conn, []Table{t}); err != nil { // chunks can have another schema
+				return err
+			}
 			return withWay(&Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),

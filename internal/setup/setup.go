@@ -336,6 +336,9 @@ func addTables(ctx context.Context, conn *pgx.Conn, opt Options, known bool) (st
 
 // planTables also gives the first table that does not exist yet.
 func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step, missing *slot.Table, err error) {
+	if err := slot.CheckExtensions(ctx, conn, opt.Tables); err != nil {
+		return nil, nil, err
+	}
 	for _, t := range opt.Tables {
 		def, err := slot.FindTable(ctx, conn, t)
 		if err != nil {
