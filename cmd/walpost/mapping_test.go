@@ -16,7 +16,7 @@ import (
 // checkMappings: init and validate tell of a mapping with which consumers lose events or stop, and of no other.
 func checkMappings(t *testing.T, conn *pgx.Conn, env []string) {
 	const (
-		byTime = " partition by range (at); create table mapped_1 partition of mapped default"
+		byTime = " partition by range (at); create table mapped_1 partition of mapped for values from (minvalue) to (maxvalue)"
 		twice  = "uid of table public.mapped has no unique index"
 	)
 	for _, c := range []struct {

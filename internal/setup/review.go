@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -33,7 +34,36 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 	if err != nil {
 		return warnings, failed("check the partition keys of the outbox", err)
 	}
-	return append(warnings, moving...), nil
+	defaults, err := DefaultPartitions(ctx, conn, opt.Tables)
+	return slices.Concat(warnings, moving, defaults), err
+}
+
+// defaultPartitionsSQL lists the default partitions that are outbox tables or belong to one.
+const defaultPartitionsSQL = `
+select distinct format('%I.%I', n.nspname, c.relname)
+  from unnest($1::text[]) t, pg_partition_tree(to_regclass(t))
+  join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
+ order by 1`
+
+// DefaultPartitions returns one warning if the outbox has default partitions. Rows leave one only by a delete and an
+// insert, and logical decoding cannot distinguish that insert from a new event.
+func DefaultPartitions(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
+	var names []string
+	if err := conn.QueryRow(ctx, "select array("+defaultPartitionsSQL+")", quotedNames(tables)).Scan(&names); err != nil {
+		return nil, failed("check the outbox for default partitions", err)
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	name := names[0]
+	if len(names) > 1 {
+		name += fmt.Sprintf(" (and %d more)", len(names)-1)
+	}
+	return []*slot.Error{{
+		Kind:     slot.ErrTable,
+		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
+		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
+	}}, nil
 }
 
 func quotedNames(tables []slot.Table) []string {

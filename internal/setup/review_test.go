@@ -27,12 +27,14 @@ func review(t *testing.T, conn *pgx.Conn, opt Options, state State) (note string
 	return result.Steps[0].Note, warnings
 }
 
+// TestRowMovement: an update of the partition key and the emptying of a default partition both publish rows again.
 func TestRowMovement(t *testing.T) {
 	t.Parallel()
 	const (
 		table = `drop table if exists box; create table box (seq bigserial, id uuid, done boolean default false, sent_at timestamptz,
 			created_at timestamptz, at timestamptz default now(), updated_at timestamptz default now()) partition by `
-		byDone = `list (done); create table fresh partition of box for values in (false); create table old partition of box default`
+		byTime = `range (at); create table rest partition of box default`
+		byDone = `list (done); create table fresh partition of box for values in (false); create table old partition of box for values in (true)`
 	)
 	for _, major := range testkit.Majors(t) {
 		t.Run(strconv.Itoa(major), func(t *testing.T) {
@@ -48,8 +50,13 @@ func TestRowMovement(t *testing.T) {
 				{by: byDone, tables: "box", polls: true},
 				{by: `list ((sent_at is null))`, tables: "box", want: "by sent_at"},
 				{by: `range (updated_at)`, tables: "box", want: "by updated_at"},
-				{by: `range (at); create table day partition of box default partition by list (done)`, tables: "box", want: "public.day is partitioned by done"},
+				{by: `range (at); create table day partition of box for values from (minvalue) to (maxvalue) partition by list (done)`, tables: "box", want: "public.day is partitioned by done"},
 				{by: `range (created_at, at, seq)`, tables: "box"},
+				{by: byTime, tables: "box", want: "default partition public.rest:"},
+				{by: byTime, tables: "rest", want: "default partition public.rest:"},
+				{by: byTime, tables: "box", polls: true},
+				{by: `hash (id); create table half partition of box for values with (modulus 2, remainder 0) partition by range (at);
+					create table rest partition of half default`, tables: "box", want: "default partition public.rest:"},
 				{by: `hash (id)`, tables: "box"},
 			} {
 				testkit.ExecOn(t, conn, table+c.by)
