@@ -27,7 +27,7 @@ var mayImport = map[string][]string{
 	"sink":                   {"internal/kafkafacts", "internal/kafkawire", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
 	"sink/sinktest":          {"sink"},
 	"internal/event":         {"decoder"},
-	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/pg"},
+	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/lazyregexp", "internal/pg"},
 	"internal/route":         {"decoder", "internal/event", "sink"},
 	"internal/gapkind":       {},
 	"internal/ctxlock":       {},
@@ -79,7 +79,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/poll", "internal/relay", "internal/rows", "sink", "slot",
 	},
 	"internal/cleanup": {
-		"internal/admin", "internal/config", "internal/metrics", "internal/pg", "internal/relay", "internal/retention", "internal/route", "internal/rows",
+		"internal/admin", "internal/config", "internal/mapping", "internal/metrics", "internal/pg", "internal/relay", "internal/retention", "internal/route", "internal/rows",
 		"internal/topology", "sink", "slot",
 	},
 	"internal/tablecheck": {

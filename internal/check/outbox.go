@@ -42,7 +42,15 @@ func (d *database) checkTables(ctx context.Context) {
 	if err == nil && f.Polls {
 		err = setup.CheckMarked(ctx, d.conn, d.tables[0], d.cfg.Postgres.MarkColumn)
 	}
-	f.Tables = outcome(err)
+	var warnings []*slot.Error
+	if err == nil && !f.Polls {
+		warnings, err = setup.DefaultPartitions(ctx, d.conn, d.tables)
+	}
+	if f.Tables = outcome(err); err == nil {
+		for _, warning := range append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...) {
+			f.Tables.Warnings = append(f.Tables.Warnings, warning)
+		}
+	}
 }
 
 func (d *database) checkMapping(ctx context.Context) {

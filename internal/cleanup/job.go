@@ -140,9 +140,14 @@ func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool,
 	began := time.Now()
 	again := *j.Translation
 	again.Translator = translator
-	tables, err := Tables(ctx, conn, &again, j.Config.Retention.TimeColumn)
+	tables, err := Tables(ctx, conn, &again, j.Config)
 	if err != nil {
 		return false, err
+	}
+	for _, t := range tables {
+		if t.Refused != nil { // no later sweep resolves this, so the status reports it at once
+			j.stays.Store(&pg.Error{Text: "no row of " + t.Def.Table.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
+		}
 	}
 	s.Hurry, s.Ahead = hurry, 0
 	s.Ask = func() retention.Live {

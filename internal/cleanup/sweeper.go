@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/admin"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/mapping"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/retention"
@@ -19,7 +20,7 @@ import (
 )
 
 // Tables describes the outbox tables for a sweep.
-func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, timeColumn string) ([]retention.Table, error) {
+func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *config.Config) ([]retention.Table, error) {
 	defs, err := rows.OutboxTables(ctx, conn, t)
 	if err != nil {
 		return nil, err
@@ -41,7 +42,10 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, timeColumn
 				tables[i].Tenant = name
 			}
 		}
-		if tables[i].Written, err = slot.WrittenAt(ctx, conn, def, timeColumn); err != nil {
+		if tables[i].Condition, tables[i].Refused, err = mapping.RetentionCondition(ctx, conn, cfg, def); err != nil {
+			return nil, err
+		}
+		if tables[i].Written, err = slot.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err != nil {
 			if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable {
 				e.HintText = "alter table " + pg.QuoteQualified(def.Schema, def.Name) + " add column created_at timestamptz not null default now(): it is quick, and the rows that are there count from then on; or name a column with retention.time_column"
 			}

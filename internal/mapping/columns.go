@@ -23,6 +23,8 @@ type Column struct {
 	Counted bool // a sequence or a UUID function fills it
 	// NotObjects says that existing rows have something other than a JSON object in it.
 	NotObjects bool
+	// Finished are the values of a status column that seem to mean success, as SQL strings.
+	Finished []string
 }
 
 // kind is a set of type families.
@@ -96,7 +98,7 @@ func constraints(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]C
 	return columns, nil
 }
 
-// describe returns the published columns of a table. For those that might hold headers, it samples some rows.
+// describe returns the published columns of a table. For those that might hold headers or a status, it samples some rows.
 func describe(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Column, error) {
 	columns, err := constraints(ctx, conn, def)
 	if err != nil {
@@ -104,6 +106,9 @@ func describe(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Colu
 	}
 	for i := range columns {
 		c := &columns[i]
+		if c.isTextStatus() {
+			c.Finished = finishedValues(ctx, conn, def, c)
+		}
 		if headersRole.rank(c) < 0 {
 			continue
 		}

@@ -21,6 +21,9 @@ type Proposal struct {
 // topicHeader carries the value of a column that names the topic.
 const topicHeader = "topic"
 
+// listenerHeader distinguishes the rows that Spring Modulith writes for one event.
+const listenerHeader = "listener_id"
+
 // guesser hands out each column once.
 type guesser struct {
 	Proposal
@@ -229,6 +232,10 @@ func (g *guesser) placeRest() {
 		} else {
 			t.Headers = append(t.Headers, config.Header{Column: c.Name, Name: name})
 		}
+	}
+	if hasHeader(t.Headers, listenerHeader) {
+		g.Why["listener"] = "Spring Modulith writes one row for each listener, so an event is published once per listener, " +
+			"with different ids; consumers should keep the records of one listener_id"
 	}
 }
 

@@ -47,7 +47,7 @@ func TestGuess(t *testing.T) {
 	const fixed = "outbox.event.out"
 	for _, c := range []struct{ name, columns, want, topic string }{
 		{"Spring Modulith", "id uuid !u, listener_id text !, event_type text !, serialized_event text !, publication_date timestamptz !",
-			"columns: {id: id, type: event_type, payload: serialized_event}, ignore: [listener_id, publication_date]", fixed},
+			"columns: {id: id, type: event_type, payload: serialized_event}, headers: [listener_id], ignore: [publication_date]", fixed},
 		{"Eventuate", "id varchar !u, destination text !, headers text !, payload text !, published int2, message_partition int2",
 			"columns: {id: id, payload: payload, headers: headers}, headers: [{column: destination, name: topic}], ignore: [published, message_partition]", "<header:topic>"},
 		{"MassTransit", "SequenceNumber int8 !us, Headers text, InboxMessageId uuid, OutboxId uuid, MessageId uuid !, ContentType varchar !, MessageType text !, Body text !, DestinationAddress varchar",

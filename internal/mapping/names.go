@@ -65,7 +65,7 @@ var usualHeaders = map[string]string{
 	"tenant": "tenant_id", "tenantid": "tenant_id", "traceparent": "traceparent", "tracestate": "tracestate", "traceid": "trace_id",
 	"spanid": "span_id", "tracecontext": "trace_context", "tracingspancontext": "tracingspancontext", "correlationid": "correlation_id",
 	"causationid": "causation_id", "conversationid": "conversation_id", "contenttype": "content_type", "schemaversion": "schema_version",
-	"aggregateversion": "aggregate_version", "occurredat": "occurred_at", "occurredon": "occurred_at",
+	"aggregateversion": "aggregate_version", "occurredat": "occurred_at", "occurredon": "occurred_at", "listenerid": listenerHeader,
 }
 
 // isBookkeeping reports whether a name suggests a column about delivery, which is never the payload.

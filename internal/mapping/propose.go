@@ -10,17 +10,23 @@ import (
 )
 
 // Propose reads the columns of a table and guesses its mapping.
-func Propose(ctx context.Context, conn *pgx.Conn, t config.Table, def *slot.Definition) (*Proposal, error) {
+func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.Table, def *slot.Definition) (*Proposal, error) {
 	columns, err := describe(ctx, conn, def)
 	if err != nil {
 		return nil, err
 	}
 	p, err := Guess(t, columns)
-	if err == nil && len(def.Generated) > 0 {
+	if err != nil {
+		return nil, err
+	}
+	if t.RetentionCondition == "" && cfg.Retention.Condition == "" {
+		p.proposeCondition(stateColumns(columns, cfg.Postgres.MarkColumn))
+	}
+	if len(def.Generated) > 0 {
 		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +
 			config.YAMLList(def.Generated, func(c slot.Column) string { return config.YAMLText(c.Name) })
 	}
-	return p, err
+	return p, nil
 }
 
 // Topic is a topic template with the reason for proposing it.

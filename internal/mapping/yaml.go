@@ -36,11 +36,19 @@ func File(tables []*Proposal, topic Topic, allow []string) string {
 		if len(t.Headers)+len(t.HeaderValues) > 0 {
 			line(6, "headers:", "")
 		}
+		if why := p.Why["listener"]; why != "" {
+			line(8, "# "+why, "")
+		}
 		for _, h := range t.HeadersYAML() {
 			line(8, "- "+h, "")
 		}
 		if len(t.Ignore) > 0 {
 			line(6, "ignore: "+config.YAMLList(t.Ignore, config.YAMLText), "not sent; list a column under headers to send it")
+		}
+		if why := p.Why["retention_condition"]; t.RetentionCondition != "" {
+			line(6, "retention_condition: "+config.YAMLText(t.RetentionCondition), why)
+		} else if why != "" {
+			line(6, "# retention_condition: "+why, "")
 		}
 		if why := p.Why["generated"]; why != "" {
 			line(6, "# "+why, "")

@@ -55,7 +55,7 @@ func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []s
 	if err != nil {
 		return StartExit(err)
 	}
-	tables, err := cleanup.Tables(ctx, conn, translation, cfg.Retention.TimeColumn)
+	tables, err := cleanup.Tables(ctx, conn, translation, cfg)
 	if err != nil {
 		return Exit(err)
 	}
@@ -210,6 +210,8 @@ func keptText(why retention.Kept, r *retention.Result, keep time.Duration) strin
 		return `they are in quarantine: "walpost quarantine list" shows them`
 	case retention.Held:
 		return `somebody holds them: "walpost hold list" shows why`
+	case retention.Unfinished:
+		return "they do not meet the retention condition"
 	}
 	text := "they are not known to be published"
 	switch {

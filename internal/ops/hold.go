@@ -115,7 +115,7 @@ func (a *App) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 	if err != nil {
 		return 0, err
 	}
-	tables, err := cleanup.Tables(ctx, conn, translation, cfg.Retention.TimeColumn)
+	tables, err := cleanup.Tables(ctx, conn, translation, cfg)
 	if err != nil {
 		return 0, err
 	}

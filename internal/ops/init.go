@@ -121,7 +121,7 @@ func (a *App) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfColumns(ctx, conn, cfg, opt.Tables)
 	warnings, err := setup.Review(ctx, conn, opt, result)
-	for _, w := range warnings {
+	for _, w := range append(warnings, tablecheck.RetentionWarnings(ctx, conn, cfg, opt.Tables)...) {
 		a.Warn(w.Text, w.HintText)
 	}
 	if err != nil {

@@ -6,8 +6,9 @@
 // tell that, and not times. A time only says which of these rows are old enough.
 //
 // Never deleted are rows that are not published, that may be missing in Kafka (an open gap),
-// that are in quarantine, or on which an operator has set a hold. The newest published row of a
-// table stays, too: when a slot is lost, it proves that nothing after it was deleted
+// that are in quarantine, or on which an operator has set a hold, or that do not meet the retention
+// condition. The newest published row of a table stays, too: when a slot is lost,
+// it proves that nothing after it was deleted
 // (slot.Snapshot.Kept), and the relay can fill the gap by itself.
 //
 // A Sweeper walks through the heap in small pieces, each a short transaction, and rests longer

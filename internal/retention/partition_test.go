@@ -89,6 +89,35 @@ func TestPartitions(t *testing.T) {
 	}
 }
 
+// TestCondition: a row that fails the condition, or makes it NULL, stays and keeps its partition. A refused table
+// loses nothing, and still gets future partitions.
+func TestCondition(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, 0)
+	p.partitioned(4)
+	p.exec(insertOld, "order", 3, "4 days")
+	p.exec(insertOld, "order", 3, "3 days")
+	p.exec("alter table outbox_events add done boolean default true")
+	p.exec("update day_3 set done = case aggregate_id when '1' then true when '2' then false end")
+	p.published()
+	s, tables := p.sweeper(false), p.tables()
+	s.Ahead, tables[0].Refused = 1, &pg.Error{Text: "no condition"}
+	results, err := s.Sweep(t.Context(), tables)
+	must.OK(t, err)
+	if r := results[0]; r.Blocked != "no condition" || r.Deleted.Rows > 0 || len(r.Dropped) > 0 || len(r.Made) != 1 {
+		t.Errorf("refused: %+v", r)
+	}
+	tables[0].Condition, tables[0].Refused = "(t.done)", nil
+	results, err = s.Sweep(t.Context(), tables)
+	must.OK(t, err)
+	if diff := cmp.Diff(map[Kept]int64{deletable: 4, Unfinished: 2}, counts(results[0])); diff != "" {
+		t.Errorf("rows (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"public.day_2", "public.day_4"}, results[0].Dropped); diff != "" {
+		t.Errorf("dropped partitions (-want +got):\n%s", diff)
+	}
+}
+
 // TestNewPartitionGetsTheIdentity: without it, updates would fail in a publication that includes them.
 func TestNewPartitionGetsTheIdentity(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,12 @@ const (
 	Unpublished Kept = "unpublished" // not known to be published, or not confirmed by another reader
 	Last        Kept = "last"        // the newest published row, as a proof
 	Quarantined Kept = "quarantined"
-	Held        Kept = "held" // by walpost.hold
+	Held        Kept = "held"       // by walpost.hold
+	Unfinished  Kept = "unfinished" // it does not meet Table.Condition
 )
 
 // Reasons lists them.
-var Reasons = []Kept{Undated, Young, InGap, Unpublished, Last, Quarantined, Held}
+var Reasons = []Kept{Undated, Young, InGap, Unpublished, Last, Quarantined, Held, Unfinished}
 
 // NoTime is the reason of Undated rows in words, and NoTimeHint what mends it.
 const (
@@ -292,6 +294,7 @@ func (r *rule) fate(t *Table) string {
        when ` + youngerThan(r.last) + ` then '` + string(Last) + `'
        when exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = ` + t.id() + `) or ` + nameless(t) + ` then '` + string(Quarantined) + `'
        when exists (select from walpost.hold h where (h.until is null or h.until > now()) and ` + covered(t) + `) then '` + string(Held) + `'
+       when ` + cmp.Or(t.Condition, "true") + ` is not true then '` + string(Unfinished) + `'
        else '` + deletable + `' end`
 }
 

@@ -47,6 +47,10 @@ type Table struct {
 	Written string
 	// NoID says that records can be without the id of their event, as behind Debezium's DropHeaders.
 	NoID bool
+	// Condition is SQL in parentheses that a row named t must meet to be deleted; empty: every row does.
+	Condition string
+	// Refused says why no row may be deleted until the configuration changes; may be nil.
+	Refused *pg.Error
 
 	leaf *leaf
 }
@@ -102,7 +106,7 @@ type Result struct {
 	// Deleted are gone; or would be, where nothing was to be changed.
 	Deleted Count
 	Kept    map[Kept]*Count
-	// Blocked says why nothing is known to be published; HintText what to do about it.
+	// Blocked says why no row can be deleted; HintText what to do about it.
 	Blocked, HintText string
 	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
 	Gap, Slow, Idle string
@@ -256,6 +260,10 @@ func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result,
 
 func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
 	r := &Result{Table: t.Def.Table.String(), Kept: make(map[Kept]*Count)}
+	if t.Refused != nil {
+		r.Blocked, r.HintText = t.Refused.Text, t.Refused.HintText
+		return r, nil
+	}
 	finite := *t
 	finite.Written, t = slot.Finite(t.Written), &finite
 	if err := t.work(true).Check(ctx, s.Conn); err != nil {

@@ -38,7 +38,7 @@ func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (st
 		}
 		if def == nil || check(def) == nil {
 			keepTopic = true
-		} else if p, err = mapping.Propose(ctx, conn, t, def); err != nil {
+		} else if p, err = mapping.Propose(ctx, conn, cfg, t, def); err != nil {
 			return "", err
 		}
 		proposals, proposed.Postgres.Tables = append(proposals, p), append(proposed.Postgres.Tables, p.Table)

@@ -39,7 +39,7 @@ func TestProposedMappings(t *testing.T) {
 		{"Spring Modulith", "public", "event_publication",
 			`id uuid primary key, listener_id text not null, event_type text not null, serialized_event text not null, publication_date timestamptz not null, completion_date timestamptz`,
 			`'` + goldenID + `', 'shop.Mailer.on(Placed)', 'shop.Order$Placed', '{"n":1}', now(), null`,
-			`"<null>" "{\"n\":1}" ["id=` + goldenID + `" "event_type=shop.Order$Placed"]`},
+			`"<null>" "{\"n\":1}" ["id=` + goldenID + `" "event_type=shop.Order$Placed" "listener_id=shop.Mailer.on(Placed)"]`},
 		{"Eventuate", "eventuate", "message",
 			`id varchar(1000) primary key, destination text not null, headers text not null, payload text not null, published smallint default 0, message_partition smallint, creation_time bigint`,
 			`'0183-f2', 'TOPIC', '{"PARTITION_ID":"1","ID":"0183-f2"}', '{}', 0, 7, 1`,
