@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -25,12 +26,8 @@ const conditionHint = `compare columns with constants, using and, or, not, in an
 
 // RetentionCondition returns the condition that a table's rows must meet to be deleted, or nil if none is configured.
 func (c *Config) RetentionCondition(schema, table string) (*Condition, error) {
-	text := c.Retention.Condition
-	for _, t := range c.Postgres.Tables {
-		if t.Schema == schema && t.Name == table && t.RetentionCondition != "" {
-			text = t.RetentionCondition
-		}
-	}
+	entry, _ := c.Postgres.Table(schema, table)
+	text := cmp.Or(entry.RetentionCondition, c.Retention.Condition)
 	if text == "" {
 		return nil, nil
 	}

@@ -42,11 +42,11 @@ func loadText(file string, environ ...string) (*Config, error) {
 
 func TestRetentionConditionOfATable(t *testing.T) {
 	t.Parallel()
-	const file = "retention.condition: done\npostgres.tables: [a, {name: b, retention_condition: sent}]"
-	for _, environ := range [][]string{nil, {"WALPOST_TABLE=a,b"}} {
+	const file = "retention.condition: done\npostgres.tables: [a, {name: b*, retention_condition: sent}]"
+	for _, environ := range [][]string{nil, {"WALPOST_TABLE=a,b*"}} {
 		cfg, err := loadText(file, environ...)
 		must.OK(t, err)
-		for table, want := range map[string]string{"a": `(t."done")`, "b": `(t."sent")`} {
+		for table, want := range map[string]string{"a": `(t."done")`, "b1": `(t."sent")`} {
 			if got, err := cfg.RetentionCondition("public", table); err != nil || got.SQL != want {
 				t.Errorf("%v: table %s has %+v, %v; want %s", environ, table, got, err, want)
 			}
