@@ -215,7 +215,9 @@ var save = `
 with mine as (
   update walpost.checkpoint set system_identifier = $3, timeline = $4, kafka_cluster = $6, updated_at = coalesce(now() - make_interval(secs => $16::float8), updated_at), saved_at = now(),
     lsn = case when $7::boolean then $5::pg_lsn else greatest(lsn, $5::pg_lsn) end,
-    role = session_user, producers = $11, publication = $12, tables = coalesce($13::text[], tables), ahead = $14, ahead_epoch = epoch, written_by = pg_current_xact_id(),
+    role = session_user, producers = $11, ahead = $14, ahead_epoch = epoch, written_by = pg_current_xact_id(),
+    -- With many tables these two are stored out of line, and keeping the old value writes no WAL for them.
+    publication = case when publication = $12 then publication else $12 end, tables = case when tables <> $13::text[] then $13::text[] else tables end,
     recent = $15::text[] || array(select r from unnest(recent) r where r like '{%' or not $7::boolean and ` + notFromDump + `
                and substr(r, strpos(r, ' ')) not in (select substr(n, strpos(n, ' ')) from unnest($15::text[]) n)),
     published_before = case when $7::boolean then null when ` + reached + ` then next_before else published_before end,

@@ -41,6 +41,28 @@ type publication struct {
 	unpublished []slot.Unpublished
 	// completeBefore is slot.Published.CompleteBefore.
 	completeBefore string
+
+	stateText, markText description
+}
+
+// description caches a Mark. With a thousand tables it takes milliseconds to build, and every probe and checkpoint needs it.
+type description struct {
+	of   descriptionKey
+	text string
+}
+
+type descriptionKey struct {
+	published      *slot.Published
+	look           *slot.Info
+	unpublished    int // that list only grows
+	completeBefore string
+}
+
+func (d *description) get(key descriptionKey, build func() string) string {
+	if d.of != key {
+		d.of, d.text = key, build()
+	}
+	return d.text
 }
 
 // changed is called by the monitor when the publication is as it must be,
@@ -259,23 +281,27 @@ func (p *publication) endUnconfigured(c *checkpoint.Checkpoint, found slot.Found
 
 // state is how the publication is, without the time of the last look.
 func (p *publication) state() string {
-	if now := p.current(); now != nil {
-		return now.Mark()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.expected == nil {
+		return ""
 	}
-	return ""
+	return p.stateText.get(descriptionKey{published: p.expected}, p.expected.Mark)
 }
 
 // mark describes the publication, for the next relay to compare.
 func (p *publication) mark() string {
+	good := p.monitor.Latest().Good // first: it must not be newer than the publication
 	p.mu.Lock()
-	now, uncompared, unpublished, completeBefore := p.expected, p.uncompared, p.unpublished, p.completeBefore
-	p.mu.Unlock()
-	if now != nil {
-		marked := *now
-		marked.Unpublished, marked.CompleteBefore = unpublished, completeBefore
-		return marked.MarkAt(p.monitor.Latest().Good)
+	defer p.mu.Unlock()
+	if p.expected == nil {
+		return p.uncompared
 	}
-	return uncompared
+	return p.markText.get(descriptionKey{p.expected, good, len(p.unpublished), p.completeBefore}, func() string {
+		marked := *p.expected
+		marked.Unpublished, marked.CompleteBefore = p.unpublished, p.completeBefore
+		return marked.MarkAt(good)
+	})
 }
 
 // unpublishedUpTo is where the stream can go on that lacks rows at a position: the end of the nearest gap that has the
