@@ -5,13 +5,36 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
+// FindTables is FindTable for any number of tables. The result lacks those that do not exist.
+func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]*Definition, error) {
+	defs, err := findTables(ctx, conn, tables)
+	if err != nil || len(defs) == 0 {
+		return nil, err
+	}
+	if err := readColumns(ctx, conn, defs, ""); err != nil {
+		return nil, err
+	}
+	byName := make(map[Table]*Definition, len(defs))
+	for _, def := range defs {
+		if err := pg.MayRead(ctx, conn, def.quoted()); err != nil {
+			return nil, err
+		}
+		byName[def.Table] = def
+	}
+	return byName, nil
+}
+
+// tablesSQL looks each schema up first. With a join, the planner may read every table of that name, one for each tenant.
 const tablesSQL = `
 select t.schema, t.name, c.oid, c.relkind::text, c.relpersistence = 'p'
   from unnest($1::text[], $2::text[]) with ordinality t (schema, name, place)
-  join pg_namespace n on n.nspname = t.schema::name join pg_class c on c.relnamespace = n.oid and c.relname = t.name::name
- where n.nspname::text = t.schema and c.relname::text = t.name -- the casts to name truncate
+ cross join lateral (select oid, relkind, relpersistence from pg_class
+                      where relname = t.name::name and relnamespace = (select oid from pg_namespace where nspname = t.schema::name) limit 1) c
+ where t.schema::name::text = t.schema and t.name::name::text = t.name -- the casts to name truncate
  order by t.place`
 
 // findTables returns those of the tables that exist, in the given order and without their columns.

@@ -92,22 +92,11 @@ func (d *Definition) PublishedAs() Table {
 // FindTable looks a table up; nil means that there is none. Generated columns
 // are apart, unless a publication includes them. A command gets no table whose rows it should not read: see pg.MayRead.
 func FindTable(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
-	def, err := lookUp(ctx, conn, t)
-	if err != nil || def == nil {
-		return nil, err
-	}
-	if err := pg.MayRead(ctx, conn, t.quoted()); err != nil {
-		return nil, err
-	}
-	return def, nil
+	defs, err := FindTables(ctx, conn, []Table{t})
+	return defs[t], err
 }
 
-// lookUp is FindTable for a caller that reads no rows.
-func lookUp(ctx context.Context, conn *pgx.Conn, t Table) (*Definition, error) {
-	return lookUpIn(ctx, conn, t, "")
-}
-
-// lookUpIn is lookUp with the generated columns that this publication includes; an empty name means any publication.
+// lookUpIn is FindTable for a caller that reads no rows, with the generated columns that this publication includes.
 func lookUpIn(ctx context.Context, conn *pgx.Conn, t Table, publication string) (*Definition, error) {
 	defs, err := findTables(ctx, conn, []Table{t})
 	if err != nil || len(defs) == 0 {

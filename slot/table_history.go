@@ -23,7 +23,12 @@ select t.oid, coalesce(made.xmin = entry.xmin, false), made.cmin::text::bigint, 
                       and not exists (select from pg_attribute a where a.attrelid = t.oid and a.attnum > 0 and a.xmin = toast.xmin))
   from unnest($1::oid[], $2::oid[]) t (oid, entry)
   join pg_attribute made on made.attrelid = t.oid and made.attnum = -1
-  left join pg_publication_rel entry on entry.oid = t.entry`
+  left join pg_publication_rel entry on entry.oid = t.entry
+ order by age(made.xmin)`
+
+// mostRead limits of how many tables, the youngest, one check reads the first rows. An older table that turns out to be new
+// to the relay is backfilled.
+const mostRead = 10
 
 // createdInSchemaSQL finds the tables that were created in their schema when the publication already had it.
 const createdInSchemaSQL = `
@@ -99,13 +104,15 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 	if err != nil && (!pg.IsLocked(err) || !p.AllTables && len(inSchema) < len(oids)) {
 		return err
 	}
+	read := 0
 	for _, h := range histories {
 		switch t := tables[h.OID]; {
 		case t.Membership == 0:
 			t.Always = h.AlwaysLogged && len(t.Suspect) == 0 && (p.AllTables || createdInSchema[t.OID])
 		case t.Unwritten:
 			t.Always = h.PublishedWhenCreated
-		case h.PublishedWhenCreated && h.Readable:
+		case h.PublishedWhenCreated && h.Readable && read < mostRead:
+			read++
 			if t.Always, err = firstRowsPublished(ctx, conn, t, h); err != nil {
 				return err
 			}

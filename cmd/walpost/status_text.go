@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/walpost/walpost/internal/cli"
 	"github.com/walpost/walpost/internal/config"
@@ -116,7 +115,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 }
 
 func publicationRow(t *cli.Table, cfg *config.Config, f *health.Facts) {
-	state := "publishes " + strings.Join(tableNames(f.Tables), ", ")
+	state := "publishes " + health.FirstNames(tableNames(f.Tables))
 	switch {
 	case f.Unreachable != nil:
 		state = "not known now"

@@ -30,9 +30,10 @@ func (d *database) checkTables(ctx context.Context) {
 	default:
 		d.tables, err = start.Tables(ctx, d.conn, d.connector.Spec)
 	}
+	defs, findErr := slot.FindTables(ctx, d.conn, d.tables)
 	for _, t := range d.tables {
 		f.TableNames = append(f.TableNames, t.String())
-		if def, err := slot.FindTable(ctx, d.conn, t); def == nil && err == nil && d.connector == nil {
+		if defs[t] == nil && findErr == nil && d.connector == nil {
 			f.NoTable = true
 		}
 	}
@@ -96,7 +97,7 @@ func (d *database) snapshots() bool {
 const (
 	tableAccessSQL = `
 select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
-  from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = $1 and relname = $2`
+  from pg_class c where relnamespace = (select oid from pg_namespace where nspname = $1) and relname = $2`
 	mayCreateSQL = `select has_database_privilege(current_database(), 'create')`
 )
 

@@ -143,7 +143,7 @@ func (f *CheckPostgresFacts) checkServer(w *checkWriter) {
 
 func (f *CheckPostgresFacts) checkOutbox(w *checkWriter) {
 	if !f.Messages {
-		names := strings.Join(f.TableNames, ", ")
+		names := FirstNames(f.TableNames)
 		if item := w.item("table", "").by(checkTableOwner); item.outcome(f.Tables) {
 			item.pass("found %s", names)
 		}

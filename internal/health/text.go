@@ -155,3 +155,12 @@ func UnagedText(p *slot.Pinner) string {
 	return fmt.Sprintf("The relay reads the table only when older transactions have ended. The oldest is that of PID %d; pg_read_all_stats would show its age. "+
 		"If it stays the same one, let it end, or end it: %s", p.PID, p.End())
 }
+
+// FirstNames lists names on one line, and only counts those beyond the tenth.
+func FirstNames(names []string) string {
+	const most = 10
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

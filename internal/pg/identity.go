@@ -23,8 +23,8 @@ func (n *NoIdentity) String() string {
 // must not contain a generated column that the publication leaves out.
 const noIdentitySQL = `
 with recursive family (oid, depth) as (
-  select c.oid, 0 from parse_ident($1) part, pg_namespace n, pg_class c -- regclass would need USAGE on the schema
-   where n.nspname = part[1]::name and c.relnamespace = n.oid and c.relname = part[2]::name
+  select oid, 0 from pg_class -- regclass would need USAGE on the schema
+   where relname = (parse_ident($1))[2]::name and relnamespace = (select oid from pg_namespace where nspname = (parse_ident($1))[1]::name)
   union all select inhrelid, depth + 1 from pg_inherits join family on inhparent = family.oid)
 select format('%I.%I', n.nspname, c.relname), why
   from family join pg_class c using (oid) join pg_namespace n on n.oid = c.relnamespace

@@ -2,16 +2,31 @@ package pg
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
 
 type checksOwners struct{}
 
+// readable has the tables that CheckMany has found plain, with the time of that check.
+type readable struct{ sync.Map }
+
+const (
+	// fewTables are checked one by one, at each use.
+	fewTables = 10
+	// plainFor is how long the result of CheckMany holds.
+	plainFor = time.Minute
+)
+
 // CheckingOwners gives a context in which MayRead checks, or one in which it does not. Commands check: administrators run them.
 // The relay does not, because an owner could stop delivery that way.
 func CheckingOwners(ctx context.Context, on bool) context.Context {
-	return context.WithValue(ctx, checksOwners{}, on)
+	if !on {
+		return context.WithValue(ctx, checksOwners{}, nil)
+	}
+	return context.WithValue(ctx, checksOwners{}, new(readable))
 }
 
 // trustSetting can be set in the DSN, for the role, or for the database. The owner of a table can do none of these.
@@ -22,9 +37,29 @@ const distrustsSQL = `select exists (select where current_setting('` + trustSett
 // MayRead fails where a powerful role would run code of a less trusted one if it read the table, which is quoted. It takes
 // no lock: commands read for hours, and vacuum would wait for them.
 func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
-	if on, _ := ctx.Value(checksOwners{}).(bool); !on {
+	checked, on := ctx.Value(checksOwners{}).(*readable)
+	if !on {
 		return nil
 	}
+	if at, ok := checked.Load(table); ok && time.Since(at.(time.Time)) < plainFor {
+		return nil
+	}
+	return mayRead(ctx, conn, []string{table})
+}
+
+// CheckMany spares MayRead its check of each table, which takes the server some 50 ms, if one check finds all of them plain.
+// Otherwise MayRead finds the one that is not.
+func CheckMany(ctx context.Context, conn *pgx.Conn, tables []string) {
+	checked, on := ctx.Value(checksOwners{}).(*readable)
+	if !on || len(tables) <= fewTables || mayRead(ctx, conn, tables) != nil {
+		return
+	}
+	for _, table := range tables {
+		checked.Store(table, time.Now())
+	}
+}
+
+func mayRead(ctx context.Context, conn *pgx.Conn, tables []string) error {
 	var distrusts bool
 	if err := conn.QueryRow(ctx, distrustsSQL).Scan(&distrusts); err != nil {
 		return Describe(err)
@@ -33,7 +68,7 @@ func MayRead(ctx context.Context, conn *pgx.Conn, table string) error {
 		return nil
 	}
 	return Work{
-		Table: table, Policies: true,
+		Table: tables[0], Policies: true,
 		HintText: `run this command as a role that has only the privileges of "walpost init --grant-relay ROLE"; if you trust the other role with your rights, add ` + trustSetting + `=on to --dsn`,
-	}.Check(ctx, conn)
+	}.checkTables(ctx, conn, tables)
 }

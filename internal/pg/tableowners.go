@@ -15,11 +15,13 @@ import (
 // which roles are trusted.
 
 // tablesAndOthers names the table with its partitions, parents and heirs, and the roles that are less trusted.
-const tablesAndOthers = `with recursive tables (id) as (
-  select $1::text::regclass::oid union select relid::oid from pg_partition_tree($1::text::regclass) union select relid::oid from pg_partition_ancestors($1::text::regclass)
+const tablesAndOthers = `with recursive roots (root) as (select unnest(` + roots + `::text[])::regclass), tables (id) as (
+  select root::oid from roots union select relid::oid from roots, pg_partition_tree(root) union select relid::oid from roots, pg_partition_ancestors(root)
   union select inhrelid from tables join pg_inherits on inhparent = id join pg_class c on c.oid = inhrelid where not relispartition),
 others as (select r.oid, r.rolname from pg_roles r join pg_database d on d.datname = current_database()
             where r.rolname <> current_user and not pg_has_role(r.oid, d.datdba, 'member'))`
+
+const roots = `array[$1]`
 
 // ownedByOthers gives no row for a role that is not powerful.
 const ownedByOthers = tablesAndOthers + `
@@ -97,6 +99,11 @@ type Work struct {
 
 // Check fails where the work could run code of another role with more rights than a relay needs. It takes no lock.
 func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
+	return w.checkTables(ctx, conn, []string{w.Table})
+}
+
+// checkTables fails if Check would for one of the tables. Its message names only w.Table.
+func (w Work) checkTables(ctx context.Context, conn *pgx.Conn, tables []string) error {
 	// The check finds nothing for another role, and takes the server some 50 ms all the same.
 	var isPowerful bool
 	if err := conn.QueryRow(ctx, `select exists (select where true`+powerful+`)`).Scan(&isPowerful); err != nil {
@@ -105,7 +112,11 @@ func (w Work) Check(ctx context.Context, conn *pgx.Conn) error {
 	if !isPowerful {
 		return nil
 	}
-	sql := strings.NewReplacer("$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
+	literals := make([]string, len(tables))
+	for i, table := range tables {
+		literals[i] = QuoteLiteral(table)
+	}
+	sql := strings.NewReplacer(roots, "array["+strings.Join(literals, ", ")+"]", "$1", QuoteLiteral(w.Table), "$2", QuoteLiteral(w.HintText), "DELETES", strconv.FormatBool(w.Deletes), "POLICIES", strconv.FormatBool(w.Policies)).Replace(notPlain + "; " + unknownExpression)
 	// The planner expects very many rows of recursive queries, and would compile this one.
 	return noStrangers(ctx, conn.PgConn(), "set local jit = off; "+sql)
 }

@@ -178,6 +178,29 @@ func TestWhoIsPowerful(t *testing.T) {
 	}
 }
 
+// TestOneOfManyTablesIsNotPlain: the common check of many tables spares no table its own unless all are plain.
+func TestOneOfManyTablesIsNotPlain(t *testing.T) {
+	t.Parallel()
+	p, owner := newPlace(t, 0), testkit.Unique("owner")
+	p.exec("create role " + owner)
+	defer testkit.Exec(t, p.dsn, "reassign owned by "+owner+" to current_user", "drop role "+owner)
+	var tables []string
+	for _, letter := range "abcdefghijkl" {
+		tables = append(tables, "public."+string(letter))
+		p.exec("create table " + string(letter) + " (n int)")
+	}
+	p.exec("create type kind as enum (); alter type kind owner to " + owner + "; alter table l add k kind")
+	ctx := pg.CheckingOwners(t.Context(), true)
+	pg.CheckMany(ctx, p.conn, tables[:11])
+	pg.CheckMany(ctx, p.conn, tables)
+	if err := pg.MayRead(ctx, p.conn, "public.l"); !pg.IsNotPlain(err) {
+		t.Errorf("the last table: %v", err)
+	}
+	if err := pg.MayRead(ctx, nil, "public.k"); err != nil { // it needs no connection
+		t.Errorf("a plain table: %v", err)
+	}
+}
+
 // TestTriggerKeepsRows: a trigger can keep rows from being deleted. The sweep ends, and names it.
 func TestTriggerKeepsRows(t *testing.T) {
 	t.Parallel()

@@ -73,15 +73,6 @@ func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Transl
 	return digests, nil
 }
 
-// idColumnOf finds a table and its event id column. Either is nil if it does not exist.
-func idColumnOf(ctx context.Context, conn *pgx.Conn, t slot.Table, idColumn func(*decoder.Relation) string) (*slot.Definition, *slot.Column, error) {
-	def, err := slot.FindTable(ctx, conn, t)
-	if err != nil || def == nil {
-		return nil, nil, err
-	}
-	return def, idColumnIn(def, idColumn), nil
-}
-
 // idColumnIn returns a table's event id column, or nil.
 func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
 	name := idColumn(relay.RelationOf(def))

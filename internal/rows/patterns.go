@@ -32,6 +32,7 @@ func matchPatterns(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (sel
 	}); err != nil {
 		return found, pg.Describe(err)
 	}
+	selection.CheckOwners(ctx, conn, found.Outbox)
 	if len(found.Outbox) == 0 && len(cfg.Postgres.Named()) == 0 {
 		found.Err = &slot.Error{
 			Kind: slot.ErrTable, Text: "no table matches " + cfg.Postgres.Tables[0].String(),

@@ -16,11 +16,12 @@ import (
 
 // Counted returns the tables whose event ids come from a sequence.
 func Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table, idColumn func(*decoder.Relation) string) (counted []string, err error) {
+	defs, err := slot.FindTables(ctx, conn, tables)
+	if err != nil {
+		return nil, err
+	}
 	for _, t := range tables {
-		def, c, err := idColumnOf(ctx, conn, t, idColumn)
-		if err != nil {
-			return nil, err
-		}
+		def, c := defs[t], countedID(defs[t], idColumn)
 		if c == nil {
 			continue
 		}
@@ -43,11 +44,12 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 	if err != nil {
 		return pg.Describe(err)
 	}
+	defs, err := slot.FindTables(ctx, conn, tables)
+	if err != nil {
+		return err
+	}
 	for _, t := range tables {
-		def, c, err := idColumnOf(ctx, conn, t, idColumn)
-		if err != nil {
-			return err
-		}
+		def, c := defs[t], countedID(defs[t], idColumn)
 		if c == nil {
 			continue
 		}
@@ -80,6 +82,17 @@ func Reused(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.
 				}
 			}
 		}
+	}
+	return nil
+}
+
+// countedID returns the id column of a table, which may be nil, unless no sequence can fill it.
+func countedID(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
+	if def == nil {
+		return nil
+	}
+	if c := idColumnIn(def, idColumn); c != nil && c.Type != "uuid" {
+		return c
 	}
 	return nil
 }

@@ -36,12 +36,12 @@ func Resolve(ctx context.Context, conn *pgx.Conn, slotName string, t *Translatio
 // resolveLeniently is Resolve for lookups by id, which must work with a table that is missing or unfit, and without
 // a readable checkpoint. complete is false if a table is missing.
 func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) (o Outbox, complete bool, err error) {
+	defs, err := slot.FindTables(ctx, conn, tables)
+	if err != nil {
+		return o, false, err
+	}
 	for _, t := range tables {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil {
-			return o, false, err
-		}
-		if def != nil {
+		if def := defs[t]; def != nil {
 			o.Current = append(o.Current, def)
 		}
 	}
@@ -57,11 +57,12 @@ func resolveLeniently(ctx context.Context, conn *pgx.Conn, slotName string, tabl
 func OutboxTables(ctx context.Context, conn *pgx.Conn, translation *Translation) ([]*slot.Definition, error) {
 	var tables []*slot.Definition
 	all := translation.Current()
+	defs, err := slot.FindTables(ctx, conn, all)
+	if err != nil {
+		return nil, err
+	}
 	for i, t := range all {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil {
-			return nil, err
-		}
+		def := defs[t]
 		if def == nil && translation.Selected != nil && (len(tables) > 0 || i < len(all)-1) {
 			continue // the lists of a connector select partitions, too, of which old ones are dropped
 		}

@@ -19,12 +19,19 @@ func AddStatement(publication string, tables []slot.Table) string {
 }
 
 // Quoted lists tables for an SQL statement.
-func Quoted(tables []slot.Table) string {
+func Quoted(tables []slot.Table) string { return strings.Join(quoteEach(tables), ", ") }
+
+func quoteEach(tables []slot.Table) []string {
 	names := make([]string, len(tables))
 	for i, t := range tables {
 		names[i] = pg.QuoteQualified(t.Schema, t.Name)
 	}
-	return strings.Join(names, ", ")
+	return names
+}
+
+// CheckOwners prepares a command for reading many tables: see pg.CheckMany.
+func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
+	pg.CheckMany(ctx, conn, quoteEach(tables))
 }
 
 // Addable returns those of the tables that an existing publication lacks, or an error if one of them must not be added.
@@ -59,14 +66,14 @@ func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, t s
 	}
 }
 
-// ofTables selects the tables in $1 and $2 as c, with their schemas as n.
+// ofTables selects the tables in $1 and $2 as c.
 const ofTables = `unnest($1::text[], $2::text[]) t (schema, name)
-  join pg_namespace n on n.nspname = t.schema::name join pg_class c on c.relnamespace = n.oid and c.relname = t.name::name`
+  join pg_class c on c.relname = t.name::name and c.relnamespace = (select oid from pg_namespace where nspname = t.schema::name)`
 
 // ownedSQL is asked first, because a failing statement every few seconds would fill the server's log.
 const ownedSQL = `
-select n.nspname, c.relname from ` + ofTables + `, pg_publication p
- where p.pubname = $3 and pg_has_role(p.pubowner, 'usage') and pg_has_role(c.relowner, 'usage') and has_schema_privilege(n.oid, 'usage')
+select t.schema, t.name from ` + ofTables + `, pg_publication p
+ where p.pubname = $3 and pg_has_role(p.pubowner, 'usage') and pg_has_role(c.relowner, 'usage') and has_schema_privilege(c.relnamespace, 'usage')
    and not pg_is_in_recovery()`
 
 // addOwned adds those of the tables to the publication that the role may add, and returns them.
@@ -97,7 +104,7 @@ func (s *Selector) addOwned(ctx context.Context, conn *pgx.Conn, tables []slot.T
 const mostNamed = 20
 
 const unreadableSQL = `
-select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(n.oid, 'usage') or not has_table_privilege(c.oid, 'select')), false) from ` + ofTables
+select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(c.relnamespace, 'usage') or not has_table_privilege(c.oid, 'select')), false) from ` + ofTables
 
 // notPublished describes selected tables that the publication lacks. The grants come first: the backfill of the earlier
 // rows starts as soon as the tables are added.

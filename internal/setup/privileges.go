@@ -21,8 +21,8 @@ type Privilege struct {
 // These queries read the catalog by name, which needs no USAGE on the schema. They ignore objects that do not exist.
 const (
 	lackingSQL = `
-select array(select p from pg_class c join pg_namespace n on n.oid = relnamespace, unnest($3::text[]) p
-              where nspname = $1 and relname = $2 and not case
+select array(select p from pg_class c, unnest($3::text[]) p
+              where relnamespace = (select oid from pg_namespace where nspname = $1) and relname = $2 and not case
                     when $4 <> '' then coalesce((select has_column_privilege(c.oid, attnum, p) from pg_attribute where attrelid = c.oid and attname = $4), true)
                     when relkind = 'S' then has_sequence_privilege(c.oid, p)
                     else has_table_privilege(c.oid, p) end)`

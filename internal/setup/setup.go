@@ -336,14 +336,15 @@ func addTables(ctx context.Context, conn *pgx.Conn, opt Options, known bool) (st
 
 // planTables also gives the first table that does not exist yet.
 func planTables(ctx context.Context, conn *pgx.Conn, opt Options) (steps []step, missing *slot.Table, err error) {
+	defs, err := slot.FindTables(ctx, conn, opt.Tables)
+	if err != nil {
+		return nil, nil, err
+	}
 	if err := slot.CheckExtensions(ctx, conn, opt.Tables); err != nil {
 		return nil, nil, err
 	}
 	for _, t := range opt.Tables {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil {
-			return nil, nil, err
-		}
+		def := defs[t]
 		if def == nil {
 			if err := slot.Moved(ctx, conn, t); err != nil {
 				return nil, nil, err

@@ -22,7 +22,9 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*
 		warn("PostgreSQL does not publish generated columns: events come without what "+strings.Join(columns, ", ")+" would give",
 			"make it an ordinary column, which the application or a trigger before the insert fills")
 	}
+	warned := make(map[string]bool)
 	for _, t := range cfg.Postgres.Tables {
+		first := len(list)
 		table := slot.Table{Schema: t.Schema, Name: t.Name}
 		def, err := slot.FindTable(ctx, conn, table)
 		if err != nil || def == nil {
@@ -36,6 +38,18 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (list []*
 			}
 		}
 		list = append(list, MappingWarnings(ctx, conn, cfg, def)...)
+		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)
 	}
 	return list
+}
+
+// OncePerEntry removes the warnings about a table that were given for another table of the same pattern, and adds the rest
+// to warned.
+func OncePerEntry(warned map[string]bool, t config.Table, warnings []*slot.Error) []*slot.Error {
+	return slices.DeleteFunc(warnings, func(w *slot.Error) bool {
+		key := strings.ReplaceAll(w.Text, t.String(), t.EntryName())
+		repeated := warned[key]
+		warned[key] = true
+		return repeated
+	})
 }

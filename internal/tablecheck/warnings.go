@@ -175,11 +175,13 @@ func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (colum
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range rows.SlotTables(cfg.Postgres.Tables) {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil {
-			return nil, err
-		}
+	tables := rows.SlotTables(cfg.Postgres.Tables)
+	defs, err := slot.FindTables(ctx, conn, tables)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		def := defs[t]
 		index, ok := mapper.Lookup(t.Schema, t.Name)
 		if def == nil || !ok {
 			continue

@@ -38,8 +38,8 @@ func (w *wiring) fits(def *slot.Definition) error {
 	if err := rows.CheckDefinition(def, w.translation.Fits, cfg.Postgres.Publication); err != nil {
 		return err
 	}
-	if _, noted := w.noted.LoadOrStore(def.Table, true); !noted && w.opt.Translation == nil {
-		for _, note := range tablecheck.Notes(cfg, def) {
+	if entry, ok := cfg.Postgres.Table(def.Schema, def.Name); ok && w.opt.Translation == nil {
+		for _, note := range tablecheck.OncePerEntry(w.noted, entry, tablecheck.Notes(cfg, def)) {
 			w.opt.Log.Warn(note.Text, zap.String("hint", note.HintText))
 		}
 	}

@@ -114,7 +114,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	if cfg.Sink == config.SinkStdout {
 		name = slot.Printer + cfg.Postgres.Slot + "/" + instance
 	}
-	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m}
+	w := &wiring{opt: opt, hosts: pg.NewHosts(conn, cfg.Postgres.Slot, name), name: name, translation: translation, metrics: m, noted: map[string]bool{}}
 	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, name)
 	if s := translation.Selector; s != nil {
 		s.ReadOnly, s.Log, w.selector = cfg.Sink == config.SinkStdout, log, s.Select
@@ -265,8 +265,8 @@ type wiring struct {
 	migration           atomic.Int32                   // see migrate
 	predecessorsChecked bool
 	patternsResolved    bool
-	topicNoted          bool     // the topic template
-	noted               sync.Map // the tables whose mapping the log has described
+	topicNoted          bool            // the topic template
+	noted               map[string]bool // what the log has said about mappings
 }
 
 // buildServices makes the parts that work for the relay. They reach it through closures, because it is made after them.

@@ -3,8 +3,7 @@ package catalog
 const oidQuery = `
 select c.oid
   from pg_catalog.pg_class c
-  join pg_catalog.pg_namespace n on n.oid = c.relnamespace
- where n.nspname = $1 and c.relname = $2 and c.relkind in ('r', 'p')`
+ where c.relnamespace = (select oid from pg_catalog.pg_namespace where nspname = $1) and c.relname = $2 and c.relkind in ('r', 'p')`
 
 // columnQuery: a column of a domain that is NOT NULL counts as NOT NULL. Without
 // a primary key, the first unique index of plain columns by name stands in, as in Debezium.

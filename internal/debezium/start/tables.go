@@ -235,6 +235,7 @@ func Select(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (fo
 			}
 		}
 	}
+	selection.CheckOwners(ctx, conn, found.Outbox)
 	switch {
 	case len(others) > 0:
 		text := "the connector captures tables that are no outbox: " + shorten(others)
