@@ -146,7 +146,7 @@ func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool,
 	}
 	for _, t := range tables {
 		if t.Refused != nil { // no later sweep resolves this, so the status reports it at once
-			j.stays.Store(&pg.Error{Text: "no row of " + t.Def.Table.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
+			j.stays.Store(&pg.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
 		}
 	}
 	s.Hurry, s.Ahead = hurry, 0

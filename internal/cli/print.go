@@ -39,9 +39,9 @@ func PrintWarning(w io.Writer, text, hint string) { printLines(w, "warning", tex
 func PrintNote(w io.Writer, text string) { printLines(w, "note", text, "") }
 
 func printLines(w io.Writer, kind, text, hint string) {
-	fmt.Fprintf(w, "%s: %s\n", kind, Cut(OneLine(logging.Mask(text))))
+	_, _ = fmt.Fprintf(w, "%s: %s\n", kind, Cut(OneLine(logging.Mask(text))))
 	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", Cut(OneLine(logging.Mask(hint))))
+		_, _ = fmt.Fprintf(w, "hint: %s\n", Cut(OneLine(logging.Mask(hint))))
 	}
 }
 
