@@ -23,10 +23,7 @@ func (p *publication) noteSelected(change slot.PublicationChange) {
 	if completeBefore == "" {
 		completeBefore = change.Before.OldestXID
 	}
-	added := slices.DeleteFunc(change.Now.AddedSince(expected.Mark(), func(slot.PublishedTable) bool { return true }), func(t slot.PublishedTable) bool {
-		// A new partition of a table that was in the publication already.
-		return t.Inherited && slices.ContainsFunc(expected.Tables, func(was slot.PublishedTable) bool { return was.Membership == t.Membership })
-	})
+	added := change.Now.AddedSince(expected.Mark(), func(slot.PublishedTable) bool { return true })
 	p.noteAdded(change.Now, p.monitor.Latest().Info, checkpoint.Gap{From: change.Before.CurrentLSN, To: change.After}, added, completeBefore)
 	p.noteIncomplete(change.Now, completeBefore)
 }
@@ -57,10 +54,14 @@ func (p *publication) noteIncomplete(now *slot.Published, completeBefore string)
 func (p *publication) noteAdded(now *slot.Published, server *slot.Info, gap checkpoint.Gap, added []slot.PublishedTable, completeBefore string) {
 	var created, older []slot.PublishedTable
 	for _, t := range added {
-		if p.opt.Selects && gap.PublishedBefore == "" && createdSince(t, completeBefore, server) {
-			created = append(created, t)
-		} else {
+		entry, _ := strconv.ParseUint(t.Version, 10, 32)
+		switch {
+		case !p.opt.Selects || gap.PublishedBefore != "" || !isSince(t.Made, completeBefore, server):
 			older = append(older, t)
+		case t.Inherited && !isSince(uint32(entry), completeBefore, server):
+			// A new partition of a table that was in the publication already: the stream has all its rows.
+		default:
+			created = append(created, t)
 		}
 	}
 	note := func(tables []slot.PublishedTable, format string) {
@@ -79,15 +80,14 @@ func (p *publication) noteAdded(now *slot.Published, server *slot.Info, gap chec
 	note(created, "table %s is new, and may have had rows before it joined the publication")
 }
 
-// createdSince reports whether transaction xid or a later one created the table. The catalog has only 32 bits of the
-// creator's id, so the upper bound keeps a table from before a wraparound out. It has some slack: the table may
-// be a moment younger than the look at the server.
-func createdSince(t slot.PublishedTable, xid string, server *slot.Info) bool {
+// isSince reports whether a catalog row's xmin is transaction xid or a later one. It has only 32 bits, so the upper bound
+// keeps out a row from before a wraparound. That bound has some slack: the row may be a moment younger than the look at the server.
+func isSince(xmin uint32, xid string, server *slot.Info) bool {
 	const slack = 1 << 20
 	since, err := strconv.ParseUint(xid, 10, 64)
 	if err != nil {
 		return false
 	}
 	next, err := strconv.ParseUint(server.NextXID, 10, 64)
-	return err == nil && since <= next && uint64(t.Made-uint32(since)) < next-since+slack
+	return err == nil && since <= next && uint64(xmin-uint32(since)) < next-since+slack
 }

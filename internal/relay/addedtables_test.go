@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-func TestCreatedSince(t *testing.T) {
+func TestIsSince(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		made        uint32
@@ -23,7 +23,7 @@ func TestCreatedSince(t *testing.T) {
 		{150, "", "200", false},
 		{150, "100", "50", false}, // a restored server
 	} {
-		if got := createdSince(slot.PublishedTable{Made: c.made}, c.since, &slot.Info{NextXID: c.next}); got != c.want {
+		if got := isSince(c.made, c.since, &slot.Info{NextXID: c.next}); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

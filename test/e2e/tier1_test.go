@@ -36,7 +36,6 @@ var tier1 = map[string]string{
 	"TestRowsBeforeInit":        "the initial snapshot",
 	"TestDebeziumRecords":       "a connector's file",
 	"TestDebeziumTakeoverAgain": "the takeover of Debezium's slot",
-	"TestI9TenantsCreatedLater": "tables that a pattern selects later",
 	"TestApplication":           "the library, from writer to consumer",
 
 	// Reasons for a gap.
