@@ -38,10 +38,12 @@ func Review(ctx context.Context, conn *pgx.Conn, opt Options, result *Result) (w
 	return slices.Concat(warnings, moving, defaults), err
 }
 
-// defaultPartitionsSQL lists the default partitions that are outbox tables or belong to one.
+// defaultPartitionsSQL lists the default partitions that are outbox tables or belong to one. A cast to regclass
+// would need USAGE on the schema.
 const defaultPartitionsSQL = `
 select distinct format('%I.%I', n.nspname, c.relname)
-  from unnest($1::text[]) t, pg_partition_tree(to_regclass(t))
+  from unnest($1::text[]) t, parse_ident(t) part,
+       pg_partition_tree((select oid from pg_class where relname = part[2]::name and relnamespace = (select oid from pg_namespace where nspname = part[1]::name)))
   join pg_partitioned_table on partdefid = relid join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
  order by 1`
 
