@@ -7,10 +7,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -22,7 +24,7 @@ type Found struct {
 	Err    error        // further tables are selected, and cannot be published
 }
 
-// Selector compares a configuration with the catalog. Only Publication and Find are required.
+// Selector compares a configuration with the catalog. Publication and Find are required, and a relay also sets Log.
 type Selector struct {
 	Publication string
 	Find        func(context.Context, *pgx.Conn) (Found, error)
@@ -32,6 +34,8 @@ type Selector struct {
 	Adopt    func(context.Context, *pgx.Conn, []slot.Table) error
 	ReadOnly bool
 	Log      *zap.Logger
+
+	logged atomic.Value // the text of the last Matches.Err
 }
 
 // Select implements slot.Selector.
@@ -48,7 +52,19 @@ func (s *Selector) Select(ctx context.Context, conn *pgx.Conn, active bool) (slo
 	if err == nil && s.Adopt != nil {
 		err = s.Adopt(ctx, conn, matches.Tables)
 	}
+	if err == nil && active {
+		s.logChange(matches.Err)
+	}
 	return matches, err
+}
+
+// logChange logs a problem once, and again if it comes back.
+func (s *Selector) logChange(problem error) {
+	if problem == nil {
+		s.logged.Store("")
+	} else if s.logged.Swap(problem.Error()) != problem.Error() {
+		s.Log.Error("a selected table is not published", zap.Error(problem), zap.String("hint", pg.Hint(problem, "")))
+	}
 }
 
 // leaveOutLacking adds what it can to the publication, and moves the rest from matches.Tables to matches.Err. If that

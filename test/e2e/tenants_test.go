@@ -83,12 +83,10 @@ func (o *tenants) relay(flags []string) *relay {
 // TestI9TenantsCreatedLater: the relay adds a new tenant's table to the publication and publishes its earlier rows
 // first, whether it was running or not. Dropping or renaming a tenant stops nothing.
 func TestI9TenantsCreatedLater(t *testing.T) {
+	tier.Long(t, tier.Sources)
 	t.Parallel()
 	for _, mode := range []string{"all_tables", "filtered", "own"} {
 		t.Run(mode, func(t *testing.T) {
-			if mode != "all_tables" {
-				tier.Long(t, tier.Sources)
-			}
 			t.Parallel()
 			o := newTenants(t, 0)
 			flags := o.connector(mode)
@@ -165,6 +163,7 @@ func TestI9TenantThatCannotBeAdded(t *testing.T) {
 			o.create("tenant_b")
 			o.write("tenant_b")
 			r.awaitReason("table_unpublished")
+			r.awaitSaid("a selected table is not published")
 			r.stop()
 
 			r = o.relay(flags)
