@@ -91,13 +91,13 @@ func TestJSONPathsAreKept(t *testing.T) {
 	surface.Keep(t, "testdata/json.txt", entries, *update)
 }
 
-// printed returns v if n is cli.WriteJSON(w, v) or json.NewEncoder(w).Encode(v).
+// printed returns v if n is cli.WriteJSON(w, v), cli.WriteJSONLine(w, v) or json.NewEncoder(w).Encode(v).
 func printed(n ast.Node) ast.Expr {
 	call, ok := n.(*ast.CallExpr)
 	if !ok {
 		return nil
 	}
-	if f := types.ExprString(call.Fun); f == "cli.WriteJSON" || strings.HasPrefix(f, "json.NewEncoder(") && strings.HasSuffix(f, ").Encode") {
+	if f := types.ExprString(call.Fun); f == "cli.WriteJSON" || f == "cli.WriteJSONLine" || strings.HasPrefix(f, "json.NewEncoder(") && strings.HasSuffix(f, ").Encode") {
 		return call.Args[len(call.Args)-1]
 	}
 	return nil
