@@ -95,7 +95,9 @@ func (r *rig) grow(ctx context.Context, name string, p point) (g Growth, err err
 	defer w.close()
 	// The relay's own count: asking the broker for a thousand topics would take
 	// longer than the drain.
-	err = testkit.AwaitFor(ctx, patience, 20*time.Millisecond, "the end of the backlog", func() (bool, error) {
+	// Its status describes every table, so asking for it often would count as the relay's CPU.
+	interval := max(20*time.Millisecond, time.Duration(p.schemas)*250*time.Microsecond)
+	err = testkit.AwaitFor(ctx, patience, interval, "the end of the backlog", func() (bool, error) {
 		status, err := w.status(ctx)
 		if err != nil {
 			return false, w.ended() // not listening yet
