@@ -1,4 +1,6 @@
-package test
+// Package modules runs the tests of the nested modules. It is outside test/ so that "go test ./..." starts it before
+// the end-to-end tests: waiting behind those for servers brought it close to go test's timeout.
+package modules
 
 import (
 	"os/exec"
@@ -10,6 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
+const root = "../../.."
+
 // TestModules runs the tests of the modules below this one, which "go test
 // ./..." leaves out. They are apart so that a service only gets the dependencies of the
 // ones that it uses. One command tests them one after the other, because other tests run
@@ -19,12 +23,12 @@ func TestModules(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs real servers: run without -short")
 	}
-	testkit.DependOn(t, "..", "outbox", "docs/examples")
+	testkit.DependOn(t, root, "outbox", "docs/examples")
 	out, err := exec.Command("go", "list", "-m").Output() // of the workspace
 	must.OK(t, err)
 	var below []string
 	for name := range strings.FieldsSeq(string(out)) {
-		if name+"/" != modulePath {
+		if name != "github.com/walpost/walpost" {
 			below = append(below, name+"/...")
 		}
 	}
@@ -32,7 +36,7 @@ func TestModules(t *testing.T) {
 		t.Fatalf("only %v: go.work does not name them all, or is off", below)
 	}
 	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{"test", "-count=1", "-p=1"}, testkit.RaceFlag(), below)...)
-	cmd.Dir = ".."
+	cmd.Dir = root
 	if out, err = cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go test: %v\n%s", err, out)
 	}
