@@ -52,18 +52,35 @@ func TestExpandedPayloads(t *testing.T) {
 			r.exec(insert, "a", 3)
 			r.exec(insert, "b", 100_000)
 			r.exec(insert, "hostile", 2_500_000)
-			r.exec(`insert into out (aggregateid, payload) select 'hostile too', json_build_object('n', json_agg(json_build_object('k' || i, 1))) from generate_series(1, 60000) i`)
 			r.exec(insert, "c", 3)
 			if from == "table" {
 				r.start()
 			}
 			r.arrived("order", 3)
-			if list := r.refused(2); list[0].Key != "hostile" || list[0].Reason != "row_too_large" || list[1].Reason != "row_too_large" {
+			if list := r.refused(1); list[0].Key != "hostile" || list[0].Reason != "row_too_large" {
 				t.Errorf("in quarantine: %+v", list)
 			}
 			r.stop()
 		})
 	}
+}
+
+// TestDistinctMembers: an array of objects whose members all differ would expand quadratically.
+func TestDistinctMembers(t *testing.T) {
+	tier.Long(t, tier.Limits)
+	t.Parallel()
+	r := newRig(t)
+	r.connector(map[string]string{"transforms.outbox.table.expand.json.payload": "true"})
+	r.topic("order", nil)
+	r.start()
+	r.said("gap refilled") // the publication is new
+	r.exec(`insert into out (aggregateid, payload) select 'hostile', json_build_object('n', json_agg(json_build_object('k' || i, 1))) from generate_series(1, 60000) i`)
+	r.exec(`insert into out (aggregateid, payload) values ('a', '{"n": 1}')`)
+	r.arrived("order", 1)
+	if list := r.refused(1); list[0].Key != "hostile" || list[0].Reason != "row_too_large" {
+		t.Errorf("in quarantine: %+v", list)
+	}
+	r.stop()
 }
 
 // TestMessagesOfAnyRole: a role that may only connect sends logical messages that a connector cannot deliver: too large for
