@@ -248,6 +248,9 @@ func TestTenantSchemaInRecords(t *testing.T) {
 				}
 			}
 		}
+		o.table = "tenant_*.outbox"
+		o.awaitClosed(o.usualDoubt())
+		o.table = ""
 		if said := o.command(0, flags, "verify", "--settle", "0s"); !strings.Contains(said, fmt.Sprint(o.events)) {
 			t.Errorf("verify: %s", said)
 		}
