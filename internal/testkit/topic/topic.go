@@ -21,7 +21,7 @@ type Spec struct {
 // patience is how long an operation may take if its context has no deadline.
 const patience = 60 * time.Second
 
-// Create creates a topic and waits until all these brokers know its leaders.
+// Create creates a topic and waits until all these brokers know its leaders, and the leaders serve it.
 func Create(ctx context.Context, brokers []string, spec Spec) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -51,6 +51,17 @@ func Create(ctx context.Context, brokers []string, spec Spec) error {
 		if err := await(ctx, func() error { return led(ctx, broker, spec.Name, spec.Partitions) }); err != nil {
 			return fmt.Errorf("create topic %q: broker %s: %w", spec.Name, broker, err)
 		}
+	}
+	// A broker lists itself as a leader before it has opened the partition's log, and refuses
+	// writes until then. It answers ListOffsets only afterwards.
+	fresh, closeFresh := newClient(brokers) // the first client has cached metadata without the topic
+	defer closeFresh()
+	serving := func() error {
+		_, err := rangesOnce(ctx, fresh, brokers, spec.Name)
+		return err
+	}
+	if err := await(ctx, serving); err != nil {
+		return fmt.Errorf("create topic %q: %w", spec.Name, err)
 	}
 	return nil
 }
