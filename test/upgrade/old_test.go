@@ -35,12 +35,15 @@ func (old release) build(t *testing.T, folder string) (walpost, app string) {
 	return walpost, app
 }
 
-// printedGrant finds the grants that the releases print as comments, without those that the owner cannot run.
+// printedGrant finds the grants that older releases print as comments, without those that the owner cannot run.
 var printedGrant = regexp.MustCompile(`(?m)^--   (grant .* on (?:schema |sequence )?(?:walpost|"public").* to )walpost_relay;$`)
 
 // runOld installs a release as its manual says, uses it, and kills its relay with a backlog.
-func (s *site) runOld(walpost, app string) {
+func (s *site) runOld(old release, walpost, app string) {
 	s.must(walpost, s.owner, "init", "--create-table")
+	if old.grants {
+		s.must(walpost, s.owner, "init", "--grant-relay", s.name+"_relay")
+	}
 	s.must(app, "", s.owner, "migrate")
 	grants := []string{s.fill(`create table effects (id bigint generated always as identity, n integer not null);
 		grant select, insert, update, delete on all tables in schema public to {name}_app;

@@ -28,9 +28,10 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 type release struct {
 	commit   string
 	outdated bool // the relay's tables need an upgrade
+	grants   bool // init has --grant-relay
 }
 
-var releases = []release{{"aa63580", true}, {"855be634", false}}
+var releases = []release{{commit: "aa63580", outdated: true}, {commit: "855be634"}, {commit: "514e3bdd", grants: true}}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
@@ -66,7 +67,7 @@ func TestFromBinaries(t *testing.T) {
 	eachCase(t, func(t *testing.T, old release, least bool) {
 		s := newSite(t, least)
 		walpost, app := old.build(t, programs)
-		s.runOld(walpost, app)
+		s.runOld(old, walpost, app)
 		if *update && least {
 			s.dump(old)
 		}
