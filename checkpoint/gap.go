@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/gapkind"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // Gap is a range of the WAL from which committed events may be missing in Kafka.

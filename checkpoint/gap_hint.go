@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/gapkind"
-	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // HasRange says that From and To tell people where the events are. The positions of a cursor do not, nor do those of two servers.

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // NoteGap makes a gap durable. One that is known already is not noted twice.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/gapkind"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // namesakesSQL finds, for a gap g of a swap, the tables with the columns of one of its tables that got their name since it began: a row

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/gapkind"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // youngerSQL compares when a table was made, or renamed, with the end of its predecessor's name: a

@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/gapkind"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // refilled leaves a gap open to which a loss was added since the refill read it. That an operator has

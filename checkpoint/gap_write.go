@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/base/logging"
 )
 
 const createGap = `create table if not exists walpost.gap (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/gapkind"
+	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/base/shell"
 )
 
 // otherSlots finds the slots that have published the tables last, oldest position first. A slot that

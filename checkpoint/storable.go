@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/logging"
+	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/pg"
 )
 

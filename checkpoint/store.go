@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg"
 )
 

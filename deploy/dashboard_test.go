@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
 	"github.com/walpost/walpost/internal/testkit/must"

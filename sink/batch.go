@@ -8,7 +8,7 @@ import (
 
 	"github.com/segmentio/kafka-go/compress"
 
-	"github.com/walpost/walpost/internal/overwrite"
+	"github.com/walpost/walpost/internal/base/overwrite"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
-	"github.com/walpost/walpost/internal/responsecheck"
+	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
 // verdict is what one failed attempt means for the batch.

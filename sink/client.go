@@ -7,7 +7,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // kafkaClient is the part of Kafka that sends requests: its options, connections and timeouts.

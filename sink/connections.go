@@ -14,8 +14,8 @@ import (
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/kafkawire"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // connections are those to the cluster. They belong to the client library's Transport,

@@ -14,8 +14,8 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/fetch"
 
-	"github.com/walpost/walpost/internal/kafkawire"
-	"github.com/walpost/walpost/internal/responsecheck"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/segmentio/kafka-go/protocol/syncgroup"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/kafkawire"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // Kafka knows which members of a consumer group live. A relay that streams is a member

@@ -13,7 +13,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
-	"github.com/walpost/walpost/internal/kafkafacts"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
 // inspectTimeout bounds the connection to one broker, and each request after it.

@@ -15,7 +15,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/heartbeat"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
-	"github.com/walpost/walpost/internal/kafkafacts"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
 // inspectCluster fills in the topics and ACLs. Each broker has its own copy of the ACLs, so each is asked.

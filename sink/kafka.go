@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // Options of a Kafka sink. The zero value of a field is its default.

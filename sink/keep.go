@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // keepAtOnce and keepBytes bound what one call of Keep gets. Its last record may exceed the bytes. Memory is free again only after a call.

@@ -10,7 +10,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // A partition lacks records that it had acknowledged when its end, or the offset of a new record,

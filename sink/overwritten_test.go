@@ -6,7 +6,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/walpost/walpost/internal/overwrite"
+	"github.com/walpost/walpost/internal/base/overwrite"
 )
 
 // TestReleasedRecordsAreOverwritten proves that the mode does what the tests

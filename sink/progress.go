@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 )
 
 // batchEnd is the offset after an acked batch, with the newest Tag.Commit of all records

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walpost/walpost/internal/overwrite"
+	"github.com/walpost/walpost/internal/base/overwrite"
 )
 
 // Whose the memory is: Submit copies a record into a block of its lane's queue,

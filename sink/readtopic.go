@@ -13,7 +13,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // ErrNoTopic says that a topic to be read does not exist.

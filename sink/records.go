@@ -10,7 +10,7 @@ import (
 
 	"github.com/segmentio/kafka-go/compress"
 
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 const (

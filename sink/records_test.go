@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafkawire"
-	"github.com/walpost/walpost/internal/responsecheck"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
 // recordSet is one as the library writes it, without its length.

@@ -11,8 +11,8 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // Partition of a topic.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // A huge record is in memory several times until Kafka has answered. The pool lets one such record in at a time, but

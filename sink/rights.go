@@ -7,7 +7,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // looksBetween is how much more often a topic is asked for while its right is not known: after a restart, or after a look that failed.

@@ -8,7 +8,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 

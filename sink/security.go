@@ -14,8 +14,8 @@ import (
 	"github.com/segmentio/kafka-go/sasl/plain"
 	"github.com/segmentio/kafka-go/sasl/scram"
 
-	"github.com/walpost/walpost/internal/responsecheck"
-	"github.com/walpost/walpost/internal/socket"
+	"github.com/walpost/walpost/internal/base/socket"
+	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
 // Security of the connections to the brokers.

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // Who owns the memory: a request refers to the encoder's buffer, through readers

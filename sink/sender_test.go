@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/walpost/walpost/internal/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 

@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/kafkawire"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // tail is what lies in the partitions after the checkpoint's offsets: events

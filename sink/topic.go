@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/shell"
 )
 
 // topic knows its lanes, one per partition, once the cluster has told how many

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // A snapshot has a lock on its tables for as long as it is read, and that lasts while Kafka is away. A migration waits for

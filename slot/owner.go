@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/base/shell"
 )
 
 const ownTablesSQL = `

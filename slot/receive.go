@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/walpost/walpost/internal/overwrite"
+	"github.com/walpost/walpost/internal/base/overwrite"
 	"github.com/walpost/walpost/internal/pg"
 )
 

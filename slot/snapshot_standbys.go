@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
 )
 
 // lackingSQL finds a standby of synchronized_standby_slots that lacks WAL below $2, first one that is away. As for the

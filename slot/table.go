@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/shell"
 )
 
 // Table names a table exactly as the catalogue has it: upper case stays upper

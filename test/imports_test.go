@@ -21,94 +21,94 @@ const modulePath = "github.com/walpost/walpost/"
 // mayImport says which of our packages a package may import. A package that is
 // not listed fails the test: what it may import has to be decided.
 var mayImport = map[string][]string{
-	"decoder":                {},
-	"checkpoint":             {"internal/gapkind", "internal/logging", "internal/pg", "internal/failpoint", "internal/shell"},
-	"slot":                   {"internal/pg", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/shell"},
-	"sink":                   {"internal/kafkafacts", "internal/kafkawire", "internal/retry", "internal/failpoint", "internal/overwrite", "internal/socket", "internal/responsecheck", "internal/shell"},
-	"sink/sinktest":          {"sink"},
-	"internal/event":         {"decoder"},
-	"internal/mapping":       {"slot", "internal/config", "internal/event", "internal/lazyregexp", "internal/pg"},
-	"internal/route":         {"decoder", "internal/event", "sink"},
-	"internal/gapkind":       {},
-	"internal/ctxlock":       {},
-	"internal/continuity":    {"slot", "checkpoint", "internal/ctxlock", "internal/gapkind"},
-	"internal/backfill":      {"slot", "sink", "checkpoint", "internal/continuity", "internal/ctxlock", "internal/gapkind", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/relay":         {"internal/quarantine", "checkpoint", "decoder", "internal/backfill", "internal/continuity", "internal/ctxlock", "internal/event", "internal/failpoint", "internal/health", "internal/pg", "internal/retry", "internal/route", "sink", "slot"},
-	"internal/quarantine":    {"checkpoint", "decoder", "internal/continuity", "internal/event", "internal/failpoint", "internal/health", "internal/retry", "internal/route", "sink", "slot"},
-	"internal/replay":        {"internal/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/event", "internal/route", "internal/rows", "internal/retry"},
-	"internal/selection":     {"slot", "internal/pg"},
-	"internal/guard":         {"slot", "checkpoint", "internal/pg"},
-	"internal/poll":          {"slot", "checkpoint", "internal/pg", "internal/shell"},
-	"internal/retention":     {"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell"},
-	"internal/verify":        {"internal/quarantine", "slot", "sink", "checkpoint", "internal/event", "internal/retention", "internal/route", "internal/rows", "internal/pg", "internal/socket", "outbox"},
-	"internal/metrics":       {"slot", "sink", "internal/logging", "internal/singleflight"},
-	"internal/admin":         {"checkpoint", "internal/cli", "internal/health", "internal/logging", "internal/metrics", "internal/relay", "internal/singleflight", "sink", "slot"},
-	"outbox":                 {},
-	"outbox/outboxkafka":     {"outbox"},
-	"outbox/outboxotel":      {"outbox"},
-	"outbox/outboxprom":      {"outbox"},
-	"outbox/outboxtest":      {"outbox"},
-	"internal/setup":         {"outbox", "checkpoint", "slot", "internal/pg", "internal/poll", "internal/shell"},
-	"internal/config":        {"internal/pg", "internal/keystore", "internal/lazyregexp", "internal/smallfile"},
-	"internal/cloudlogin":    {"internal/config", "internal/logging", "internal/retry"},
-	"internal/keystore":      {},
-	"internal/kafkafacts":    {},
-	"internal/kafkawire":     {},
-	"internal/responsecheck": {},
-	"internal/drill":         {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/retry", "internal/setup", "internal/judge"},
-	"internal/judge":         {},
-	"internal/health":        {"checkpoint", "internal/guard", "internal/kafkafacts", "internal/pg", "internal/retention", "internal/shell", "sink", "slot"},
-	"internal/cli":           {"internal/logging"},
-	"internal/lazyregexp":    {},
-	"internal/logging":       {},
-	"internal/retry":         {},
-	"internal/singleflight":  {},
-	"internal/failpoint":     {},
-	"internal/pg":            {"internal/keystore", "internal/smallfile", "internal/socket"},
-	"internal/smallfile":     {},
-	"internal/overwrite":     {},
-	"internal/shell":         {},
-	"internal/socket":        {},
-	"internal/rows": {
-		"internal/quarantine", "checkpoint", "decoder", "internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "internal/selection", "sink", "slot",
+	"decoder":                      {},
+	"checkpoint":                   {"internal/relay/gapkind", "internal/base/logging", "internal/pg", "internal/base/failpoint", "internal/base/shell"},
+	"slot":                         {"internal/pg", "internal/base/retry", "internal/base/failpoint", "internal/base/overwrite", "internal/base/shell"},
+	"sink":                         {"internal/kafka/kafkafacts", "internal/kafka/kafkawire", "internal/base/retry", "internal/base/failpoint", "internal/base/overwrite", "internal/base/socket", "internal/kafka/responsecheck", "internal/base/shell"},
+	"sink/sinktest":                {"sink"},
+	"internal/record/event":        {"decoder"},
+	"internal/record/mapping":      {"slot", "internal/config", "internal/record/event", "internal/base/lazyregexp", "internal/pg"},
+	"internal/record/route":        {"decoder", "internal/record/event", "sink"},
+	"internal/relay/gapkind":       {},
+	"internal/base/ctxlock":        {},
+	"internal/relay/continuity":    {"slot", "checkpoint", "internal/base/ctxlock", "internal/relay/gapkind"},
+	"internal/relay/backfill":      {"slot", "sink", "checkpoint", "internal/relay/continuity", "internal/base/ctxlock", "internal/relay/gapkind", "internal/pg", "internal/base/retry", "internal/base/shell"},
+	"internal/relay":               {"internal/relay/quarantine", "checkpoint", "decoder", "internal/relay/backfill", "internal/relay/continuity", "internal/base/ctxlock", "internal/record/event", "internal/base/failpoint", "internal/observe/health", "internal/pg", "internal/base/retry", "internal/record/route", "sink", "slot"},
+	"internal/relay/quarantine":    {"checkpoint", "decoder", "internal/relay/continuity", "internal/record/event", "internal/base/failpoint", "internal/observe/health", "internal/base/retry", "internal/record/route", "sink", "slot"},
+	"internal/command/replay":      {"internal/relay/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/base/retry"},
+	"internal/pg/selection":        {"slot", "internal/pg"},
+	"internal/relay/guard":         {"slot", "checkpoint", "internal/pg"},
+	"internal/relay/poll":          {"slot", "checkpoint", "internal/pg", "internal/base/shell"},
+	"internal/relay/retention":     {"slot", "checkpoint", "internal/pg", "internal/base/retry", "internal/base/shell"},
+	"internal/observe/verify":      {"internal/relay/quarantine", "slot", "sink", "checkpoint", "internal/record/event", "internal/relay/retention", "internal/record/route", "internal/record/rows", "internal/pg", "internal/base/socket", "outbox"},
+	"internal/observe/metrics":     {"slot", "sink", "internal/base/logging", "internal/base/singleflight"},
+	"internal/observe/admin":       {"checkpoint", "internal/base/cli", "internal/observe/health", "internal/base/logging", "internal/observe/metrics", "internal/relay", "internal/base/singleflight", "sink", "slot"},
+	"outbox":                       {},
+	"outbox/outboxkafka":           {"outbox"},
+	"outbox/outboxotel":            {"outbox"},
+	"outbox/outboxprom":            {"outbox"},
+	"outbox/outboxtest":            {"outbox"},
+	"internal/pg/setup":            {"outbox", "checkpoint", "slot", "internal/pg", "internal/relay/poll", "internal/base/shell"},
+	"internal/config":              {"internal/pg", "internal/base/keystore", "internal/base/lazyregexp", "internal/base/smallfile"},
+	"internal/config/cloudlogin":   {"internal/config", "internal/base/logging", "internal/base/retry"},
+	"internal/base/keystore":       {},
+	"internal/kafka/kafkafacts":    {},
+	"internal/kafka/kafkawire":     {},
+	"internal/kafka/responsecheck": {},
+	"internal/command/drill":       {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/base/retry", "internal/pg/setup", "internal/command/drill/judge"},
+	"internal/command/drill/judge": {},
+	"internal/observe/health":      {"checkpoint", "internal/relay/guard", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/retention", "internal/base/shell", "sink", "slot"},
+	"internal/base/cli":            {"internal/base/logging"},
+	"internal/base/lazyregexp":     {},
+	"internal/base/logging":        {},
+	"internal/base/retry":          {},
+	"internal/base/singleflight":   {},
+	"internal/base/failpoint":      {},
+	"internal/pg":                  {"internal/base/keystore", "internal/base/smallfile", "internal/base/socket"},
+	"internal/base/smallfile":      {},
+	"internal/base/overwrite":      {},
+	"internal/base/shell":          {},
+	"internal/base/socket":         {},
+	"internal/record/rows": {
+		"internal/relay/quarantine", "checkpoint", "decoder", "internal/config", "internal/record/event", "internal/record/mapping", "internal/pg", "internal/relay", "internal/record/route", "internal/pg/selection", "sink", "slot",
 	},
-	"internal/snapshot": {
-		"checkpoint", "internal/backfill", "internal/config", "internal/pg", "internal/relay", "internal/rows", "internal/shell", "sink", "slot",
+	"internal/relay/snapshot": {
+		"checkpoint", "internal/relay/backfill", "internal/config", "internal/pg", "internal/relay", "internal/record/rows", "internal/base/shell", "sink", "slot",
 	},
-	"internal/topology": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/poll", "internal/relay", "internal/rows", "sink", "slot",
+	"internal/relay/topology": {
+		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/relay/poll", "internal/relay", "internal/record/rows", "sink", "slot",
 	},
-	"internal/cleanup": {
-		"internal/admin", "internal/config", "internal/mapping", "internal/metrics", "internal/pg", "internal/relay", "internal/retention", "internal/route", "internal/rows",
-		"internal/topology", "sink", "slot",
+	"internal/relay/cleanup": {
+		"internal/observe/admin", "internal/config", "internal/record/mapping", "internal/observe/metrics", "internal/pg", "internal/relay", "internal/relay/retention", "internal/record/route", "internal/record/rows",
+		"internal/relay/topology", "sink", "slot",
 	},
-	"internal/tablecheck": {
-		"internal/config", "internal/event", "internal/mapping", "internal/pg", "internal/relay", "internal/route", "internal/rows", "slot",
+	"internal/record/tablecheck": {
+		"internal/config", "internal/record/event", "internal/record/mapping", "internal/pg", "internal/relay", "internal/record/route", "internal/record/rows", "slot",
 	},
-	"internal/heartbeat": {
+	"internal/relay/heartbeat": {
 		"internal/pg",
 	},
-	"internal/ops": {
-		"checkpoint", "decoder", "internal/admin", "internal/backfill", "internal/cleanup", "internal/cli", "internal/config", "internal/continuity",
-		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/event", "internal/gapkind", "internal/guard",
-		"internal/health", "internal/logging", "internal/pg", "internal/quarantine", "internal/relay", "internal/replay", "internal/retention",
-		"internal/retry", "internal/route", "internal/rows", "internal/selection", "internal/setup", "internal/shell", "internal/snapshot", "internal/status",
-		"internal/tablecheck", "internal/topology", "internal/verify", "internal/wire", "sink", "slot",
+	"internal/command/ops": {
+		"checkpoint", "decoder", "internal/observe/admin", "internal/relay/backfill", "internal/relay/cleanup", "internal/base/cli", "internal/config", "internal/relay/continuity",
+		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/record/event", "internal/relay/gapkind", "internal/relay/guard",
+		"internal/observe/health", "internal/base/logging", "internal/pg", "internal/relay/quarantine", "internal/relay", "internal/command/replay", "internal/relay/retention",
+		"internal/base/retry", "internal/record/route", "internal/record/rows", "internal/pg/selection", "internal/pg/setup", "internal/base/shell", "internal/relay/snapshot", "internal/observe/status",
+		"internal/record/tablecheck", "internal/relay/topology", "internal/observe/verify", "internal/wire", "sink", "slot",
 	},
-	"internal/status": {"checkpoint", "decoder", "internal/admin", "internal/cli", "internal/config", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/poll", "internal/relay", "internal/retry", "internal/rows", "internal/setup", "internal/topology", "internal/verify", "internal/wire", "sink", "slot"},
-	"internal/page":   {"checkpoint", "internal/admin", "internal/cli", "internal/guard", "internal/health", "internal/logging", "internal/pg", "internal/singleflight", "internal/status", "internal/wire"},
+	"internal/observe/status": {"checkpoint", "decoder", "internal/observe/admin", "internal/base/cli", "internal/config", "internal/relay/guard", "internal/observe/health", "internal/base/logging", "internal/pg", "internal/relay/poll", "internal/relay", "internal/base/retry", "internal/record/rows", "internal/pg/setup", "internal/relay/topology", "internal/observe/verify", "internal/wire", "sink", "slot"},
+	"internal/observe/page":   {"checkpoint", "internal/observe/admin", "internal/base/cli", "internal/relay/guard", "internal/observe/health", "internal/base/logging", "internal/pg", "internal/base/singleflight", "internal/observe/status", "internal/wire"},
 	"internal/wire": {
-		"internal/setup", "checkpoint", "internal/admin", "internal/cleanup", "internal/cloudlogin", "internal/config", "internal/event", "internal/guard",
-		"internal/heartbeat", "internal/metrics", "internal/pg", "internal/poll", "internal/quarantine", "internal/relay", "internal/retention", "internal/route", "internal/rows",
-		"internal/shell", "internal/smallfile", "internal/snapshot", "internal/socket", "internal/tablecheck", "internal/topology", "internal/verify", "sink", "slot",
+		"internal/pg/setup", "checkpoint", "internal/observe/admin", "internal/relay/cleanup", "internal/config/cloudlogin", "internal/config", "internal/record/event", "internal/relay/guard",
+		"internal/relay/heartbeat", "internal/observe/metrics", "internal/pg", "internal/relay/poll", "internal/relay/quarantine", "internal/relay", "internal/relay/retention", "internal/record/route", "internal/record/rows",
+		"internal/base/shell", "internal/base/smallfile", "internal/relay/snapshot", "internal/base/socket", "internal/record/tablecheck", "internal/relay/topology", "internal/observe/verify", "sink", "slot",
 	},
-	"internal/check": {
-		"checkpoint", "decoder", "internal/config", "internal/health", "internal/kafkafacts", "internal/pg", "internal/poll", "internal/relay", "internal/route",
-		"internal/rows", "internal/selection", "internal/setup", "internal/tablecheck", "internal/topology", "internal/wire", "sink", "slot", "internal/debezium",
+	"internal/observe/check": {
+		"checkpoint", "decoder", "internal/config", "internal/observe/health", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/poll", "internal/relay", "internal/record/route",
+		"internal/record/rows", "internal/pg/selection", "internal/pg/setup", "internal/record/tablecheck", "internal/relay/topology", "internal/wire", "sink", "slot", "internal/debezium",
 		"internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform",
 	},
 	"internal/debezium": {
-		"decoder", "slot", "sink", "internal/route", "internal/pg", "internal/retry", "internal/selection",
+		"decoder", "slot", "sink", "internal/record/route", "internal/pg", "internal/base/retry", "internal/pg/selection",
 		"internal/debezium/catalog", "internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/connectorconfig",
 		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform",
 	},
@@ -116,20 +116,20 @@ var mayImport = map[string][]string{
 	"internal/debezium/column":       {"internal/debezium/kafkaconnect"},
 	"internal/debezium/kafkaconnect": {},
 	"internal/debezium/connectorconfig": {
-		"internal/lazyregexp", "internal/smallfile", "internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
+		"internal/base/lazyregexp", "internal/base/smallfile", "internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
 	},
 	"internal/debezium/expand":    {"internal/debezium/kafkaconnect"},
 	"internal/debezium/javaregex": {},
 	"internal/debezium/offsets":   {},
-	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/keystore", "internal/smallfile"},
+	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/base/keystore", "internal/base/smallfile"},
 	"internal/debezium/router": {
-		"decoder", "sink", "internal/event", "internal/route",
+		"decoder", "sink", "internal/record/event", "internal/record/route",
 		"internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
 	},
-	"internal/debezium/start":     {"slot", "internal/pg", "internal/selection", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
+	"internal/debezium/start":     {"slot", "internal/pg", "internal/pg/selection", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
 	"internal/debezium/transform": {"internal/debezium/kafkaconnect", "internal/debezium/javaregex"},
 	"internal/debezium/takeover": {
-		"slot", "checkpoint", "internal/pg", "internal/retry", "internal/shell",
+		"slot", "checkpoint", "internal/pg", "internal/base/retry", "internal/base/shell",
 		"internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start",
 	},
 }
@@ -140,27 +140,27 @@ var onlyIn = []struct {
 	why     string
 	allowed []string
 }{
-	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/drill", "internal/kafkawire", "internal/responsecheck"}},
+	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/kafkawire", "internal/kafka/responsecheck"}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/status", "slot", "decoder", "checkpoint", "internal/poll", "internal/event", "internal/relay", "internal/quarantine", "internal/continuity", "internal/backfill", "internal/guard", "internal/admin", "internal/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/rows", "internal/topology", "internal/ops", "cmd/walpost"}},
+		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/command/ops", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/status", "slot", "checkpoint", "internal/pg", "internal/poll", "internal/setup", "internal/wire", "internal/replay", "internal/retention", "internal/verify", "internal/guard", "internal/rows", "internal/snapshot", "internal/topology", "internal/cleanup", "internal/tablecheck", "internal/heartbeat", "internal/ops", "cmd/walpost",
+			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/pg/setup", "internal/wire", "internal/command/replay", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/relay/heartbeat", "internal/command/ops", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/drill", "internal/mapping", "internal/check", "internal/selection",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/command/drill", "internal/record/mapping", "internal/observe/check", "internal/pg/selection",
 		}},
-	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/metrics", "internal/admin", "outbox/outboxprom"}},
-	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/cli"}},
+	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
+	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},
 	{"go.yaml.in/yaml", "walpost's own file is read in one place, a connector's in another", []string{"internal/config", "internal/debezium/connectorconfig"}},
-	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry or a token service", []string{"internal/page", "internal/status", "internal/cloudlogin", "internal/admin", "internal/metrics", "internal/debezium/registry", "internal/ops"}},
+	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
+	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
+	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
+	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry or a token service", []string{"internal/observe/page", "internal/observe/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command/ops"}},
 }
 
-// pure packages do no I/O themselves. internal/route takes only the type of a record from sink.
+// pure packages do no I/O themselves. internal/record/route takes only the type of a record from sink.
 var pure = []string{
-	"decoder", "internal/event", "internal/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
+	"decoder", "internal/record/event", "internal/record/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
 }
 
@@ -206,7 +206,7 @@ func list(t *testing.T, args ...string) []pkg {
 // free packages may import what they like: programs and test code.
 func free(name string) bool {
 	return strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "test") || name == "deploy" || strings.HasPrefix(name, "internal/testkit") || name == "outbox/internal/testkit" ||
-		strings.HasPrefix(name, "internal/demo") || strings.HasPrefix(name, "docs/examples")
+		strings.HasPrefix(name, "internal/command/demo") || strings.HasPrefix(name, "docs/examples")
 }
 
 func TestImports(t *testing.T) {
@@ -315,7 +315,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 					continue
 				}
 				if f, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(sqlCalls, f.Sel.Name) {
-					t.Errorf("%s: %s runs SQL: move it to internal/ops, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
+					t.Errorf("%s: %s runs SQL: move it to internal/command/ops, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
 				}
 			}
 		}

@@ -23,17 +23,17 @@ func TestPollMutants(t *testing.T) {
 	for _, m := range []struct{ name, file, right, wrong, test, says string }{
 		{
 			name: "O4: transactions that commit late are forgotten",
-			file: "internal/poll/window.go", right: `if running != "" { // transactions`, wrong: `if false { // transactions`,
+			file: "internal/relay/poll/window.go", right: `if running != "" { // transactions`, wrong: `if false { // transactions`,
 			test: "TestO4/13", says: " behind ",
 		},
 		{
 			name: "O5: an instance writes the cursor after its lease",
-			file: "internal/poll/cursor.go", right: `and epoch = %d and`, wrong: `and epoch >= %d and`,
+			file: "internal/relay/poll/cursor.go", right: `and epoch = %d and`, wrong: `and epoch >= %d and`,
 			test: "TestO5Lease", says: "an instance without the lease",
 		},
 		{
 			name: "O9: cleanup does not wait for the cursors of other relays",
-			file: "internal/retention/rule.go", right: `for _, p := range pollers {`, wrong: `for _, p := range pollers { if p.Source != s.Slot { continue }`,
+			file: "internal/relay/retention/rule.go", right: `for _, p := range pollers {`, wrong: `for _, p := range pollers { if p.Source != s.Slot { continue }`,
 			test: "TestO9", says: "the other relay has published nothing",
 		},
 	} {

@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/demo"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/page"
-	"github.com/walpost/walpost/internal/status"
+	"github.com/walpost/walpost/internal/observe/page"
+	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/testkit/topic"
 	"github.com/walpost/walpost/internal/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/demo"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/pgserver"

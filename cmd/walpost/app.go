@@ -6,12 +6,12 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/wire"
 )
 

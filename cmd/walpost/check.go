@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/check"
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/observe/check"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 func newCheckCommand(a *app) *cobra.Command {

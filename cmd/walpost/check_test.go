@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/kafkafacts"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/retention"
+	"github.com/walpost/walpost/internal/relay/retention"
 )
 
 func newCleanupCommand(a *app) *cobra.Command {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 func newExplainCommand(a *app) *cobra.Command {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/smallfile"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/shell"
 )
 
 // given are the flags that tell which relay is meant. The commands that walpost names in a hint get them, so that they do what the

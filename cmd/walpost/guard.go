@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/guard"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
 

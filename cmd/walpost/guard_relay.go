@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/internal/wire"
 )
 

@@ -7,13 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/setup"
-	"github.com/walpost/walpost/internal/tablecheck"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
 )
 
 // initFlags are those that only init has.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 )
 
 func newKafkaOnlyCommand(a *app) *cobra.Command {

@@ -6,18 +6,18 @@
 package main
 
 // "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
-//go:generate go test . ../../internal/config ../../internal/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
+//go:generate go test . ../../internal/config ../../internal/observe/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
 
 import (
 	"context"
 	"io"
 	"os"
 
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/smallfile"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/smallfile"
 )
 
 func main() {

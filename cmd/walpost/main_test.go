@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/must"
 )

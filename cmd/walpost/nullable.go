@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 // Conversions for report fields that can be null.

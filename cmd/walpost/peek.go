@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/ops"
 )
 
 func newPeekCommand(a *app) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/command/ops"
 )
 
 func newQuarantineCommand(a *app) *cobra.Command {

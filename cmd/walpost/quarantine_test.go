@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/cli"
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )

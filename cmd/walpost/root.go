@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/ops"
 )
 
 // commands are the subcommands. commandGroups orders them for the help.

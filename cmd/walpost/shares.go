@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 // sharesReport is the JSON of status. Each of Shares is a cursorReport.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/command/ops"
 )
 
 func newSlotCommand(a *app) *cobra.Command {

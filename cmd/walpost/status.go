@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
 )
 
 func newStatusCommand(a *app) *cobra.Command {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 // onlySlots refuses commands that are about a replication slot, where there is none.

@@ -3,10 +3,10 @@ package main
 import (
 	"fmt"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )

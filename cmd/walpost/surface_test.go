@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit/surface"
 )

@@ -8,13 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/health"
-	"github.com/walpost/walpost/internal/logging"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/shell"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )

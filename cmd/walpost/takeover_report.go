@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
 )
 
 // planReport is the JSON of takeover --plan. Fields are added and never renamed;

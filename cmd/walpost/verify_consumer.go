@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/observe/verify"
 )
 
 func newVerifyConsumerCommand(a *app) *cobra.Command {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/ops"
-	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -7,13 +7,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/cli"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/metrics"
-	"github.com/walpost/walpost/internal/ops"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/status"
 )
 
 // waiting answers probes while there is no relay that could: the process would

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/smallfile"
 )
 
 const dsnKey = "postgres.dsn"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // libpqNames maps the names that drivers use for a connection parameter, folded, to libpq's.

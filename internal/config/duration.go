@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // reference matches ${NAME}, ${NAME:-default} and dollar. No other $ has a meaning, so passwords need no escapes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/walpost/walpost/internal/smallfile"
+	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
 // Need says which parts a command cannot do without.

@@ -475,7 +475,7 @@ func TestCertificates(t *testing.T) {
 // A connector's configuration can have certificate and key as text. The key is a secret then.
 func TestCertificateAsText(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../keystore/testdata/key.pem")
+	text, err := os.ReadFile("../base/keystore/testdata/key.pem")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 package config
 
-import "github.com/walpost/walpost/internal/lazyregexp"
+import "github.com/walpost/walpost/internal/base/lazyregexp"
 
 // Names of keys, variables and files with something secret. Those of misspelt passwords are among them.
 var (

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // Size is a number of bytes.

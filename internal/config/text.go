@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 const byteOrderMark = "\ufeff"

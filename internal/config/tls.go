@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walpost/walpost/internal/keystore"
+	"github.com/walpost/walpost/internal/base/keystore"
 )
 
 var errNoCertificate = errors.New("no certificate in it")

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // YAML returns a table's entry in postgres.tables on one line.

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 	fake "github.com/walpost/walpost/internal/testkit/registry"
 	"github.com/walpost/walpost/sink"
 )

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -25,9 +26,8 @@ import (
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/selection"
+	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

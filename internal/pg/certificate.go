@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/keystore"
-	"github.com/walpost/walpost/internal/smallfile"
+	"github.com/walpost/walpost/internal/base/keystore"
+	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
 // certificate reads the files of sslcert and sslkey that are not PEM, which is the only

@@ -13,7 +13,7 @@ import (
 // The key is in the forms that Java's driver takes.
 func TestCertificateOfJava(t *testing.T) {
 	t.Parallel()
-	const store = "../keystore/testdata/key."
+	const store = "../base/keystore/testdata/key."
 	data, err := os.ReadFile(store + "pem")
 	must.OK(t, err)
 	dir := t.TempDir()

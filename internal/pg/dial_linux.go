@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/walpost/walpost/internal/socket"
+	"github.com/walpost/walpost/internal/base/socket"
 )
 
 // userTimeout is how long the kernel may wait for the acknowledgement of what we

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

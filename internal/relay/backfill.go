@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

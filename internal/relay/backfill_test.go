@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )

@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/ctxlock"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 const (

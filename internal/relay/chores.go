@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/ctxlock"
+	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/relay/backfill"
 )
 
 // idleInterval is how often the relay reads those of walpost's tables in which it expects no change.

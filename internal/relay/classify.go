@@ -7,10 +7,10 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 )
 
 // confirmer has the stream of the session, and decides what may be confirmed to it (I1).

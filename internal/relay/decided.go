@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/sink"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 // patienceAtEnd is how long a clean stop waits for the server to read what was written last.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 const headersHint = "if a column was renamed, give both names in the headers of the table: {column: [new, old], name: HEADER}; with required: true, no event is published without it. " +

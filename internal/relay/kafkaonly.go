@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

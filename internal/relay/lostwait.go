@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 

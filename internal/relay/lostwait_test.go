@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 

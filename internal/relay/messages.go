@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
 

@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 )
 

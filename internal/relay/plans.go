@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/retry"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/slot"
 )
 

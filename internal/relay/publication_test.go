@@ -13,9 +13,9 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )

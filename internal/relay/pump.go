@@ -13,11 +13,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/quarantine"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

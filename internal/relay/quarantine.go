@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 )
 
 // newQuarantine returns a term's view of the quarantine.

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/backfill"
+	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

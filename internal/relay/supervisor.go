@@ -8,11 +8,11 @@ import (
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/backfill"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/health"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/continuity"
-	"github.com/walpost/walpost/internal/failpoint"
-	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 )
 
 // term is one claim of the checkpoint, one fence and one deduplication scan. It owns the positions, the

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/continuity"
+	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
 // The end of a partition tells of a loss only until new records have filled it again. Other producers can do that while no

@@ -3,7 +3,7 @@ package relay
 import (
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 // unasked says that the configuration does not ask for the logical messages that are published.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

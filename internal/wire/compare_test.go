@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/verify"
+	"github.com/walpost/walpost/internal/observe/verify"
 )
 
 // TestNothingIsComparedWithoutIDs: a transform takes away the header by which events are found in Kafka. Each of them would seem to be

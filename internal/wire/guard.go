@@ -6,9 +6,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/guard"
-	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/relay/guard"
 )
 
 // guard tells how near the limit is of the WAL that the slot may hold back, each time that the

@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/cloudlogin"
+	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/cloudlogin"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/smallfile"
 	"github.com/walpost/walpost/sink"
 )
 

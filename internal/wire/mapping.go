@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/rows"
-	"github.com/walpost/walpost/internal/tablecheck"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/event"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/poll"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
 

@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/walpost/walpost/internal/socket"
+	"github.com/walpost/walpost/internal/base/socket"
 )
 
 // CollectEarly sets the garbage collector up for a relay. Almost all its memory

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/route"
-	"github.com/walpost/walpost/internal/rows"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/shell"
 )
 
 // TopicHint is what to do when the topics were changed by mistake.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/rows"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"

@@ -70,5 +70,5 @@
 //   - Requests of 500 kB instead of 1 MB, or collecting at 15% heap growth instead of
 //     25%: each saves a megabyte at most. 4 MiB in flight instead of 6 costs throughput.
 //   - Pausing between reads, with a Go timer or a timerfd: the kernel still wakes the
-//     poller for each packet. Raising SO_RCVLOWAT (internal/socket) avoids that.
+//     poller for each packet. Raising SO_RCVLOWAT (internal/base/socket) avoids that.
 package main

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/retention"
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 

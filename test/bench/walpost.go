@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/runner"

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/debezium"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"

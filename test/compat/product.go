@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/registry"

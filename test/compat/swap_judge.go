@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/judge"
+	"github.com/walpost/walpost/internal/command/drill/judge"
 )
 
 // swapResult is what came of a swap.

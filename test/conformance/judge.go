@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walpost/walpost/internal/judge"
+	"github.com/walpost/walpost/internal/command/drill/judge"
 )
 
 // record is what the judge needs of a Kafka record. Records of a partition come

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 // positionScenarios are about which position is confirmed, and when.

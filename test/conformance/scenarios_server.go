@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"

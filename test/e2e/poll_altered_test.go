@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/failpoint"
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"

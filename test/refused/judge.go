@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walpost/walpost/internal/judge"
+	"github.com/walpost/walpost/internal/command/drill/judge"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 

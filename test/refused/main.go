@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/walpost/walpost/internal/retry"
+	"github.com/walpost/walpost/internal/base/retry"
 )
 
 type options struct {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/quarantine"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/admin"
-	"github.com/walpost/walpost/internal/metrics"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/surface"
@@ -32,7 +32,7 @@ func TestRoutesAreKept(t *testing.T) {
 	defer func() { stop(); must.OK(t, <-stopped) }()
 
 	var entries []string
-	load(t).inspect("internal/admin", func(function string, n ast.Node) {
+	load(t).inspect("internal/observe/admin", func(function string, n ast.Node) {
 		literal, ok := n.(*ast.BasicLit)
 		if !ok || literal.Kind != token.STRING || function != "Server.handler" {
 			return

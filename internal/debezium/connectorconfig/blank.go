@@ -3,7 +3,7 @@ package connectorconfig
 import (
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // blank is a place that a shell or a template fills in before Kafka Connect sees the file:

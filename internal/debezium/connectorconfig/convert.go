@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // passwordKeys hold what a DSN is written without.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/router"
-	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // keptKey is a key that Convert keeps.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // secure says what security.protocol asks for.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/lazyregexp"
 )
 
 // selectionRules say what is captured.

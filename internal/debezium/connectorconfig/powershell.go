@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 var (

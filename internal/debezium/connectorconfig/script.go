@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // maxObjects bounds how often a brace is looked at.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // The prefixes of Debezium Server.

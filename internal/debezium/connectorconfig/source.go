@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
-	"github.com/walpost/walpost/internal/smallfile"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
 // pair is a key and a value as a file has them.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // assignment is a line of a file of environment variables.

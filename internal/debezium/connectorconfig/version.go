@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/walpost/walpost/internal/lazyregexp"
+	"github.com/walpost/walpost/internal/base/lazyregexp"
 )
 
 // DefaultVersion is the version of Debezium that is reproduced where none is

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/keystore"
-	"github.com/walpost/walpost/internal/smallfile"
+	"github.com/walpost/walpost/internal/base/keystore"
+	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
 const pemMark = "-----BEGIN "

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 )
 
 // field is a column that the router reads.

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 )
 
 // rejectPanic turns a panic into an error of this row. Else it would come again at every start, and no

@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/event"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 // behind is a transform of Kafka's behind the router.

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/expand"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/event"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 )
 

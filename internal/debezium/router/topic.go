@@ -5,7 +5,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/transform"
-	"github.com/walpost/walpost/internal/route"
+	"github.com/walpost/walpost/internal/record/route"
 )
 
 // maxTopics bounds the values whose topic is kept. Beyond it all are forgotten.

@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/shell"
 )
 
 // steps says who does what, in order.

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/walpost/walpost/internal/admin"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit/proc"
 )
 

@@ -1,0 +1,78 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/relay/cleanup"
+	"github.com/walpost/walpost/internal/relay/retention"
+)
+
+// Before cleanup deletes rows, it asks the relay or Kafka whether the topics still have their records.
+
+// askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
+// Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
+func (a *App) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
+	var ofKafka retention.Live
+	relay, at := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
+	if relay == nil || !HasSession(ctx, conn, relay) { // what another relay says can only keep more rows
+		var err error
+		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
+			ofKafka.Unknown = err.Error()
+		}
+	}
+	return func() retention.Live {
+		if time.Since(at) >= time.Second {
+			relay, at = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
+		}
+		live := cleanup.LiveOf(relay)
+		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
+		return live
+	}
+}
+
+// lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.
+func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (found retention.Live, err error) {
+	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
+	if errors.Is(err, checkpoint.ErrNoStore) { // the sweep says that
+		return found, nil
+	}
+	if left == nil {
+		return found, err
+	}
+	had := HadRecords(left)
+	if len(had) == 0 || slices.ContainsFunc(left.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost }) {
+		return found, nil // such a gap keeps all rows
+	}
+	if len(cfg.Kafka.Brokers) == 0 {
+		cli.PrintNote(a.Stderr, "no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
+		return found, nil
+	}
+	kafka, err := a.kafkaToAsk(cfg)
+	if err != nil {
+		return found, err
+	}
+	defer kafka.CloseIdle()
+	switch cluster, err := kafka.Reach(ctx, PublishPatience); {
+	case err != nil:
+		return found, err
+	case left.KafkaCluster != "" && cluster != left.KafkaCluster:
+		return found, fmt.Errorf("the last relay published to the Kafka cluster %s, and kafka.brokers leads to %s", left.KafkaCluster, cluster)
+	}
+	ctx, cancel := context.WithTimeout(ctx, PublishPatience)
+	defer cancel()
+	if found.Missing, err = kafka.UnknownTopics(ctx, TopicsOf(had)); err != nil {
+		return found, err
+	}
+	found.Lost, err = LostTopic(ctx, kafka, had, left.TopicIDs)
+	return found, err
+}

@@ -1,0 +1,113 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// How commands reach Kafka, and check that it is the relay's cluster.
+
+// kafkaPatience is how long Kafka may take to say which cluster it is.
+const kafkaPatience = 2 * time.Second
+
+// refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
+func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
+	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return Exit(pg.Describe(err))
+	}
+	live := status.FetchLive(ctx, cfg.Admin.Listen, info)
+	if live != nil && live.Streaming {
+		theirs = live.Cluster
+	}
+	if !info.Active || theirs == "" || len(cfg.Kafka.Brokers) == 0 || cfg.Sink != config.SinkKafka {
+		return nil
+	}
+	ours, err := a.kafkaCluster(ctx, cfg, kafkaPatience)
+	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
+		cli.PrintNote(a.Stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
+	}
+	if f := health.OtherKafka(info, theirs, ours); f != nil {
+		return &cli.Exit{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
+	}
+	return nil
+}
+
+// refuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
+// than the last relay did: the configuration of this one command may be wrong.
+func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return Exit(pg.Describe(err))
+	}
+	if left == nil || left.KafkaCluster == "" {
+		return nil
+	}
+	ours, _ := a.kafkaCluster(ctx, cfg, PublishPatience)
+	if !continuity.AnotherKafka(left.KafkaCluster, ours) {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", cfg.Postgres.Slot, left.KafkaCluster, ours),
+		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
+	}
+}
+
+// kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
+func (a *App) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
+	kafka, err := a.kafkaToAsk(cfg)
+	if err != nil {
+		return "", err
+	}
+	return kafka.Reach(ctx, patience)
+}
+
+// kafkaToAsk is a sink that publishes nothing.
+func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
+	return status.KafkaToAsk(cfg, a.ReadFile)
+}
+
+// commandSink makes a sink whose client id names the command. acked may be nil.
+func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+	opt, err := wire.SinkOptions(cfg, a.ReadFile)
+	if err != nil {
+		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	opt.ClientID += "-" + command
+	opt.Acked = acked
+	if acked == nil {
+		opt.Acked = func([]sink.Ack) {}
+	}
+	return sink.New(opt)
+}
+
+// ReadTopic reads a compacted topic with the relay's own connection to Kafka.
+func (a *App) ReadTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
+	return func(ctx context.Context, topic string, keep func([]byte) bool) (map[string][]byte, error) {
+		if len(cfg.Kafka.Brokers) == 0 {
+			return nil, errors.New("no brokers are named")
+		}
+		security, err := wire.Security(cfg, a.ReadFile)
+		if err != nil {
+			return nil, err
+		}
+		return sink.LastValues(ctx, sink.Options{
+			Brokers: cfg.Kafka.Brokers, ClientID: cfg.Kafka.ClientID, RequestTimeout: cfg.Kafka.RequestTimeout, Security: security,
+		}, topic, keep)
+	}
+}

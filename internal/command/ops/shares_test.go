@@ -1,0 +1,33 @@
+package ops
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/base/cli"
+)
+
+// TestShareWithNothingSelected: that is an error only where all shares have nothing.
+func TestShareWithNothingSelected(t *testing.T) {
+	t.Parallel()
+	nothing := error(&cli.Exit{Code: cli.Findings, Err: ErrNothingSelected})
+	for _, c := range []struct {
+		results []error
+		errors  int
+	}{
+		{[]error{nothing}, 1},
+		{[]error{nothing, nothing}, 1},
+		{[]error{nil, nothing}, 0},
+		{[]error{nothing, nil, nothing}, 0},
+	} {
+		var result error
+		do, got := inAnyOf(len(c.results), func() error { return result }), 0
+		for _, result = range c.results {
+			if do() != nil {
+				got++
+			}
+		}
+		if got != c.errors {
+			t.Errorf("%v: %d errors", c.results, got)
+		}
+	}
+}

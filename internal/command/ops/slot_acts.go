@@ -1,0 +1,373 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost slot advance" and "walpost slot drop".
+
+// outbox says whether the rows of a relation are events, and names its table.
+func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
+	if oid == 0 {
+		return "logical messages", true, nil
+	}
+	if left != nil {
+		for _, entry := range left.Tables {
+			if number, was, _ := strings.Cut(entry, " "); number == fmt.Sprint(oid) {
+				return was, true, nil
+			}
+		}
+	}
+	root, _, there, err := slot.Root(ctx, r.conn, r.cfg.Postgres.Publication, oid)
+	if err != nil {
+		return "", false, err
+	}
+	if !there {
+		return fmt.Sprintf("a table that was dropped (OID %d)", oid), true, nil
+	}
+	return root.String(), slices.Contains(tables, root), nil
+}
+
+// givenUp says what is given up; empty: nothing.
+func (r *SlotRun) givenUp(ctx context.Context) string {
+	waiting := r.waiting(ctx)
+	if r.passed == nil {
+		return waiting
+	}
+	passed := fmt.Sprintf("any events committed between %s and %s (%s)", r.passed.From, r.passed.To, r.passed.Detail)
+	if waiting == "" {
+		return passed
+	}
+	return passed + ", and " + waiting
+}
+
+// waiting says which events the slot would still send; empty: none.
+func (r *SlotRun) waiting(ctx context.Context) string {
+	switch {
+	case r.events > 0:
+		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
+	case r.counted:
+		return ""
+	}
+	written := make([]string, len(r.cfg.Postgres.Tables))
+	since := ""
+	if left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name); err == nil && left != nil {
+		since = left.PublishedBefore
+	}
+	for i, t := range r.cfg.Postgres.Tables {
+		_, rows := WrittenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
+		written[i] = rows + " in " + t.String()
+	}
+	why := "the server could not count them within " + r.flags.Wait.String() + ", or cannot read a part of them"
+	if r.noPublication {
+		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.cfg.Postgres.Publication)
+	}
+	if r.altered != nil {
+		why = "they cannot be counted: " + r.altered.Error()
+	}
+	if r.cfg.Messages() {
+		return fmt.Sprintf("events committed between %s and %s: %s", r.from, r.to, why)
+	}
+	return fmt.Sprintf("events committed between %s and %s: %s, and there are at most %s", r.from, r.to, why, strings.Join(written, ", "))
+}
+
+// refuse keeps events from being given up by mistake.
+func (r *SlotRun) refuse(given string) error {
+	if given == "" || r.flags.Skip || r.flags.Gap || r.flags.Plan {
+		return nil
+	}
+	hint := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
+	switch {
+	case r.passed != nil:
+		hint = `add --leave-gap: "walpost recover" then publishes them from the table; or give them up with --skip-undelivered --reason WHY`
+	case r.noPublication && r.foreign:
+		hint = "name the slot's publication with --publication, and they are counted; or give them up with --skip-undelivered --reason WHY"
+	case r.noPublication:
+		hint = `"walpost init" makes the publication again, and then ` + hint
+	case r.successor != "":
+		hint = fmt.Sprintf("slot %q took the place of this one: run this again when its relay has published them; or give them up with --skip-undelivered --reason WHY", r.successor)
+	}
+	return &cli.Exit{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
+}
+
+func (r *SlotRun) Advance(ctx context.Context) error {
+	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
+		return Exit(err)
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	if r.to <= r.from {
+		return r.app.Say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
+	}
+	given := r.givenUp(ctx)
+	if err := r.refuse(given); err != nil {
+		return err
+	}
+	op := Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
+	return r.skip(ctx, op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
+		now, err := slot.Advance(ctx, r.conn, r.info.Name, r.to)
+		return fmt.Sprintf("slot %q is at %s", r.info.Name, now), err
+	})
+}
+
+// quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
+func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
+	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, Exit(pg.Describe(err))
+	}
+	if events = int(q.Events); events == 0 || r.flags.Skip || r.flags.Gap || r.flags.Plan {
+		return events, nil
+	}
+	return events, &cli.Exit{
+		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
+		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them to the next slot of these tables with --leave-gap`,
+	}
+}
+
+// leaving is the step of a plan for what stays in quarantine.
+func leaving(events int) []string {
+	if events == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, health.Plural(int64(events), "event"))}
+}
+
+func (r *SlotRun) Drop(ctx context.Context) error {
+	switch err := slot.CheckSlot(r.info, r.conn.Config().Database); {
+	case errors.Is(err, slot.ErrLost):
+		return r.dropLost(ctx)
+	case errors.Is(err, slot.ErrNotFound):
+		return r.dropped(ctx, err)
+	case err != nil:
+		return Exit(err)
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	given := r.givenUp(ctx)
+	if err := r.refuse(given); err != nil {
+		return err
+	}
+	publish := `mend their reasons, and publish them with "walpost quarantine retry --all --offline"`
+	next, err := ReplacedBy(ctx, r.checkpointConn, r.info)
+	if err != nil {
+		return err
+	}
+	if next != "" {
+		publish = fmt.Sprintf(`give them to slot %[1]q, which took the place of this one: run this with --skip-undelivered, stop the relay of that slot, run "walpost init --slot %[2]s", and start its relay again`, next, shell.Quote(next))
+	}
+	waiting, err := r.quarantined(ctx, publish)
+	if err != nil {
+		return err
+	}
+	// With a gap nothing is given up. A reason would also accept events that are lost for good: see acceptLoss.
+	if err := needReason(r.flags.Reason, r.flags.Plan || r.flags.Gap); err != nil {
+		return err
+	}
+	r.skipped.Dropped = true
+	r.warnOfPatroni(ctx)
+	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping()}, leaving(waiting)...)}
+	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
+		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.conn, r.info.Name)
+	})
+}
+
+// warnOfPatroni says that Patroni makes the slots of its configuration again.
+func (r *SlotRun) warnOfPatroni(ctx context.Context) {
+	if PatroniRuns(ctx, r.conn) {
+		r.app.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
+			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
+	}
+}
+
+func (r *SlotRun) dropping() string {
+	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
+}
+
+// dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
+// whether it is dropped or not.
+func (r *SlotRun) dropLost(ctx context.Context) error {
+	if err := r.checkOwner(ctx); err != nil {
+		return err
+	}
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	waiting, err := r.quarantined(ctx, `"walpost recover" makes the slot anew, and its relay publishes them when their reasons are mended`)
+	if err != nil {
+		return err
+	}
+	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
+	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
+		func(ctx context.Context) error { return slot.Drop(ctx, r.conn, r.info.Name) })
+}
+
+// dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
+// has in quarantine.
+func (r *SlotRun) dropped(ctx context.Context, missing error) error {
+	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return Exit(pg.Describe(err))
+	}
+	if left == nil {
+		return Exit(missing)
+	}
+	if left.Publication == "" { // it is noted
+		return r.app.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
+	}
+	if err := r.checkOwner(ctx); err != nil {
+		return err
+	}
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	op := Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("note that slot %q, which does not exist, is gone for good", r.info.Name)}}
+	return r.end(ctx, op, fmt.Sprintf(`slot %q did not exist any more; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name),
+		func(context.Context) error { return nil })
+}
+
+// end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
+func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop func(context.Context) error) error {
+	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
+		return err
+	}
+	if r.flags.Plan {
+		return r.app.PrintSteps(op.Plan)
+	}
+	other, err := checkpoint.Elsewhere(ctx, r.checkpointConn, r.info.Name)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return Exit(pg.Describe(err))
+	}
+	if other != "" && !r.flags.Skip {
+		return &cli.Exit{
+			Code:     cli.Decision,
+			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
+			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
+		}
+	}
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
+		if err != nil {
+			return "", Exit(err)
+		}
+		return outcome, nil
+	})
+}
+
+// lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
+// is known of.
+func (r *SlotRun) lost(ctx context.Context) (string, error) {
+	if r.cfg.Messages() && !r.counted && r.flags.To == "" {
+		return "these events are lost for good: logical messages are in no table", nil
+	}
+	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	if err != nil {
+		return "", err
+	}
+	since, err := checkpoint.PublishedBefore(ctx, r.checkpointConn, r.info.Name)
+	if err != nil {
+		return "", err
+	}
+	lacking := r.events
+	for _, t := range tables {
+		if lacking <= 0 {
+			break
+		}
+		rows, _, counted := CountWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
+		if lacking -= rows; !counted {
+			lacking = 0
+		}
+	}
+	if lacking > 0 {
+		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, health.Plural(r.events, "event")), nil
+	}
+	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.checkpointConn, r.info.Name)
+	if gone != "" {
+		gone = "events may be lost for good: " + gone
+	}
+	return gone, err
+}
+
+// acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
+func (r *SlotRun) acceptLoss(ctx context.Context, op *Operation) error {
+	lost, err := r.lost(ctx)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
+		return Exit(pg.Describe(err))
+	}
+	if lost == "" {
+		return nil
+	}
+	op.Plan, op.GivesUp = append(op.Plan, "accept that "+lost), true
+	if r.flags.Plan || r.flags.Reason != "" {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Decision, Err: errors.New(lost),
+		HintText: `nothing is lost while the slot stays where it is: mend what holds the relay, as its hint says; for a column that was renamed, give both names in the configuration. ` +
+			`If that cannot be done, pass as little as you can, with the --to of that hint, and accept the loss with --reason WHY`,
+	}
+}
+
+// skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
+func (r *SlotRun) skip(ctx context.Context, op Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
+	if r.sentByOther > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
+	}
+	// "walpost init" makes no tables for a note before this slot is gone.
+	first := r.bare && r.noPublication && !r.flags.Gap
+	if given != "" {
+		if r.skipped.Open = r.flags.Gap; r.skipped.Open {
+			op.Plan = append(op.Plan, "leave a gap: "+given)
+			if err := r.acceptLoss(ctx, &op); err != nil {
+				return err
+			}
+		} else {
+			op.Plan = append(append(op.Plan, "give up "+given), DeletesGivenUp(r.cfg)...)
+			op.GivesUp = !first
+			if gaps, _, _ := status.OpenGaps(ctx, r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
+				op.Plan = append(op.Plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
+			}
+		}
+		if !first {
+			r.skipped.Reason, r.skipped.Detail = reason, detail+" past "+given
+		}
+	}
+	if r.flags.Plan {
+		return r.app.PrintSteps(op.Plan)
+	}
+	if err := needReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
+		return err
+	}
+	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		from := r.from
+		if r.passed != nil {
+			from = r.passed.From
+		}
+		err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, from, r.skipped, func() error {
+			outcome, err = act(ctx)
+			return err
+		})
+		if err != nil {
+			return "", Exit(err)
+		}
+		return outcome, nil
+	})
+}

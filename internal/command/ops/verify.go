@@ -1,0 +1,243 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// WithLostSlot adds the gap of an invalidated or missing slot, unless a relay has recorded it.
+func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
+	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
+		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
+	}) {
+		return gaps, nil
+	}
+	info, err := slot.Inspect(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	left, err := checkpoint.Read(ctx, conn, name)
+	if err != nil {
+		return nil, err
+	}
+	if gap := gapOfSlot(info, left, conn.Config().Database); gap != nil {
+		gaps = append(gaps, *gap)
+	}
+	return gaps, nil
+}
+
+// gapOfSlot returns nil if the slot is sound or not expected to exist: another tool may have written the topics, a
+// standby has its own slots, and "walpost slot drop" leaves a checkpoint without a publication.
+func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
+	broken := slot.CheckSlot(info, database)
+	reason := continuity.SlotGoneReason(broken)
+	expected := !info.InRecovery && left.Known() && left.Publication != ""
+	if reason == "" || reason == checkpoint.SlotMissing && !expected {
+		return nil
+	}
+	gap := continuity.SlotGone(cmp.Or(left, &checkpoint.Checkpoint{}), reason, broken.Error())
+	gap.NotedAt = time.Now()
+	return &gap
+}
+
+// olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
+// only when its own have begun.
+const olderSQL = `
+select exists (select from pg_stat_activity where datname = current_database() and backend_type = 'client backend' and backend_xid is not null and xact_start < $1)
+    or exists (select from pg_prepared_xacts where database = current_database() and prepared < $1)`
+
+// DayEnded returns an error while the day before end can still get events, because a proven day is never compared
+// again.
+func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
+	var older bool
+	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {
+		return Exit(pg.Describe(err))
+	}
+	if !older {
+		return nil
+	}
+	return &cli.Exit{
+		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
+		HintText: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
+	}
+}
+
+// VerifyOptions are the options of verify.
+type VerifyOptions struct {
+	From, To       string
+	TimeColumn     string
+	Settle, Margin time.Duration
+	Wait           time.Duration
+	Shared         bool
+	Limit          int
+	Daily          string
+	TempDir        string
+	Trusted        []string
+}
+
+// Window gives the times between which events are compared; from may be zero.
+func (f *VerifyOptions) Window(now time.Time) (from, to time.Time, err error) {
+	for _, t := range []struct {
+		name, text string
+		into       *time.Time
+	}{{"--from", f.From, &from}, {"--to", f.To, &to}} {
+		if t.text == "" {
+			continue
+		}
+		if *t.into, err = config.ParseTime(t.text, now); err != nil {
+			return from, to, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
+		}
+	}
+	if newest := now.Add(-f.Settle); to.IsZero() || to.After(newest) {
+		to = newest
+	}
+	if !from.IsZero() && !from.Before(to) {
+		return from, to, cli.UsageError("--from is not before --to", "exchange them; the newest events are left out for --settle")
+	}
+	return from, to, nil
+}
+
+// windowOn is window by the server's clock, which has given the rows their times. This machine's may be hours behind.
+func (f *VerifyOptions) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
+	now, err := verify.ServerTime(ctx, conn)
+	if err != nil {
+		return from, to, Exit(err)
+	}
+	return f.Window(now)
+}
+
+// IsProven reports whether the comparison proves that every event is in Kafka.
+func IsProven(r *verify.Report, gaps []checkpoint.Gap) bool {
+	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
+}
+
+// VerifyWindow compares one window, and gives the open gaps, too.
+func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOptions, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
+	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if f.Daily != "" {
+		if err := DayEnded(ctx, conn, opt.To); err != nil {
+			return nil, nil, err
+		}
+	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
+		return nil, nil, err
+	}
+	if opt.PublishedBefore, opt.Behind, err = PublishedBefore(ctx, conn, cfg, f.Wait); err != nil {
+		return nil, nil, err
+	}
+	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
+		opt.Confirmed = func(ctx context.Context) (string, error) {
+			return WhileActive(ctx, conn, cfg.Postgres.Slot, f.Wait, slot.ConfirmedSeen)
+		}
+	}
+	report, err := a.compared(ctx, cfg, conn, opt)
+	if err != nil {
+		return nil, nil, err
+	}
+	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
+	if err == nil && cfg.Source != config.SourcePoll {
+		gaps, err = WithLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
+	}
+	if err == nil {
+		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
+	}
+	if err != nil {
+		return nil, nil, StoreExit(err, conn)
+	}
+	return report, gaps, nil
+}
+
+// compared reads the tables and the topics. The connection is for it alone.
+func (a *App) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
+	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
+	if err != nil {
+		return nil, StartExit(err)
+	}
+	progress, doing := cli.NewProgress(a.Stderr, nil), ""
+	opt.Show = func(what string, done, of int64) {
+		if what != doing {
+			progress.End()
+			progress, doing = cli.NewProgress(a.Stderr, nil), what
+		}
+		progress.Show(what, done, of)
+	}
+	report, err := wire.Compare(ctx, cfg, a.ReadFile, conn, translation, opt)
+	progress.End()
+	if err != nil {
+		return nil, StoreExit(err, conn)
+	}
+	return report, nil
+}
+
+// MendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
+func MendPending(ctx context.Context, cfg *config.Config, r *verify.Report) string {
+	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
+		return PendingMend(polls, nil)
+	}
+	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
+	if err != nil {
+		return PendingMend(false, nil) // drain looks at the slot itself
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
+	if err != nil {
+		return PendingMend(false, nil)
+	}
+	return PendingMend(false, slot.CheckSlot(info, conn.Config().Database))
+}
+
+// PendingMend is that for a relay that polls, or for a slot of which broken says why no relay can stream from it.
+func PendingMend(polls bool, broken error) string {
+	switch {
+	case polls:
+		return "walpost run, if no relay runs: it publishes what waits"
+	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
+		return "walpost recover"
+	case broken != nil:
+		return "walpost status, which says why no relay can use the slot"
+	}
+	return "walpost drain"
+}
+
+// CompareConsumer looks the events of the topics up in a consumer's tables.
+func (a *App) CompareConsumer(ctx context.Context, cfg *config.Config, opt verify.ConsumerOptions, limit int) (_ *verify.Report, err error) {
+	if opt.Conn, err = Connect(ctx, cfg, "verify", pg.Newest); err != nil {
+		return nil, err
+	}
+	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
+	kafka, err := wire.KafkaToCompare(ctx, cfg, a.ReadFile)
+	if err != nil {
+		return nil, Exit(err)
+	}
+	defer kafka.CloseIdle()
+	progress := cli.NewProgress(a.Stderr, nil)
+	opt.Kafka, opt.Limit, opt.Show = kafka, max(limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
+	report, err := verify.Consumer(ctx, opt)
+	progress.End()
+	if _, setup := errors.AsType[*verify.Error](err); setup {
+		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+	}
+	if err != nil {
+		return nil, Exit(err)
+	}
+	return report, nil
+}

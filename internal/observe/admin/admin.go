@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"strings"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/relay"
+)
+
+const (
+	// patience with a look at the relay, which takes microseconds. A probe whose
+	// own timeout is shorter gets no answer, which means the same to it.
+	patience = 2 * time.Second
+	grace    = time.Second // of answers under way at the end
+)
+
+// Options of a Server; Listen, Snapshot, Live and Metrics are required.
+type Options struct {
+	Listen       string // host:port; an empty host is every address
+	Snapshot     func() relay.Snapshot
+	Live         func() error // nil when the loops turn
+	Metrics      *metrics.Metrics
+	Log          *zap.Logger
+	CompleteHint func(hint string) string // completes the commands in a hint; nil: they stay
+	WALGuard     func() *WALGuard
+	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
+	// gives each to Observe.
+	Shares map[string]func() relay.Snapshot
+	Page   Page // nil: there is none
+	// TrustLoopback says that only this machine can connect from and to the loopback address; see isLocal.
+	TrustLoopback bool
+}
+
+// Server is the admin listener.
+type Server struct {
+	opt      Options
+	log      *zap.Logger
+	listener net.Listener
+	own      net.Listener // for this machine only; nil: there is none
+	ownTaken bool         // another process has that socket
+	http     *http.Server
+	alive    *singleflight.Query[error]
+	snapshot *singleflight.Query[relay.Snapshot]
+	shares   map[string]*singleflight.Query[relay.Snapshot]
+}
+
+// ListenError says that the address cannot be used.
+type ListenError struct {
+	Address string
+	Err     error
+}
+
+func (e *ListenError) Error() string {
+	return fmt.Sprintf("admin listener %s: %v", e.Address, e.Err)
+}
+
+// Hint says what to do.
+func (e *ListenError) Hint() string {
+	return "set admin.listen (--admin-listen, WALPOST_ADMIN_LISTEN) to a free address, or to off"
+}
+
+// Unwrap gives the cause.
+func (e *ListenError) Unwrap() error { return e.Err }
+
+// New listens, so that a bad address is an error before anything starts.
+func New(opt Options) (*Server, error) {
+	if opt.Log == nil {
+		opt.Log = zap.NewNop()
+	}
+	s := &Server{
+		opt: opt, log: opt.Log,
+		alive:    &singleflight.Query[error]{Ask: opt.Live, Timeout: patience},
+		snapshot: &singleflight.Query[relay.Snapshot]{Ask: opt.Snapshot, Timeout: patience},
+		shares:   make(map[string]*singleflight.Query[relay.Snapshot]),
+	}
+	if opt.CompleteHint == nil {
+		s.opt.CompleteHint = asIs
+	}
+	for name, snapshot := range opt.Shares {
+		s.shares[name] = &singleflight.Query[relay.Snapshot]{Ask: snapshot, Timeout: patience}
+	}
+	if opt.Shares == nil {
+		Observe(opt.Metrics, opt.Snapshot)
+	}
+	listener, err := net.Listen("tcp", opt.Listen)
+	if err != nil {
+		return nil, &ListenError{opt.Listen, err}
+	}
+	s.listener = listener
+	s.own, err = listenOwn(listener.Addr())
+	if s.ownTaken = errors.Is(err, syscall.EADDRINUSE); s.ownTaken {
+		s.log.Warn(`another process has the admin listener's Unix socket, and answers "walpost status" in the relay's place`, zap.Error(err),
+			zap.String("hint", `"ss -xlp" names the process: end it and restart walpost, or set admin.listen to another port`))
+	}
+	s.http = &http.Server{
+		Handler:           s.handler(),
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       60 * time.Second,
+		MaxHeaderBytes:    4 << 10,
+		ConnState:         (&connections{}).state,
+		ErrorLog:          s.stdlog(),
+	}
+	return s, nil
+}
+
+// Observe lets the gauges tell of a relay.
+func Observe(m *metrics.Metrics, snapshot func() relay.Snapshot) {
+	m.Observe(func() metrics.Values { return values(snapshot()) })
+}
+
+func asIs(hint string) string { return hint }
+
+// Addr is where the server listens.
+func (s *Server) Addr() string { return s.listener.Addr().String() }
+
+// Run serves until ctx ends; answers under way get a second to finish.
+func (s *Server) Run(ctx context.Context) error {
+	s.log.Info("admin listener", zap.String("address", s.Addr()))
+	closed := make(chan struct{}) // closed by the function below
+	stop := context.AfterFunc(ctx, func() {
+		defer close(closed)
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
+		defer cancel()
+		if s.http.Shutdown(closing) != nil {
+			_ = s.http.Close()
+		}
+	})
+	if s.own != nil {
+		ended := make(chan struct{})
+		defer func() { <-ended }() // the server closes all its listeners
+		go func() {
+			defer close(ended)
+			_ = s.http.Serve(s.own)
+		}()
+	}
+	if s.opt.Page != nil {
+		defer s.record(ctx)()
+	}
+	err := s.http.Serve(s.listener)
+	if !stop() {
+		<-closed // Serve returns as soon as Shutdown begins
+	}
+	if err != nil && !errors.Is(err, http.ErrServerClosed) {
+		_ = s.http.Close()
+		return fmt.Errorf("admin listener: %w", err)
+	}
+	return nil
+}
+
+// Close frees the address of a server that is not run.
+func (s *Server) Close() error {
+	if s.own != nil {
+		_ = s.own.Close()
+	}
+	return s.listener.Close()
+}
+
+func (s *Server) handler() http.Handler {
+	mux := http.NewServeMux()
+	for path, p := range map[string]probe{
+		"/livez":       s.live,
+		"/healthz":     s.live,
+		"/readyz":      s.ready,
+		"/startupz":    s.started,
+		"/status.json": s.status,
+		// Manifests written for Debezium Server ask here.
+		"/q/health/live":  probe(s.live).quarkus,
+		"/q/health/ready": probe(s.ready).quarkus,
+	} {
+		mux.Handle("GET "+path, p)
+	}
+	mux.Handle("GET /metrics", s.opt.Metrics.Handler(s.stdlog()))
+	if s.opt.Page != nil {
+		mux.HandleFunc("GET /{$}", s.page)
+	}
+	mux.HandleFunc("/", s.nothing)
+	return mux
+}
+
+// stdlog is for the errors of the HTTP libraries. Clients decide how many there are, so it
+// writes one line a minute. The sampler counts by the message, which is always the same.
+func (s *Server) stdlog() *log.Logger {
+	return log.New(errorLog{s.log.Named("admin").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(core, time.Minute, 1, 0)
+	}))}, "", 0)
+}
+
+type errorLog struct{ log *zap.Logger }
+
+func (l errorLog) Write(line []byte) (int, error) {
+	l.log.Warn("the admin listener could not answer; more of these within a minute are not logged", zap.String("error", strings.TrimSpace(string(line))))
+	return len(line), nil
+}

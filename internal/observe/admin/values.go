@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/relay"
+)
+
+// values is what the gauges show of a snapshot.
+func values(s relay.Snapshot) metrics.Values {
+	v := metrics.Values{
+		State: string(s.State), Ready: s.Ready, Waiting: s.State == relay.WaitingForSlot, SlotStreaming: s.SlotStreaming,
+		LastEvent: s.LastEventCommit, LastServerMessage: s.LastServerMessage,
+		InFlightEvents: s.Sink.InFlightRecords, InFlightBytes: s.Sink.InFlightBytes, InFlightLimitBytes: s.Sink.LimitBytes,
+		Held: s.Sink.HoldCount, DeletedTopics: len(s.Sink.Deleted), Gaps: len(s.Gaps), Maintenance: s.Maintenance != nil, MaintenanceKnown: s.MaintenanceKnown, KafkaOnly: s.KafkaOnly.Events, Poison: s.Poison != nil,
+		FenceOff: s.Sink.Protection.Fence != "", TailOff: s.Sink.Protection.Tail != "", CheckpointOff: s.CheckpointOff != "", CopyOff: s.CopyOff != "",
+		Received: uint64(s.Received), LowWater: uint64(s.LowWater),
+		Slot: s.Slot, PollSuccess: s.SlotErr == nil, PollTook: s.SlotTook, PollAt: s.SlotAt,
+		PublicationOK: s.PublicationOK,
+	}
+	if m := s.Maintenance; m != nil {
+		v.MaintenanceEnd = m.Until
+	}
+	if c := s.Cursor; c != nil {
+		v.Cursor = &metrics.Cursor{Held: c.Held, Windows: c.Windows, WindowAge: c.WindowAge}
+	}
+	if q := s.Quarantine; q != nil {
+		refused, behind := q.Events-q.Behind, q.Behind
+		v.Refused, v.Behind, v.OldestRefused = &refused, &behind, q.Oldest
+	}
+	for _, state := range relay.States {
+		v.States = append(v.States, string(state))
+	}
+	if s.AgeKnown {
+		age := s.Age
+		v.Age = &age
+		if !s.AgeAtLeast {
+			v.PublishedThrough = s.At.Add(s.ClockSkew).Add(-age)
+		}
+	}
+	if s.SkewKnown {
+		skew := s.ClockSkew
+		v.ClockSkew = &skew
+	}
+	return v
+}

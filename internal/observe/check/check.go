@@ -1,0 +1,94 @@
+// Package check gathers the facts for "walpost check", and lets package health judge them.
+//
+// It only reads: it takes no slot, lease or lock, registers no schema, and has no producer ID or group membership.
+// It is therefore safe beside a running relay.
+package check
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/connectorconfig"
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/debezium/registry"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
+)
+
+// Options of Run.
+type Options struct {
+	Config   *config.Config
+	ReadFile func(path string) ([]byte, error)
+	// Connector is how a relay would start the Debezium configuration; nil without one. Run adds the connection.
+	Connector *debezium.Options
+}
+
+// Run checks PostgreSQL, Kafka and the schema registry concurrently. It returns an error only for an invalid configuration.
+func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
+	cfg := opt.Config
+	db, err := newDatabase(opt)
+	if err != nil {
+		return health.CheckReport{}, err
+	}
+	var kafka *sink.Kafka
+	brokerCreates := opt.Connector != nil && !cfg.Topics.Create
+	if cfg.Sink == config.SinkKafka {
+		options, err := wire.SinkOptions(cfg, opt.ReadFile)
+		if err != nil {
+			return health.CheckReport{}, err
+		}
+		options.ClientID += "-check"
+		options.Acked, options.Topics.Ask = func([]sink.Ack) {}, brokerCreates
+		if kafka, err = sink.New(options); err != nil {
+			return health.CheckReport{}, err
+		}
+	}
+
+	var postgres, others sync.WaitGroup
+	var kafkaReport, registryReport health.CheckReport
+	postgres.Go(func() { db.gather(ctx) })
+	if opt.Connector != nil {
+		others.Go(func() { registryReport = health.CheckRegistries(probeRegistries(opt.Connector)) })
+	}
+	if kafka != nil {
+		cluster := kafka.Inspect(ctx, func() kafkafacts.Wanted {
+			postgres.Wait()
+			return db.wanted()
+		})
+		postgres.Wait()
+		wanted := db.wanted()
+		kafkaReport = health.CheckKafka(health.CheckKafkaFacts{
+			Cluster: cluster, Now: time.Now(), Mechanism: cfg.Kafka.SASL.Mechanism, Username: cfg.Kafka.SASL.Username,
+			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
+			Create: cfg.Topics.Create, BrokerCreates: brokerCreates,
+			Partitions: cfg.Topics.Partitions, ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,
+		})
+	}
+	postgres.Wait()
+	others.Wait()
+	return health.JoinChecks(health.CheckPostgres(db.facts), kafkaReport, registryReport), nil
+}
+
+func probeRegistries(connector *debezium.Options) []health.CheckRegistryFacts {
+	var key, value []health.CheckRegistryFacts
+	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []health.CheckRegistryFacts) {
+		converter, err := registry.New(spec.Class, role, spec.Options, kafkaconnect.Options{JavaVersion: connector.JavaVersion})
+		if err != nil {
+			return []health.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
+		}
+		for _, p := range registry.Probe(converter) {
+			list = append(list, health.CheckRegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
+		}
+		return list
+	}
+	var both sync.WaitGroup
+	both.Go(func() { key = probe("key", kafkaconnect.RoleKey, connector.Spec.Key) })
+	both.Go(func() { value = probe("value", kafkaconnect.RoleValue, connector.Spec.Value) })
+	both.Wait()
+	return append(key, value...)
+}

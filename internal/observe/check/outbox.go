@@ -1,0 +1,143 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/slot"
+)
+
+func (d *database) checkTables(ctx context.Context) {
+	f := &d.facts
+	var err error
+	switch {
+	case d.unresolved != nil:
+		err = d.unresolved
+	case d.connector == nil:
+		d.tables = d.translation.Tables
+	case len(d.connector.Tables) > 0:
+		d.tables = d.connector.Tables
+	default:
+		d.tables, err = start.Tables(ctx, d.conn, d.connector.Spec)
+	}
+	defs, findErr := slot.FindTables(ctx, d.conn, d.tables)
+	for _, t := range d.tables {
+		f.TableNames = append(f.TableNames, t.String())
+		if defs[t] == nil && findErr == nil && d.connector == nil {
+			f.NoTable = true
+		}
+	}
+	if err == nil {
+		err = setup.CheckTables(ctx, d.conn, setup.Options{Tables: d.tables})
+	}
+	if err == nil && f.Polls {
+		err = setup.CheckMarked(ctx, d.conn, d.tables[0], d.cfg.Postgres.MarkColumn)
+	}
+	var warnings []*slot.Error
+	if err == nil && !f.Polls {
+		warnings, err = setup.DefaultPartitions(ctx, d.conn, d.tables)
+	}
+	if f.Tables = outcome(err); err == nil {
+		for _, warning := range append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...) {
+			f.Tables.Warnings = append(f.Tables.Warnings, warning)
+		}
+	}
+}
+
+func (d *database) checkMapping(ctx context.Context) {
+	f := &d.facts
+	if !f.Tables.OK() || f.Messages {
+		return
+	}
+	opt := setup.Options{Tables: d.tables}
+	var err error
+	if d.connector == nil {
+		opt.CheckIDs = tablecheck.CheckIDs(d.cfg)
+		opt.CheckTable, err = rows.CheckTable(d.cfg)
+	} else {
+		if !f.Server.OK() { // a connector's start would fail for the same reason
+			return
+		}
+		d.connector.Config = d.hosts.Config()
+		var t *debezium.Translator
+		if t, err = debezium.Start(ctx, *d.connector); errors.Is(err, slot.ErrPublication) {
+			d.unpublished = err
+			return
+		} else if err == nil {
+			opt.CheckTable = rows.FitsDefinition(t.Fits)
+			d.topics.matches = t.Delivered().Topics
+		}
+	}
+	if err == nil {
+		err = setup.CheckTables(ctx, d.conn, opt)
+	}
+	if f.Mapping = outcome(err); err == nil && d.connector == nil {
+		for _, warning := range tablecheck.Warnings(ctx, d.conn, d.cfg) {
+			f.Mapping.Warnings = append(f.Mapping.Warnings, warning)
+		}
+	}
+}
+
+// snapshots reports whether the relay reads the existing rows, and creates the slot afterwards.
+func (d *database) snapshots() bool {
+	return d.cfg.Postgres.Snapshot == config.SnapshotInitial ||
+		d.connector != nil && d.cfg.Origin("postgres.snapshot") == "default" && d.connector.Spec.SnapshotMode != "no_data"
+}
+
+const (
+	tableAccessSQL = `
+select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
+  from pg_class c where relnamespace = (select oid from pg_namespace where nspname = $1) and relname = $2`
+	mayCreateSQL = `select has_database_privilege(current_database(), 'create')`
+)
+
+func (d *database) checkPrivileges(ctx context.Context) {
+	f, p := &d.facts, &d.cfg.Postgres
+	opt := setup.Options{
+		Tables: d.tables, Polls: f.Polls, Marks: p.MarkColumn, Shares: p.Shares, Deletes: d.cfg.Retention.Published > 0,
+		LaterSlot: d.snapshots() && (d.info == nil || !d.info.Exists),
+	}
+	lacking, err := setup.Lacking(ctx, d.conn, opt)
+	if err == nil {
+		err = d.conn.QueryRow(ctx, mayCreateSQL).Scan(&f.MayInit)
+	}
+	if f.Privileges = outcome(err); err != nil {
+		return
+	}
+	role := pg.QuoteIfNeeded(f.Role)
+	for _, l := range lacking {
+		what := l.Name + " on " + l.Object
+		f.Lacking = append(f.Lacking, health.CheckPrivilege{What: what, Grant: "grant " + what + " to " + role, Required: l.Required})
+	}
+	for _, t := range d.tables {
+		var owns, filtered bool
+		if d.conn.QueryRow(ctx, tableAccessSQL, t.Schema, t.Name).Scan(&owns, &filtered) != nil {
+			continue // the table's own line reports that it is missing
+		}
+		f.MayInit = f.MayInit && owns
+		if filtered {
+			f.Lacking = append(f.Lacking, health.CheckPrivilege{
+				What: fmt.Sprintf("bypassrls (%s has row-level security)", t), Grant: "alter role " + role + " bypassrls",
+				Required: opt.Polls || opt.LaterSlot || opt.Deletes,
+			})
+		}
+		if d.cfg.Retention.PartitionsAhead > 0 && !owns {
+			f.Lacking = append(f.Lacking, health.CheckPrivilege{
+				What: fmt.Sprintf("ownership of %s (for retention.partitions_ahead)", t), Grant: fmt.Sprintf("alter table %s owner to %s", t, role), Required: true,
+			})
+		}
+	}
+	// The line shows only the first few, so the required ones come first.
+	optional := slices.DeleteFunc(slices.Clone(f.Lacking), func(p health.CheckPrivilege) bool { return p.Required })
+	f.Lacking = append(slices.DeleteFunc(f.Lacking, func(p health.CheckPrivilege) bool { return !p.Required }), optional...)
+}

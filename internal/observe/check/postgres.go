@@ -1,0 +1,204 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+const (
+	// application differs from every relay's name, so that no relay takes the check for another instance.
+	application = "walpost/check"
+
+	connectTimeout  = 5 * time.Second // unless the DSN has one
+	postgresTimeout = 30 * time.Second
+)
+
+// database gathers the facts about PostgreSQL. A check that cannot run leaves its outcome at the zero value.
+type database struct {
+	cfg       *config.Config
+	connector *debezium.Options
+	hosts     *pg.Hosts
+	conn      *pgx.Conn
+	facts     health.CheckPostgresFacts
+
+	tables      []slot.Table
+	selector    *selection.Selector // nil: the configuration names all tables
+	translation *rows.Translation   // nil if a connector cannot start
+	unresolved  error               // why the patterns give no tables
+	unpublished error               // why a connector cannot get its publication
+	info        *slot.Info
+	systemID    string
+	stored      *checkpoint.Checkpoint
+	topics      *topics
+}
+
+func newDatabase(opt Options) (*database, error) {
+	cfg := opt.Config
+	at, err := wire.Postgres(cfg)
+	if err != nil {
+		return nil, err
+	}
+	at.ConnectTimeout = cmp.Or(at.ConnectTimeout, connectTimeout)
+	d := &database{cfg: cfg, hosts: pg.NewHosts(at, cfg.Postgres.Slot, application)}
+	d.facts = health.CheckPostgresFacts{Now: time.Now(), Polls: cfg.Source == config.SourcePoll, Messages: cfg.Messages()}
+	if d.facts.Polls {
+		for _, share := range checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares) {
+			d.facts.Cursors = append(d.facts.Cursors, health.CheckObject{Name: share})
+		}
+	}
+	if opt.Connector != nil {
+		d.connector = new(*opt.Connector)
+		d.connector.Application, d.connector.Look = application, true
+	} else if d.translation, err = rows.OwnTranslation(cfg); err != nil {
+		return nil, err
+	}
+	d.topics, err = newTopics(cfg, d.translation)
+	return d, err
+}
+
+func (d *database) gather(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, max(postgresTimeout, 3*d.hosts.All().ConnectTimeout))
+	defer cancel()
+	err := d.hosts.Locate(ctx)
+	if err == nil {
+		d.conn, err = pg.Connect(ctx, d.hosts.Config(), application)
+	}
+	if err != nil {
+		d.facts.Connection = err
+		return
+	}
+	defer func() { _ = d.conn.Close(ctx) }()
+	if err := d.describeSession(ctx); err != nil {
+		d.facts.Connection = pg.Describe(err)
+		return
+	}
+	for _, step := range []func(context.Context){d.checkServer, d.resolvePatterns, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.sampleTopics} {
+		if step(ctx); d.conn.IsClosed() {
+			d.facts.Connection = &pg.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
+			return
+		}
+	}
+}
+
+// resolvePatterns replaces the patterns of postgres.tables by the tables that they match.
+func (d *database) resolvePatterns(ctx context.Context) {
+	if d.connector != nil && len(d.connector.Tables) == 0 {
+		d.selector = start.Selector(d.connector.Spec)
+	}
+	if !d.cfg.Postgres.HasPatterns() {
+		return
+	}
+	d.selector = d.translation.Selector
+	cfg, err := rows.ResolvePatterns(ctx, d.conn, d.cfg, true)
+	if d.unresolved = err; err == nil {
+		d.cfg = cfg
+		d.translation, d.unresolved = rows.OwnTranslation(cfg)
+	}
+}
+
+const sessionSQL = `select current_user, current_database(), current_setting('server_version'), current_setting('wal_level'), pg_is_in_recovery()`
+
+func (d *database) describeSession(ctx context.Context) error {
+	f, at := &d.facts, d.hosts.Config()
+	if !pg.IsPooled(at) { // behind a pooler, the setting would reach other clients
+		if _, err := d.conn.Exec(ctx, "set default_transaction_read_only = on"); err != nil {
+			return err
+		}
+	}
+	socket := d.conn.PgConn().Conn()
+	f.Address = socket.RemoteAddr().String()
+	if secure, ok := socket.(*tls.Conn); ok {
+		state := secure.ConnectionState()
+		f.TLSVersion, f.ServerChain = tls.VersionName(state.Version), state.PeerCertificates
+		if len(state.VerifiedChains) > 0 {
+			f.ServerChain = state.VerifiedChains[0]
+		}
+	}
+	if f.TLSVersion != "" && at.TLSConfig != nil && len(at.TLSConfig.Certificates) > 0 && at.TLSConfig.Certificates[0].Leaf != nil {
+		f.ClientChain = []*x509.Certificate{at.TLSConfig.Certificates[0].Leaf}
+	}
+	return d.conn.QueryRow(ctx, sessionSQL).Scan(&f.Role, &f.Database, &f.Version, &f.WALLevel, &f.Standby)
+}
+
+func outcome(err error) health.CheckOutcome { return health.CheckOutcome{Ran: true, Err: err} }
+
+func (d *database) checkServer(ctx context.Context) {
+	f := &d.facts
+	if f.Polls {
+		f.Server = outcome(setup.CheckPolled(ctx, d.conn))
+		return
+	}
+	_, err := slot.CheckServer(ctx, d.conn)
+	f.Server = outcome(err)
+	if d.info, err = slot.Inspect(ctx, d.conn, d.cfg.Postgres.Slot); err != nil {
+		f.Slot.CheckOutcome = outcome(err)
+		return
+	}
+	info := d.info
+	d.systemID = info.SystemID
+	if info.PassesOver() && !f.Messages {
+		f.Server.Warnings = append(f.Server.Warnings, &pg.Error{Text: info.PassesOverText(), HintText: info.PassesOverHint()})
+	}
+	f.WALLimit.Ran, f.Capacity.Ran = true, true
+	if risk := info.IdleRisk(); risk != nil {
+		f.WALLimit.Warnings = append(f.WALLimit.Warnings, risk)
+	}
+	if info.LimitBytes != nil {
+		f.SlotLimit = config.Size(*info.LimitBytes).String()
+	}
+	if budget := d.cfg.Guard.WALBudget; budget > 0 {
+		f.Budget = budget.String()
+	}
+	if !info.Exists {
+		f.Capacity.Err = slot.CheckCapacity(ctx, d.conn)
+	}
+	d.checkReplication(ctx)
+}
+
+// checkReplication logs in and sends no replication command. No catalog shows this privilege on every managed service.
+func (d *database) checkReplication(ctx context.Context) {
+	conn, err := pg.ConnectReplication(ctx, pg.ReplicationConfig(d.hosts.Config(), application))
+	d.facts.Replication = outcome(err)
+	switch {
+	case err == nil:
+		_ = conn.Close(ctx)
+	case pg.SQLState(err) == pgerrcode.TooManyConnections && d.info.Active:
+		d.facts.Replication = health.CheckOutcome{Ran: true, Warnings: []error{fmt.Errorf("the slot is streaming, but there is no spare connection: %w", err)}}
+	}
+}
+
+// wanted names what the relay of this database uses in Kafka. Before init, only the prefix of the IDs is final.
+func (d *database) wanted() kafkafacts.Wanted {
+	name, stored := d.cfg.Postgres.Slot, cmp.Or(d.stored, &checkpoint.Checkpoint{})
+	if len(d.facts.Cursors) > 0 {
+		name = d.facts.Cursors[0].Name
+	}
+	systemID := cmp.Or(d.systemID, stored.SystemID)
+	return kafkafacts.Wanted{
+		Topics: d.topics.names, Matches: d.topics.matches,
+		TransactionalID: relay.TransactionalID(systemID, name, d.facts.Polls, stored),
+		Group:           topology.Group(systemID, stored.DatabaseID, stored.Installation, name),
+	}
+}

@@ -1,0 +1,171 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// unlessDenied is outcome, but leaves a check open if it failed for a privilege that is reported already.
+func (d *database) unlessDenied(err error) health.CheckOutcome {
+	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege && len(d.facts.Lacking) > 0 {
+		return health.CheckOutcome{}
+	}
+	return outcome(err)
+}
+
+const ownTablesSQL = `select exists (select from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = 'walpost' and relname = 'checkpoint')`
+
+func (d *database) checkOwnTables(ctx context.Context) {
+	o, name := &d.facts.OwnTables, d.cfg.Postgres.Slot
+	o.Name, o.Seen = "walpost.checkpoint", "the tables in schema walpost are up to date"
+	var exist bool
+	if err := d.conn.QueryRow(ctx, ownTablesSQL).Scan(&exist); err != nil {
+		o.CheckOutcome = outcome(pg.Describe(err))
+		return
+	}
+	if o.NeverCreated = !exist; o.NeverCreated {
+		return
+	}
+	if d.facts.Polls {
+		name = d.facts.Cursors[0].Name
+	}
+	store := checkpoint.NewStore(d.hosts.Writable(), name, application)
+	defer store.Close(ctx)
+	err := store.Usable(ctx)
+	if err == nil {
+		d.stored, err = checkpoint.Read(ctx, d.conn, name)
+	}
+	o.CheckOutcome = d.unlessDenied(err)
+}
+
+func (d *database) checkSource(ctx context.Context) {
+	f := &d.facts
+	if !f.Polls {
+		d.checkPublication(ctx)
+		d.checkSlot(ctx)
+		return
+	}
+	d.systemID, _ = poll.SystemID(ctx, d.conn) // it only completes the names of the ACLs
+	for i := range f.Cursors {
+		switch c := &f.Cursors[i]; {
+		case f.OwnTables.NeverCreated:
+			c.NeverCreated = true
+		case f.Mapping.OK():
+			c.Seen = "the cursor belongs to this database and to " + d.tables[0].String()
+			c.CheckOutcome = d.unlessDenied(wire.CheckCursor(ctx, d.conn, wire.OfShare(d.cfg, c.Name)))
+		}
+	}
+}
+
+func (d *database) checkPublication(ctx context.Context) {
+	o := &d.facts.Publication
+	o.Name = d.cfg.Postgres.Publication
+	publication, err := slot.FindPublication(ctx, d.conn, o.Name)
+	if err == nil {
+		err = d.unpublished
+	}
+	if err != nil {
+		o.CheckOutcome = outcome(err)
+		return
+	}
+	// A publication that is created after its slot does not apply to the WAL that the slot retains.
+	firstStart := d.info != nil && !d.info.Exists
+	if publication == nil && firstStart && d.connector == nil {
+		o.NeverCreated = true
+		return
+	}
+	if !d.facts.Tables.OK() {
+		return
+	}
+	if d.connector != nil && (publication != nil || firstStart) {
+		step, err := start.Plan(ctx, d.conn, start.Options{Spec: d.connector.Spec, Tables: d.connector.Tables})
+		if o.CheckOutcome = outcome(err); step != nil {
+			o.Statement = step.Statement
+		}
+		if err != nil || step != nil {
+			return
+		}
+	}
+	if d.selector != nil {
+		matches, err := d.selector.Select(ctx, d.conn, false)
+		if o.CheckOutcome = outcome(cmp.Or(err, matches.Err)); o.Err != nil {
+			return
+		}
+	}
+	published, err := slot.CheckPublication(ctx, d.conn, o.Name, d.tables)
+	if err == nil && d.connector == nil {
+		err = slot.CheckComplete(ctx, d.conn, published, d.tables)
+	}
+	if o.CheckOutcome = outcome(err); err == nil {
+		o.Seen = fmt.Sprintf("publication %q publishes %s and covers the outbox", o.Name, published.Operations())
+	}
+}
+
+func (d *database) checkSlot(ctx context.Context) {
+	o, info := &d.facts.Slot, d.info
+	if info == nil {
+		return
+	}
+	o.Name = info.Name
+	mode := ""
+	if d.connector != nil {
+		mode = d.connector.Spec.SnapshotMode
+	}
+	err := slot.CheckSlot(info, d.facts.Database)
+	switch {
+	case mode == "initial_only":
+		o.Ran, o.Seen = true, "snapshot.mode=initial_only uses no slot"
+		return
+	case mode == "when_needed" && (errors.Is(err, slot.ErrLost) || !info.Exists && d.stored.Known()):
+		o.Ran, o.Warnings = true, []error{fmt.Errorf("the relay recreates the slot with a snapshot (snapshot.mode=when_needed): %w", err)}
+		return
+	case !info.Exists && d.connector != nil && d.connector.Spec.SlotDropOnStop:
+		o.RelayCreates = true
+		return
+	case !info.Exists && !d.stored.Known() && (d.facts.OwnTables.OK() || d.facts.OwnTables.NeverCreated):
+		if err = setup.CheckKnown(ctx, d.conn, info.Name, d.tables); err == nil {
+			o.RelayCreates = d.connector != nil || d.snapshots()
+			o.NeverCreated = !o.RelayCreates
+			return
+		}
+	case !info.Exists && d.stored.Known() && !d.facts.Messages:
+		err = &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), HintText: "walpost recover"}
+	case err == nil && d.facts.Tables.OK():
+		err = wire.CheckOwner(ctx, d.conn, d.cfg, d.tables)
+	}
+	if err == nil {
+		err = relay.InDoubt(d.stored)
+	}
+	if d.facts.Messages {
+		err = slot.WithoutTable(err)
+	}
+	o.CheckOutcome, o.Seen = outcome(err), fmt.Sprintf("slot %q is valid and inactive", info.Name)
+	if info.Active {
+		o.Seen = fmt.Sprintf("slot %q is valid, and %q streams from it", info.Name, info.HolderApplication)
+	}
+	if info.RetainedBytes != nil {
+		o.Seen += fmt.Sprintf("; it retains %d MiB of WAL", *info.RetainedBytes>>20)
+	}
+	if printer := slot.OnlyPrinted(info); printer != nil {
+		o.Warnings = append(o.Warnings, printer)
+	}
+	if stranger := slot.Stranger(info); stranger != nil && d.connector != nil { // normal before a takeover
+		o.Warnings = append(o.Warnings, stranger)
+	} else if stranger != nil && err == nil {
+		o.Err = stranger
+	}
+}

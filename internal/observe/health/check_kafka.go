@@ -1,0 +1,273 @@
+package health
+
+import (
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
+)
+
+// CheckKafkaFacts is an inspected cluster with the configuration that it has to serve.
+type CheckKafkaFacts struct {
+	kafkafacts.Cluster
+	Now                 time.Time
+	Mechanism, Username string
+
+	TransactionalID, Group string   // their names
+	Sampled                bool     // the outbox could be read for its topics, or did not need to be
+	NotAllowed             []string // topics of outbox rows that topics.allow excludes
+
+	Create                        bool // topics.create
+	BrokerCreates                 bool // the relay asks the broker to auto-create topics
+	Partitions, ReplicationFactor int  // of new topics; below 1 for the broker's default
+	Configs                       map[string]string
+}
+
+const kafkaAdministrator = "Kafka administrator"
+
+// kafkaCheck judges one cluster.
+type kafkaCheck struct {
+	checkWriter
+	CheckKafkaFacts
+	connected  []kafkafacts.Broker
+	advertised int
+}
+
+// CheckKafka judges the brokers, ACLs and topics.
+func CheckKafka(f CheckKafkaFacts) CheckReport {
+	c := &kafkaCheck{checkWriter: checkWriter{part: Kafka}, CheckKafkaFacts: f}
+	for _, b := range f.Brokers {
+		if b.Reached == kafkafacts.Connected {
+			c.connected = append(c.connected, b)
+		}
+		if b.Advertised {
+			c.advertised++
+		}
+	}
+	if item := c.item("kafka_client_certificate", ""); f.CertificateErr != nil {
+		item.problem(Fail, f.CertificateErr)
+	} else if f.ClientCertificate != nil {
+		item.certificate([]*x509.Certificate{f.ClientCertificate}, f.Now, "renew the certificate in kafka.tls.cert_file; a running relay rereads it")
+	}
+	for _, b := range f.Brokers {
+		c.broker(b)
+	}
+	switch cluster := c.item("kafka_cluster", ""); {
+	case len(c.connected) == 0:
+		cluster.skip()
+	case f.Err != nil:
+		cluster.problem(Fail, f.Err)
+	default:
+		cluster.pass("cluster %q advertises %s and supports idempotent producers", c.connected[0].ClusterID, checkCount(c.advertised, "broker"))
+		c.optionalACL("transactional_id_acl", f.Cluster.TransactionalID, "Write", "transactional ID "+f.TransactionalID, "--transactional-id",
+			"a crash duplicates the events in flight")
+		c.optionalACL("group_acl", f.Cluster.Group, "Read", "group "+f.Group, "--group", "the relay of a database clone can take over the topics")
+		c.topics()
+		return c.CheckReport
+	}
+	c.skip("transactional_id_acl", "group_acl", "topics")
+	return c.CheckReport
+}
+
+func (c *kafkaCheck) broker(b kafkafacts.Broker) {
+	login := "no SASL login is configured, and none is required"
+	if c.Mechanism != "" {
+		login = "logged in with " + c.Mechanism
+	}
+	if c.Mechanism != "" && c.Username != "" {
+		login += " as " + c.Username
+	}
+	stages := [...]struct{ code, seen string }{
+		kafkafacts.DNS:   {"broker_name", "resolves to " + strings.Join(b.IPs, ", ")},
+		kafkafacts.TCP:   {"broker_tcp", "connected to " + b.Remote},
+		kafkafacts.TLS:   {"broker_tls", cmp.Or(b.TLSVersion, "TLS is not configured")},
+		kafkafacts.Login: {"broker_login", login},
+	}
+	for i, stage := range stages {
+		switch item, step := c.item(stage.code, b.Address), kafkafacts.Step(i); {
+		case step < b.Reached:
+			item.pass("%s", stage.seen)
+		case step > b.Reached:
+			item.skip()
+		case b.Advertised:
+			item.problem(Fail, fmt.Errorf("the cluster advertises this address: %w", b.Err))
+		case len(c.connected) > 0:
+			item.problem(Warn, fmt.Errorf("another bootstrap address works, but not this one: %w", b.Err))
+		default:
+			item.problem(Fail, b.Err)
+		}
+	}
+	c.item("broker_certificate", b.Address).by(kafkaAdministrator).certificate(b.Chain, c.Now, "renew it on the broker; if it is the CA, add its successor to kafka.tls.ca_file")
+}
+
+// tool starts a command line of one of Kafka's tools.
+func (c *kafkaCheck) tool(name string) string {
+	b := c.connected[0]
+	line := name + " --bootstrap-server " + shell.Quote(b.Address)
+	if c.Mechanism != "" || b.TLSVersion != "" {
+		line += " --command-config admin.properties"
+	}
+	return line
+}
+
+// principal follows Kafka's default mapping. The subject of a token is not known.
+func (c *kafkaCheck) principal() string {
+	switch {
+	case c.Mechanism != "":
+		return "User:" + cmp.Or(c.Username, "PRINCIPAL")
+	case c.ClientCertificate != nil:
+		return "User:" + c.ClientCertificate.Subject.String()
+	}
+	return "User:ANONYMOUS"
+}
+
+func (c *kafkaCheck) allow(resource string, operations ...string) string {
+	return c.tool("kafka-acls") + " --add --allow-principal " + shell.Quote(c.principal()) + " " + resource + " " + shell.Flags("--operation", operations)
+}
+
+// deniedOn names the brokers if they disagree.
+func deniedOn(a kafkafacts.Access) string {
+	if a.Allowed == 0 {
+		return ""
+	}
+	return " by " + strings.Join(a.Denied, ", ")
+}
+
+// optionalACL judges an ACL without which the relay runs with less protection.
+func (c *kafkaCheck) optionalACL(code string, access kafkafacts.Access, operation, resource, flag, consequence string) {
+	item, fix := c.item(code, "").by(kafkaAdministrator), c.allow("--resource-pattern-type prefixed "+flag+" walpost-", operation)
+	switch {
+	case !access.Known():
+		item.add(Warn, fmt.Sprintf("the brokers do not show whether %s on %s is allowed; without it, %s", operation, resource, consequence), fix)
+	case len(access.Denied) > 0:
+		item.add(Warn, fmt.Sprintf("%s on %s is denied%s, so %s", operation, resource, deniedOn(access), consequence), fix)
+	default:
+		item.pass("%s on %s is allowed by %s", operation, resource, checkCount(access.Allowed, "broker"))
+	}
+}
+
+func (c *kafkaCheck) topics() {
+	switch item := c.item("topics", ""); {
+	case len(c.NotAllowed) > 0:
+		item.add(Fail, "the outbox has rows for topics that topics.allow excludes: "+strings.Join(c.NotAllowed, ", "), "add them to topics.allow, or correct the routing")
+	case !c.Sampled:
+		item.skip()
+	case len(c.Topics) == 0:
+		item.add(Warn, "no topic was checked: no outbox row names one, and no visible topic matches the routing", "create the topics or insert an event, and run the check again")
+	case c.Matched:
+		item.pass("no outbox row names a topic; checked %s matching the routing", checkCount(len(c.Topics), "existing topic"))
+	default:
+		item.pass("the routing leads to %s", checkCount(len(c.Topics), "topic"))
+	}
+	failure := Fail
+	if c.Matched { // these may belong to another application
+		failure = Warn
+	}
+	for _, t := range c.Topics {
+		c.topicACL(t, failure)
+		switch item := c.item("topic", t.Name).by(kafkaAdministrator); {
+		case t.Hidden:
+			item.skip()
+		case t.Err != nil:
+			item.problem(failure, t.Err)
+		case t.Missing:
+			c.missingTopic(item, t)
+		default:
+			c.existingTopic(item, t, failure)
+		}
+	}
+}
+
+func (c *kafkaCheck) topicACL(t kafkafacts.Topic, failure Severity) {
+	item, resource := c.item("topic_acl", t.Name).by(kafkaAdministrator), "--topic "+shell.Quote(t.Name)
+	if !t.Write.Known() {
+		item.add(Warn, "the brokers do not report which operations are allowed", c.tool("kafka-acls")+" --list --resource-pattern-type match "+resource)
+		return
+	}
+	type need struct {
+		operation   string
+		access      kafkafacts.Access
+		severity    Severity
+		consequence string
+	}
+	needs := []need{{"Write", t.Write, failure, "nothing is published to the topic"}}
+	if c.Create && (t.Missing || t.Hidden) {
+		needs = append(needs, need{"Create", t.Create, failure, "the relay cannot create the topic"})
+	}
+	needs = append(needs,
+		need{"Read", t.Read, Warn, "a crash duplicates the events in flight, and verify and replay do not work"},
+		need{"DescribeConfigs", t.DescribeConfigs, Warn, "walpost cannot see compaction or retention"})
+	operations := func() (names []string) {
+		for _, n := range needs {
+			names = append(names, n.operation)
+		}
+		return names
+	}
+	all := operations()
+	if needs = slices.DeleteFunc(needs, func(n need) bool { return len(n.access.Denied) == 0 }); len(needs) == 0 {
+		item.pass("%s allowed by %s", strings.Join(all, ", "), checkCount(t.Write.Allowed, "broker"))
+		return
+	}
+	worst := needs[0]
+	item.add(worst.severity, fmt.Sprintf("%s denied%s, so %s", strings.Join(operations(), ", "), deniedOn(worst.access), worst.consequence), c.allow(resource, operations()...))
+}
+
+func (c *kafkaCheck) missingTopic(item checkItem, t kafkafacts.Topic) {
+	create := c.tool("kafka-topics") + " --create --topic " + shell.Quote(t.Name)
+	if c.Partitions > 0 {
+		create += " --partitions " + strconv.Itoa(c.Partitions)
+	}
+	if c.ReplicationFactor > 0 {
+		create += " --replication-factor " + strconv.Itoa(c.ReplicationFactor)
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.Configs)) {
+		create += " --config " + shell.Quote(key+"="+c.Configs[key])
+	}
+	switch {
+	case c.Create && c.ReplicationFactor > c.advertised:
+		item.by("").add(Fail, fmt.Sprintf("the topic does not exist, and replication factor %d exceeds the cluster's %s", c.ReplicationFactor, checkCount(c.advertised, "broker")),
+			"set topics.replication_factor to "+strconv.Itoa(c.advertised))
+	case c.Create:
+		item.pass("the topic does not exist yet; topics.create is set")
+	case !c.BrokerCreates || c.AutoCreate == "false":
+		item.add(Fail, "the topic does not exist", create)
+	case c.AutoCreate == "true":
+		item.add(Warn, "the topic does not exist; the broker will create it with default settings if the ACLs allow that", create)
+	default:
+		item.add(Warn, "the topic does not exist, and the broker does not show whether it creates topics automatically", create)
+	}
+}
+
+func (c *kafkaCheck) existingTopic(item checkItem, t kafkafacts.Topic, failure Severity) {
+	name := shell.Quote(t.Name)
+	describe := c.tool("kafka-topics") + " --describe --topic " + name
+	alter := c.tool("kafka-configs") + " --alter --entity-type topics --entity-name " + name + " --add-config "
+	seen := fmt.Sprintf("%s, replication factor %d", checkCount(t.Partitions, "partition"), t.Replicas)
+	minInSync, _ := strconv.Atoi(t.Configs["min.insync.replicas"])
+	if minInSync > 0 {
+		seen += fmt.Sprintf(", min.insync.replicas %d", minInSync)
+	}
+	switch {
+	case t.Leaderless > 0:
+		item.add(failure, fmt.Sprintf("%s: %d without a leader", seen, t.Leaderless), describe+" --unavailable-partitions")
+	case t.Replicas > 0 && t.Replicas < minInSync: // Kafka 4 accepts such writes, and earlier releases refuse them
+		item.add(Warn, seen+": brokers may refuse every write", alter+"min.insync.replicas="+strconv.Itoa(max(t.Replicas-1, 1)))
+	case t.Replicas > 0 && t.InSync < minInSync:
+		item.add(failure, fmt.Sprintf("%s: a partition has only %d in sync, so writes are refused", seen, t.InSync), describe+" --under-min-isr-partitions")
+	case t.Replicas > 0 && t.Replicas < min(3, c.advertised):
+		item.add(Warn, seen+": a broker failure can lose events or stop delivery", "add replicas with kafka-reassign-partitions")
+	case t.Replicas >= 3 && minInSync == 1:
+		item.add(Warn, seen+": one replica can acknowledge an event alone", alter+"min.insync.replicas=2")
+	case strings.Contains(t.Configs["cleanup.policy"], "compact"):
+		item.add(Warn, seen+": compaction keeps only the last event of each aggregate", alter+"cleanup.policy=delete")
+	default:
+		item.pass("%s", seen)
+	}
+}

@@ -1,0 +1,198 @@
+package health
+
+import (
+	"crypto/x509"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/internal/base/shell"
+)
+
+// CheckOutcome is the result of a check that init or the relay makes, too. The zero value means that it did not run.
+type CheckOutcome struct {
+	Ran      bool
+	Err      error   // what stops the relay
+	Warnings []error // what does not
+}
+
+// OK reports whether the check ran and found nothing that stops the relay.
+func (o CheckOutcome) OK() bool { return o.Ran && o.Err == nil }
+
+// CheckPrivilege is a privilege that the relay's role lacks.
+type CheckPrivilege struct {
+	What     string // such as "select on public.outbox"
+	Grant    string // the statement that fixes it
+	Required bool   // the configured relay needs it in normal operation
+}
+
+// CheckObject is a publication, slot or polling cursor.
+type CheckObject struct {
+	CheckOutcome
+	Name         string
+	Seen         string // its state, if it exists
+	NeverCreated bool   // init has not run
+	RelayCreates bool   // the relay creates or extends it at startup
+	Statement    string // what the relay runs for a publication
+}
+
+// CheckPostgresFacts is what "walpost check" found in PostgreSQL.
+type CheckPostgresFacts struct {
+	Now             time.Time
+	Polls, Messages bool
+
+	Connection               error
+	Address, Database, Role  string
+	TLSVersion               string // empty without TLS
+	ServerChain, ClientChain []*x509.Certificate
+
+	Server            CheckOutcome
+	Version, WALLevel string
+	Standby           bool
+	Replication       CheckOutcome
+	WALLimit          CheckOutcome
+	SlotLimit, Budget string // max_slot_wal_keep_size and guard.wal_budget; empty if unlimited
+	Capacity          CheckOutcome
+
+	TableNames      []string
+	Tables, Mapping CheckOutcome
+	Privileges      CheckOutcome
+	Lacking         []CheckPrivilege
+	MayInit         bool // the role owns the outbox and may create objects in the database
+	NoTable         bool // init --create-table would create the outbox
+
+	OwnTables         CheckObject
+	Publication, Slot CheckObject
+	Cursors           []CheckObject
+}
+
+const (
+	checkAdministrator = "database administrator"
+	checkTableOwner    = "table owner"
+)
+
+// outcome reports the error or the warnings, and returns true if the caller has to write the line.
+func (i checkItem) outcome(o CheckOutcome) (clean bool) {
+	switch {
+	case !o.Ran:
+		i.skip()
+	case o.Err != nil:
+		i.problem(Fail, o.Err)
+	default:
+		for _, warning := range o.Warnings {
+			i.problem(Warn, warning)
+		}
+		return len(o.Warnings) == 0
+	}
+	return false
+}
+
+// CheckPostgres judges the server, the role, the outbox and the source of events.
+func CheckPostgres(f CheckPostgresFacts) CheckReport {
+	w := &checkWriter{part: Postgres}
+	if item := w.item("connection", ""); f.Connection != nil {
+		item.problem(Fail, f.Connection)
+	} else if f.TLSVersion == "" {
+		item.pass("connected to database %q at %s as role %q, without TLS", f.Database, f.Address, f.Role)
+	} else {
+		item.pass("connected to database %q at %s as role %q, with %s", f.Database, f.Address, f.Role, f.TLSVersion)
+	}
+	w.item("server_certificate", "").by(checkAdministrator).certificate(f.ServerChain, f.Now, "renew it on the server; if it is the CA, add its successor to sslrootcert")
+	w.item("client_certificate", "").certificate(f.ClientChain, f.Now, "renew the certificate in sslcert")
+	f.checkServer(w)
+	f.checkOutbox(w)
+	f.checkObject(w.item("walpost_tables", ""), f.OwnTables)
+	if !f.Polls {
+		f.checkObject(w.item("publication", ""), f.Publication)
+		f.checkObject(w.item("slot", ""), f.Slot)
+	}
+	for _, cursor := range f.Cursors {
+		f.checkObject(w.item("cursor", cursor.Name), cursor)
+	}
+	return w.CheckReport
+}
+
+func (f *CheckPostgresFacts) checkServer(w *checkWriter) {
+	if item := w.item("server", "").by(checkAdministrator); item.outcome(f.Server) {
+		kind := "primary"
+		if f.Standby {
+			kind = "standby"
+		}
+		item.pass("PostgreSQL %s, %s, wal_level is %s", f.Version, kind, f.WALLevel)
+	}
+	if f.Polls {
+		return
+	}
+	if item := w.item("replication", "").by(checkAdministrator); item.outcome(f.Replication) {
+		item.pass("role %q can open a replication connection", f.Role)
+	}
+	if item := w.item("slot_capacity", "").by(checkAdministrator); item.outcome(f.Capacity) {
+		item.pass("max_replication_slots has room for the slot")
+	}
+	switch item := w.item("wal_limit", "").by(checkAdministrator); {
+	case !item.outcome(f.WALLimit):
+	case f.SlotLimit != "":
+		item.pass("max_slot_wal_keep_size is %s", f.SlotLimit)
+	case f.Budget != "":
+		item.pass("max_slot_wal_keep_size is unlimited, and guard.wal_budget is %s", f.Budget)
+	default:
+		item.add(Warn, "max_slot_wal_keep_size is unlimited and guard.wal_budget is unset, so a stopped relay can fill the disk; choose a limit that fits the disk",
+			"alter system set max_slot_wal_keep_size = '50GB'; select pg_reload_conf()")
+	}
+}
+
+func (f *CheckPostgresFacts) checkOutbox(w *checkWriter) {
+	if !f.Messages {
+		names := FirstNames(f.TableNames)
+		if item := w.item("table", "").by(checkTableOwner); item.outcome(f.Tables) {
+			item.pass("found %s", names)
+		}
+		if item := w.item("mapping", ""); item.outcome(f.Mapping) {
+			item.pass("the columns of %s fit the configuration", names)
+		}
+	}
+	item := w.item("privileges", "").by(checkTableOwner)
+	if !item.outcome(f.Privileges) {
+		return
+	}
+	if len(f.Lacking) == 0 {
+		item.pass("role %q has the privileges that the relay needs on the existing tables", f.Role)
+		return
+	}
+	severity, consequence := Warn, ", which backfills and operator commands need"
+	var what, grants []string
+	for _, p := range f.Lacking {
+		if p.Required {
+			severity, consequence = Fail, ""
+		}
+		what, grants = append(what, p.What), append(grants, p.Grant)
+	}
+	if len(what) > 3 {
+		what = append(what[:3], fmt.Sprintf("%d more", len(what)-3))
+	}
+	item.add(severity, fmt.Sprintf("role %q lacks %s%s", f.Role, strings.Join(what, "; "), consequence), strings.Join(grants, "; "))
+}
+
+func (f *CheckPostgresFacts) checkObject(item checkItem, o CheckObject) {
+	command := "walpost init"
+	if f.NoTable {
+		command += " --create-table"
+	}
+	if !f.MayInit {
+		item, command = item.by(checkTableOwner), command+" --grant-relay "+shell.Quote(f.Role)
+	}
+	switch {
+	case o.Statement != "" && !f.MayInit:
+		item.add(Fail, fmt.Sprintf("publication %q is missing or incomplete, and role %q may not create or alter it", o.Name, f.Role), o.Statement)
+	case o.Statement != "":
+		item.add(Warn, fmt.Sprintf("publication %q is missing or incomplete; the relay runs this statement at startup", o.Name), o.Statement)
+	case o.RelayCreates:
+		item.pass("%q does not exist yet; the relay creates it at startup", o.Name)
+	case o.NeverCreated && item.code == "walpost_tables" && !f.Polls:
+		item.add(Warn, "walpost's tables do not exist; without them there is no quarantine, and a crash duplicates events", command)
+	case o.NeverCreated:
+		item.add(Fail, fmt.Sprintf("%q does not exist yet", o.Name), command)
+	case item.outcome(o.CheckOutcome):
+		item.pass("%s", o.Seen)
+	}
+}

@@ -1,0 +1,109 @@
+package health
+
+import (
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/slot"
+)
+
+// Facts is what PostgreSQL, the relay and Kafka say about one slot or cursor. Package status gathers them.
+type Facts struct {
+	At       time.Time // by PostgreSQL's clock
+	Name     string    // of the slot or cursor
+	Polls    bool
+	Messages bool   // events are logical messages
+	Listen   string // admin.listen
+
+	// Unreachable says why PostgreSQL gave no answer. The other fields then have what the instance knows.
+	Unreachable error
+
+	Slot           *slot.Info // nil with Polls
+	SlotErr        error      // the slot is not what the relay needs
+	HadSlot        bool       // a checkpoint shows that it once existed
+	WrongSource    error      // there is a cursor of that name instead
+	Tables         []slot.Table
+	Published      *slot.Published
+	PublicationErr error
+	Unpublished    error       // a selected table is not published; the others are
+	Locked         *slot.Error // another role keeps the relay from reading the table
+	Standbys       []slot.OnStandby
+	TwoPrimaries   *slot.Error // an older primary has the slot
+	NoStandby      *pg.Error   // the primary lacks a synchronous standby
+	WAL            guard.Verdict
+
+	Cursor    *checkpoint.Cursor // nil: there is none
+	CursorErr error              // why there is no cursor, or why no relay can poll with it
+	Owner     checkpoint.Worker  // has the lease; only an instance with shares tells more than its id
+	Waiting   int                // rows, at most MostWaiting
+
+	Clone         error // the database may be a clone
+	Schema        checkpoint.Schema
+	Gaps          []checkpoint.Gap
+	Exposed       map[int64]Exposure            // by gap
+	GapsDenied    error                         // the role cannot read the gaps
+	Older         bool                          // rows from before the slot await the operator's decision
+	Quarantine    *checkpoint.QuarantineSummary // nil: there is none
+	Stranded      []*slot.Error                 // quarantined events of other slots that have no relay
+	DeletedTopics []string
+	KafkaOnly     checkpoint.KafkaOnlySummary
+	Reused        error                   // a sequence gives the ids of lost events again
+	Deleting      []string                // outbox tables whose rows the application deletes
+	TopicChange   *checkpoint.TopicChange // nil: none lately
+	Maintenance   *checkpoint.Maintenance // nil: none is announced
+
+	Instances    []slot.User // relays that are connected to PostgreSQL
+	LastActive   time.Time   // when a relay last had the slot or lease; zero: not known
+	WaitingSince time.Time   // events have waited since then; zero: none are known to
+	RelayCluster string      // the Kafka cluster that the slot's relay has recorded
+	Stall        *Finding    // what the slot's relay announces in PostgreSQL; nil: nothing
+
+	Relay *Instance // nil: none answered at Listen
+	Kafka Probe
+
+	Operations []Operation // the newest first
+	Skipped    []error     // checks that could not be made
+}
+
+// MostWaiting is how many waiting rows of a polled table are counted.
+const MostWaiting = 10_000
+
+// Exposure describes the outbox rows that a gap can concern.
+type Exposure struct {
+	Rows        int64
+	First, Last time.Time // zero: the rows have no time
+}
+
+// Operation is an entry of the operator log. Its arguments and outcome are left out: they can quote events.
+type Operation struct {
+	At                        time.Time
+	Operator, Command, Reason string
+}
+
+// Probe is Kafka's answer to a metadata request.
+type Probe struct {
+	At      time.Time // when it was sent; zero: it was not
+	Brokers []string
+	Cluster string
+	Err     error
+}
+
+// ActiveInstance is the id of the relay that has the slot or lease; empty: none has.
+func (f *Facts) ActiveInstance() string {
+	switch {
+	case f.Cursor != nil && f.Cursor.Held:
+		return f.Cursor.Owner
+	case f.Slot != nil && f.Slot.Active && slot.Stranger(f.Slot) == nil:
+		return InstanceID(f.Slot.HolderApplication)
+	}
+	return ""
+}
+
+func (f *Facts) active() bool {
+	return f.Cursor != nil && f.Cursor.Held || f.Slot != nil && f.Slot.Active
+}
+
+// besideActive says that the instance that answered is the one that publishes.
+func (f *Facts) besideActive() bool { return f.Relay != nil && f.Relay.Streaming }

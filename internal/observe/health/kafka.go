@@ -1,0 +1,87 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// kafkaCause puts the sink's reason for a fault of the whole cluster into words; empty: it has none.
+func kafkaCause(reason string) string {
+	switch {
+	case reason == sink.TokenService:
+		return "there is no token for the Kafka login"
+	case reason == "SASL_AUTHENTICATION_FAILED":
+		return "Kafka refuses the login (wrong user, password or token)"
+	case strings.Contains(reason, "SASL"):
+		return "Kafka does not accept the SASL settings"
+	case strings.HasSuffix(reason, "_AUTHORIZATION_FAILED"):
+		return "a Kafka ACL is missing"
+	case reason == "tls":
+		return "the TLS handshake with Kafka fails"
+	}
+	return ""
+}
+
+// probeFinding is the failure of the metadata request. It is nil where the fault lies with the caller's own
+// settings or network, which an instance on this machine shows by getting through.
+func (f *Facts) probeFinding() *Finding {
+	e, ok := errors.AsType[*sink.DeliveryError](f.Kafka.Err)
+	if !ok {
+		return nil
+	}
+	code := KafkaUnreachable
+	if e.Class != sink.Passing {
+		code = KafkaRefuses
+	}
+	found := finding(code, "Kafka cannot be used from here: "+e.Error(), e.Hint())
+	found.Cause = cmp.Or(kafkaCause(e.Reason), found.Cause)
+	if l := f.Relay; l != nil {
+		hold := l.clusterHold()
+		switch {
+		case hold != nil:
+			found.Since = hold.Since
+		case l.KafkaContact.After(f.Kafka.At), (code == KafkaRefuses || e.Reason == "connection") && !l.KafkaContact.IsZero(): // a listener hangs up on a client without TLS or SASL
+			return nil
+		default:
+			found.Since = l.KafkaContact
+		}
+	}
+	return &found
+}
+
+// OtherKafka reports a relay that has the slot and publishes to the cluster theirs, while the configuration
+// leads to ours. It is nil if they are the same, or one is unknown.
+func OtherKafka(info *slot.Info, theirs, ours string) *Finding {
+	if !info.Active || info.ActivePID == nil || theirs == "" || ours == "" || ours == theirs {
+		return nil
+	}
+	return new(finding("other_kafka",
+		fmt.Sprintf("the relay that has slot %q publishes to another Kafka cluster than this configuration names: to %s, and not to %s. It is %s on %s, PID %d in PostgreSQL",
+			info.Name, theirs, ours, info.HolderApplication, cmp.Or(info.HolderAddress, "PostgreSQL's own machine"), *info.ActivePID),
+		`stop that relay, and let one with this configuration run: it notes what its cluster lacks, and "walpost recover" publishes that. If the other cluster is the right one, correct kafka.brokers here`))
+}
+
+func (f *Facts) otherKafka() *Finding {
+	if f.besideActive() {
+		return OtherKafka(f.Slot, f.Relay.Cluster, f.Kafka.Cluster)
+	}
+	return OtherKafka(f.Slot, f.RelayCluster, f.Kafka.Cluster)
+}
+
+// DeletedTopics reports topics that had records. They have no gap until they exist again: nothing could fill it.
+func DeletedTopics(topics []string) (list []Finding) {
+	const shown = 5
+	for _, topic := range topics[:min(len(topics), shown)] {
+		list = append(list, finding("topic_deleted", "topic "+topic+" had records and is deleted, or walpost's principal has no right to it any more: Kafka may lack its events", retention.DeletedTopicHint(topic, "")))
+	}
+	if more := len(topics) - shown; more > 0 {
+		list = append(list, finding("topic_deleted", "the same holds for "+Plural(int64(more), "more topic"), "missing_topics in the relay's /status.json names all"))
+	}
+	return list
+}

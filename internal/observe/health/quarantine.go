@@ -1,0 +1,221 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/sink"
+)
+
+// NotMappable is the quarantine reason of a row that makes no event.
+const NotMappable = "not_mappable"
+
+// mostReasons bounds what status says of a quarantine with very many topics.
+const mostReasons = 50
+
+// GapFirst is for events in quarantine while a gap is open.
+const GapFirst = "first close the gap, unless the quarantine is full: it may have older events of the same aggregates, which would come after these"
+
+// QuarantineFindings are one for each reason in each topic, with the way out of it.
+func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) (list []Finding) {
+	if q == nil {
+		return nil
+	}
+	more := q.Events - q.Behind
+	for i, r := range q.Reasons {
+		if i == mostReasons {
+			return append(list, finding(Quarantined, fmt.Sprintf("%d more events are in quarantine, for other reasons or topics", more),
+				`"walpost quarantine list" shows them; if a writer invents topics, set topics.allow, and give their events up with "walpost quarantine discard"`))
+		}
+		more -= r.Events
+		where := ""
+		if r.Topic != "" {
+			where = " for topic " + r.Topic
+		}
+		why, hint := ExplainReason(r)
+		if len(gaps) > 0 && !r.WholeTopic { // a refill waits for a topic that takes nothing, so that is mended first
+			hint = GapFirst + ". Then: " + hint
+		}
+		f := finding(Quarantined, fmt.Sprintf("%d events%s are in quarantine since %s: %s", r.Events, where, r.Oldest.UTC().Format(time.RFC3339), why),
+			hint+". Next try: "+NextTry(r.Reason, r.RetryAt, r.WholeTopic))
+		f.Since, f.Planned = r.Oldest, r.Reason == sink.Unavailable
+		f.Cause = Plural(r.Events, "event") + " quarantined: " + cmp.Or(quarantineCause(r.Reason, r.Topic), r.Reason)
+		if len(gaps) == 0 || r.WholeTopic {
+			f.Role = quarantineRole(r.Reason)
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// ExplainReason says why events are in quarantine now, and what to do.
+func ExplainReason(r checkpoint.QuarantineReason) (why, hint string) {
+	why, hint = Meaning(&r), Remedy(r)
+	if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
+		why, hint, _ = strings.Cut(now, "; ")
+		why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
+	}
+	return why, hint
+}
+
+// NextTry says when a relay that streams tries events again by itself. at is zero where the quarantine has no time for them.
+func NextTry(reason string, at time.Time, wholeTopic bool) string {
+	switch {
+	case at.Year() > 1:
+		return at.UTC().Format(time.RFC3339)
+	case reason == sink.Unavailable:
+		return "within a minute"
+	case reason == sink.RecordsLost:
+		return `after "walpost recover"`
+	case wholeTopic && reason == sink.TopicMissing:
+		return "when the topic is there"
+	case wholeTopic:
+		return "within 5 minutes"
+	}
+	return "only when you ask"
+}
+
+// meanings are the reasons in words.
+var meanings = map[string]string{
+	sink.TopicMissing:       "the topic does not exist",
+	sink.RecordsLost:        "Kafka has lost older records of the topic, and the topic waits for them",
+	sink.MessageTooLarge:    "they are larger than the topic allows",
+	sink.RecordListTooLarge: "they are larger than a segment of the topic",
+	sink.RequestTooLarge:    "they are larger than a broker reads, or than kafka.max_request_bytes",
+	sink.InvalidTimestamp:   "their time is outside of what the topic allows",
+	sink.InvalidRecord:      "a compacted topic refuses events without a key",
+	sink.TopicDenied:        "walpost's principal may not write the topic",
+	sink.NoSuchPartition:    "their partition does not exist",
+	checkpoint.RowMissing:   "their payloads were left in the outbox table, and walpost does not find them there",
+	checkpoint.NewerInKafka: checkpoint.ErrNewerInKafka.Error(),
+	NotMappable:             "their rows make no events",
+}
+
+// Meaning is a reason in words.
+func Meaning(r *checkpoint.QuarantineReason) string {
+	why, _ := r.Words()
+	if text, ok := meanings[r.Reason]; ok {
+		if r.Reason == NotMappable && why != "" { // the code stands for many causes
+			text += ", for example " + oneLine(why)
+		}
+		return text + " (" + r.Reason + ")"
+	}
+	if why != "" {
+		return oneLine(why)
+	}
+	return r.Reason
+}
+
+// replaceKey gives one event a key, which also gives its partition.
+const replaceKey = "walpost quarantine replace ID --key KEY --reason WHY"
+
+// Remedy says what to do about a reason. docs/quarantine.md has the same.
+func Remedy(r checkpoint.QuarantineReason) string {
+	code, topic := shell.Quote(r.Reason), shell.Quote(r.Topic)
+	retry := "walpost quarantine retry --code " + code
+	if r.Topic != "" {
+		retry += " --in-topic " + topic
+	} else {
+		retry += " --without-topic"
+	}
+	then := `, then "` + retry + `"`
+	const other = `; or give the event another form with "walpost quarantine replace"`
+	set := func(setting string) string { return "set " + setting + " of topic " + topic + then }
+	switch r.Reason {
+	case sink.Unavailable:
+		_, hint := r.Words()
+		hint += "; these events are published by themselves then"
+		if strings.Contains(hint, "min.insync.replicas") && !strings.Contains(hint, "restart") { // the detail is that of one partition
+			hint += ". If some still wait a minute after a lower setting, restart walpost: Kafka shows what it has stored only after a write"
+		}
+		return hint
+	case sink.TopicMissing:
+		why, hint, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
+		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way
+			return fmt.Sprintf(`%s; %s; the events are published by themselves when the topic is there. They keep this topic also with another template: `+
+				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(why), hint, topic)
+		}
+		// Kafka deletes at once what is older than the topic keeps.
+		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
+			topic, sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
+	case sink.RecordsLost:
+		return `"walpost recover" publishes the lost events and then these; "walpost recover --give-up REASON" publishes only these. Once no gap is open, a running relay publishes them by itself`
+	case sink.MessageTooLarge:
+		return set(fmt.Sprintf("max.message.bytes=%d", roomFor(r.Largest))) + other
+	case sink.RecordListTooLarge:
+		return set(fmt.Sprintf("segment.bytes=%d", max(roomFor(r.Largest), 1<<30))) + other // Kafka's default
+	case sink.RequestTooLarge:
+		return fmt.Sprintf("set socket.request.max.bytes=%d on the brokers if the service allows that, and restart them (raise kafka.max_request_bytes, too, if it is set)", max(roomFor(r.Largest), 100<<20)) + then + other // Kafka's default
+	case sink.InvalidTimestamp:
+		side := "before"
+		if tooNew, known := sink.TooNew(r.Detail); tooNew || !known && r.Future {
+			side = "after"
+		}
+		return "set message.timestamp." + side + ".max.ms=9223372036854775807 of topic " + topic +
+			" (brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead)" + then
+	case sink.InvalidRecord:
+		// Kafka would delete the last events of all keys if the topic were not compacted.
+		return fmt.Sprintf(`give each event a key with "%s"; or publish them to a topic that is not compacted: "walpost quarantine replace --code %s --in-topic %s --to-topic TOPIC --reason WHY"`,
+			replaceKey, code, topic)
+	case sink.TopicDenied:
+		return "grant WRITE and DESCRIBE on topic " + topic + " to the principal of walpost" + then
+	case sink.NoSuchPartition:
+		return fmt.Sprintf(`let the key of each event give its partition with "%s"; or, if topic %s is to have %d partitions, add them%s (nobody can remove partitions, and later events of other keys go to other partitions)`,
+			replaceKey, topic, int64(r.Partition)+1, then)
+	case checkpoint.RowMissing:
+		return checkpoint.ErrRowMissing.Hint()
+	case checkpoint.NewerInKafka:
+		return checkpoint.ErrNewerInKafka.Hint()
+	case sink.RowTooLarge:
+		return "raise relay.max_event_bytes, give walpost five times as much more memory, and restart" + then + other
+	case NotMappable:
+		hint := `if the configuration is at fault, correct it and restart` + then
+		if r.Topic == "" {
+			hint += `; or name a topic with "walpost quarantine replace --without-topic --to-topic"; later events of their aggregates do not wait for them`
+		}
+		return hint + `; if a row is at fault, "walpost quarantine replace" gives its event another form, and "walpost quarantine discard" gives it up`
+	}
+	return `"walpost quarantine list --code ` + code + `" shows them; mend the reason` + then
+}
+
+// roomFor is a limit that an event of so many bytes passes, with what goes around it.
+func roomFor(bytes int64) int64 {
+	const unit = 100_000
+	return (bytes+bytes/10)/unit*unit + unit
+}
+
+// quarantineCause is a common reason in a few words; empty for the others.
+func quarantineCause(reason, topic string) string {
+	switch reason {
+	case sink.TopicMissing:
+		return "topic " + topic + " is missing"
+	case sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge:
+		return "too large for topic " + topic
+	case sink.RowTooLarge:
+		return "too large for the relay"
+	case sink.RecordsLost:
+		return "topic " + topic + " has lost records"
+	case sink.TopicDenied:
+		return "no ACL for topic " + topic
+	case sink.Unavailable:
+		return "a partition of topic " + topic + " is unavailable"
+	case NotMappable:
+		return "no valid event in the row"
+	}
+	return ""
+}
+
+// quarantineRole is who takes the first step of Remedy.
+func quarantineRole(reason string) string {
+	switch reason {
+	case sink.TopicMissing, sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge, sink.TopicDenied, sink.Unavailable, sink.InvalidTimestamp:
+		return byKafka
+	case sink.RowTooLarge, NotMappable:
+		return byOperator
+	}
+	return byRelay
+}

@@ -1,0 +1,282 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/guard"
+)
+
+// Report answers the questions of an incident. Findings is never nil, and begins with the one that the verdict names.
+type Report struct {
+	Verdict  Verdict
+	Missing  string // is anything lost for good?
+	WAL      string // how long until the WAL limit?
+	Parts    []PartState
+	Findings []Finding
+}
+
+// Verdict says whether events flow and, if not, since when and why.
+type Verdict struct {
+	// Code is that of the first finding, or "ok".
+	Code     string   `json:"code"`
+	Severity Severity `json:"severity"`
+	Text     string   `json:"text"`
+	// Headline and Cause are the two halves of Text.
+	Headline string `json:"-"`
+	Cause    string `json:"-"`
+}
+
+// OK is the code of a verdict without findings.
+const OK = "ok"
+
+// PartState sums up one of PostgreSQL, the relay and Kafka.
+type PartState struct {
+	Part     Part
+	Severity Severity // empty: not checked
+	State    string
+	Detail   string
+}
+
+// Diagnose turns facts into a report.
+func Diagnose(f *Facts) Report {
+	found := append([]Finding{}, f.findings()...)
+	if len(found) > 0 {
+		i := f.lead(found)
+		first := found[i]
+		found = slices.Insert(slices.Delete(found, i, i+1), 0, first)
+		if first.Since.IsZero() && first.Impact == Stops && !f.active() {
+			found[0].Since = f.LastActive
+		}
+	}
+	return Report{
+		Verdict: f.verdict(found), Missing: f.missing(), WAL: f.walLimit(), Findings: found,
+		Parts: []PartState{f.postgresState(found), f.relayState(), f.kafkaState(found)},
+	}
+}
+
+// lead is the first finding with the worst impact.
+func (f *Facts) lead(found []Finding) (lead int) {
+	rank := func(x *Finding) int {
+		if x.Code == NoRelay && (f.Relay != nil || len(f.Instances) > 0) { // something else keeps it from streaming
+			return 2*int(Stops) - 1
+		}
+		return 2 * int(x.Impact)
+	}
+	for i := range found {
+		if rank(&found[i]) > rank(&found[lead]) {
+			lead = i
+		}
+	}
+	return lead
+}
+
+func (f *Facts) verdict(found []Finding) Verdict {
+	v := Verdict{Code: OK, Severity: Pass, Headline: "Publishing", Cause: f.flow()}
+	if len(found) > 0 {
+		first := found[0]
+		v = Verdict{Code: first.Code, Severity: first.Severity, Cause: first.Cause}
+		switch {
+		case f.Unreachable != nil && (f.Relay == nil || f.Relay.IsStandby()):
+			v.Headline, v.Severity = "Unknown whether events flow", Fail
+		case first.Impact == Stops:
+			v.Headline = "Not publishing" + f.since(first.Since)
+		case first.Impact == Delays:
+			v.Headline = "Events are waiting" + f.since(first.Since)
+		default:
+			v.Headline = "Publishing, but needs attention"
+		}
+		if first.Code != WALNearLimit && list(found).has(WALNearLimit) {
+			v.Cause += ", and " + kinds[WALNearLimit].cause
+		}
+		if f.Maintenance != nil && first.Planned {
+			v.Cause += " (announced maintenance)"
+		}
+	}
+	if f.Relay.IsStandby() {
+		v.Cause += "; this instance is a standby, waiting for the slot"
+	}
+	v.Text = v.Headline + ": " + v.Cause
+	return v
+}
+
+func (f *Facts) since(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return " since " + Stamp(t) + " (" + Age(f.At.Sub(t)) + ")"
+}
+
+// flow describes a healthy relay.
+func (f *Facts) flow() string {
+	r := f.Relay
+	switch {
+	case !f.besideActive():
+		return "instance " + OrUnknown(f.ActiveInstance()) + " is active"
+	case r.State == string(CatchingUp) && r.LagSeconds != nil:
+		return fmt.Sprintf("catching up at %s, lag %s", Rate(r.PublishedSec), Age(seconds(*r.LagSeconds)))
+	case r.State == string(CatchingUp):
+		return "catching up at " + Rate(r.PublishedSec)
+	case r.PublishedSec == 0 && r.InFlight == 0:
+		return "idle, no events are waiting"
+	}
+	return "up to date, " + Rate(r.PublishedSec)
+}
+
+// missing says whether events may be lost.
+func (f *Facts) missing() string {
+	var parts []string
+	for _, g := range f.Gaps {
+		parts = append(parts, fmt.Sprintf("gap %d: %s", g.ID, f.GapExtent(g)))
+	}
+	if len(parts) > 0 {
+		switch {
+		case f.Messages, len(f.Deleting) > 0, slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.OldPrimary || len(g.Dropped) > 0 }):
+			parts = append(parts, "events that are not in the outbox are lost for good")
+		default:
+			parts = append(parts, "recoverable while their rows are in the outbox")
+		}
+	} else if code := sourceCode(f.SlotErr); code == SlotLost || code == SlotMissing && f.HadSlot {
+		parts = append(parts, "the slot's unpublished events: "+f.GapExtent(checkpoint.Gap{}))
+	} else if f.Relay != nil && f.Relay.UnwrittenGap {
+		parts = append(parts, "a gap that the relay has not recorded yet")
+	} else if f.PublicationErr != nil && f.HadSlot {
+		parts = append(parts, "events written until the publication is fixed; recoverable while their rows are in the outbox")
+	}
+	if n := len(f.DeletedTopics); n > 0 {
+		parts = append(parts, "the records of "+Plural(int64(n), "deleted topic"))
+	}
+	if f.Older {
+		parts = append(parts, "possibly rows from before the first start")
+	}
+	if n := f.KafkaOnly.Events; n > 0 {
+		parts = append(parts, Plural(n, "published event")+" from the database")
+	}
+	switch {
+	case len(parts) > 0:
+		return strings.Join(parts, "; ")
+	case f.Unreachable != nil, f.GapsDenied != nil:
+		return "unknown"
+	case f.Quarantine != nil && f.Quarantine.Events > 0:
+		return "nothing; the quarantine keeps " + Plural(f.Quarantine.Events, "event")
+	}
+	return "nothing known"
+}
+
+// GapExtent gives the count and times of a gap. The count is an upper bound: it includes rows that were published.
+func (f *Facts) GapExtent(g checkpoint.Gap) string {
+	text := "an unknown number of events"
+	if e, counted := f.Exposed[g.ID]; counted {
+		if text = "up to " + Plural(e.Rows, "event"); !e.First.IsZero() {
+			text += " written from " + Stamp(e.First) + " to " + Stamp(e.Last)
+		} else if e.Rows == 0 {
+			text = "no rows in the outbox"
+		}
+	}
+	if !g.NotedAt.IsZero() {
+		text += ", noticed " + Stamp(g.NotedAt)
+	}
+	return text
+}
+
+// walLimit says how long the retained WAL can grow.
+func (f *Facts) walLimit() string {
+	v, i := &f.WAL, f.Slot
+	switch {
+	case f.Polls:
+		return "none: polling retains no WAL"
+	case f.Unreachable != nil:
+		return "unknown"
+	case v.Limit == "" && i.RetainedBytes == nil:
+		return "the slot retains no WAL"
+	case v.Limit == "" && i.LimitBytes == nil:
+		return "none is set, so an outage can fill the disk"
+	case v.Limit == "":
+		return "0 % used"
+	}
+	text := fmt.Sprintf("%.0f %% used, ", 100*v.Share)
+	if v.Left < 0 {
+		text += "no growth measured"
+	} else {
+		text += v.String()
+	}
+	if v.Stage > guard.Calm {
+		text += " (" + v.Stage.String() + ")"
+	}
+	return text
+}
+
+// rated gives a part the severity of its worst finding.
+func rated(s PartState, found []Finding) PartState {
+	for _, f := range found {
+		if f.Part != s.Part || s.Severity == Fail {
+			continue
+		}
+		if s.Severity, s.State = f.Severity, "attention"; f.Severity == Fail {
+			s.State = "failing"
+		}
+	}
+	return s
+}
+
+func (f *Facts) postgresState(found []Finding) PartState {
+	if f.Unreachable != nil {
+		return PartState{Postgres, Fail, "failing", "no connection"}
+	}
+	s := PartState{Postgres, Pass, "ok", "answers"}
+	if i := f.Slot; i != nil {
+		if s.Detail = fmt.Sprintf("version %d, primary", i.ServerVersion/10000); i.InRecovery {
+			s.Detail = fmt.Sprintf("version %d, in recovery", i.ServerVersion/10000)
+		}
+	}
+	return rated(s, found)
+}
+
+func (f *Facts) relayState() PartState {
+	if r := f.Relay; r != nil {
+		s := PartState{Relay, Pass, r.State, "since " + Stamp(r.Since)}
+		if r.Instance != "" {
+			s.Detail += ", instance " + r.Instance
+		}
+		if r.Reason != nil && *r.Reason != r.State {
+			s.Detail += ": " + *r.Reason
+		}
+		if r.State != string(Streaming) && !r.IsStandby() {
+			s.Severity = Warn
+		}
+		if u := r.Unready(); u != nil && u.Part == Relay {
+			s.Severity = u.Severity
+		}
+		return s
+	}
+	unasked := "no instance answered at " + f.Listen
+	if f.Listen == "" {
+		unasked = "admin.listen is off"
+	}
+	switch id := f.ActiveInstance(); {
+	case f.Unreachable != nil:
+		return PartState{Relay, "", "unknown", unasked}
+	case id != "":
+		return PartState{Relay, Pass, "elsewhere", "instance " + id + " is active; " + unasked}
+	case len(f.Instances) > 0:
+		return PartState{Relay, Fail, "not streaming", Plural(int64(len(f.Instances)), "instance") + " connected to PostgreSQL; " + unasked}
+	}
+	return PartState{Relay, Fail, "not running", unasked}
+}
+
+func (f *Facts) kafkaState(found []Finding) PartState {
+	k := f.Kafka
+	s := PartState{Kafka, Pass, "ok", "answers at " + strings.Join(k.Brokers, ",")}
+	switch {
+	case k.At.IsZero():
+		s = PartState{Kafka, "", "not checked", "no brokers are configured here"}
+	case k.Err != nil && f.probeFinding() != nil:
+		s.Severity, s.State, s.Detail = Fail, "failing", "no metadata from "+strings.Join(k.Brokers, ",")
+	case k.Err != nil:
+		s = PartState{Kafka, "", "not checked", "no answer with the settings given here: " + k.Err.Error()}
+	}
+	return rated(s, found)
+}

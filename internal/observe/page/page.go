@@ -1,0 +1,121 @@
+// Package page renders the read-only status page. It shows the report of "walpost status", with the last hour
+// of this process. Everything is embedded, so the page makes no request to another origin.
+package page
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	_ "embed" // the style sheet and script
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/wire"
+)
+
+var (
+	//go:embed page.css
+	style string
+	//go:embed page.js
+	script string
+)
+
+// A request waits for the servers for patience. The queries go on for gatherTime, and later requests share them.
+const (
+	patience   = 7 * time.Second
+	gatherTime = 30 * time.Second
+)
+
+var errSlow = &pg.Error{Text: "PostgreSQL has not answered within " + patience.String(), HintText: "check the server and the network", Err: context.DeadlineExceeded}
+
+// Page implements admin.Page. It outlives an instance, so the history survives a restart within the process.
+type Page struct {
+	gatherer status.Gatherer
+	version  string
+	complete func(hint string) string
+	history  history
+	latest   atomic.Pointer[[]admin.Status]
+	facts    singleflight.Query[*health.Facts]
+}
+
+// New takes the gatherer of the relay's configuration. complete adds flags to the commands in hints, and may be nil.
+func New(g *status.Gatherer, version string, complete func(hint string) string) *Page {
+	p := &Page{gatherer: *g, version: version, complete: complete}
+	if complete == nil {
+		p.complete = func(hint string) string { return hint }
+	}
+	p.gatherer.Operations = true
+	p.facts.Ask, p.facts.Timeout = p.gather, patience
+	return p
+}
+
+// Record implements admin.Page.
+func (p *Page) Record(s admin.Status) { p.history.record(&s) }
+
+// Serve implements admin.Page.
+func (p *Page) Serve(w http.ResponseWriter, r *http.Request, relays []admin.Status) {
+	p.latest.Store(&relays)
+	f, ok := p.facts.Get(r.Context())
+	if !ok {
+		f = p.gathererOf(&relays[0]).Without(errSlow, &relays[0])
+	}
+	var body bytes.Buffer
+	if err := p.render(&body, f); err != nil {
+		http.Error(w, "cannot render the page: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	h := w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("Content-Security-Policy", "default-src 'none'; style-src "+digest(style)+"; script-src "+digest(script)+
+		"; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+	h.Set("Cache-Control", "no-store")
+	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("X-Content-Type-Options", "nosniff")
+	_, _ = body.WriteTo(cli.Clean(w))
+}
+
+func digest(source string) string {
+	sum := sha256.Sum256([]byte(source))
+	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}
+
+func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
+	g := p.gatherer
+	g.Config, g.Instance = wire.OfShare(g.Config, s.Slot.Name), func(context.Context) *admin.Status { return s }
+	return &g
+}
+
+// gather gives the facts of the relay or, with shares, of the share that is worst off.
+func (p *Page) gather() (worst *health.Facts) {
+	ctx, cancel := context.WithTimeout(pg.CheckingOwners(context.Background(), false), gatherTime)
+	defer cancel()
+	severity := health.Pass
+	for _, s := range *p.latest.Load() {
+		g := p.gathererOf(&s)
+		f, err := g.Gather(ctx)
+		if err != nil {
+			f = g.Without(err, &s)
+		}
+		found := health.Diagnose(f).Verdict.Severity
+		if worst == nil || found.Worse(severity) || found == severity && worst.Relay.IsStandby() {
+			worst, severity = f, found
+		}
+		if f.Unreachable != nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			break
+		}
+	}
+	return worst
+}
+
+func (p *Page) render(w *bytes.Buffer, f *health.Facts) error {
+	return p.newView(f).document().Render(w)
+}

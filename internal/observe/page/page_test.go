@@ -1,0 +1,58 @@
+package page
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestForeignTextStaysText: topics, reasons and the operator log are written by others.
+func TestForeignTextStaysText(t *testing.T) {
+	t.Parallel()
+	const nasty = `</title><img src=x>" postgres://u:hunter2@db`
+	f := &health.Facts{
+		Slot: &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: new(nasty)},
+		Quarantine:  &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Topic: nasty, Reason: nasty, Events: 1}}},
+		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
+		Maintenance: &checkpoint.Maintenance{Reason: nasty},
+		Operations:  []health.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
+		Instances:   []slot.User{{Application: "walpost/s/<img>"}},
+	}
+	var b bytes.Buffer
+	must.OK(t, New(&status.Gatherer{}, "v1", nil).render(&b, f))
+	if page := b.String(); strings.Contains(page, "<img") || strings.Contains(page, "hunter2") || strings.Count(page, "&lt;img") < 8 {
+		t.Error(page)
+	}
+}
+
+func TestHistory(t *testing.T) {
+	t.Parallel()
+	var h history
+	s := admin.Status{At: time.Unix(1e9, 0), LagSeconds: new(0.5)}
+	for second := range 2 * 3600 {
+		s.At, s.Published.Events = s.At.Add(time.Second), s.Published.Events+20
+		if s.State = "streaming"; second%100 == 0 {
+			s.State = "catching_up"
+		}
+		if second == 7000 { // another instance of the same process
+			s.Published.Events = 0
+		}
+		h.record(&s)
+	}
+	samples, changes := h.read()
+	if len(changes) != mostEntries || s.At.Sub(samples[0].at).Round(time.Minute) != time.Hour {
+		t.Errorf("%d changes, samples since %s", len(changes), s.At.Sub(samples[0].at))
+	}
+	c := newChart("", samples, s.At, func(s sample) float64 { return s.published }, 1, health.Rate)
+	if c.Now != "20 events/s" || c.Peak != c.Now || c.Window != "60 min ago" || strings.Contains(c.Line, "NaN") {
+		t.Errorf("now %s, peak %s, from %s", c.Now, c.Peak, c.Window)
+	}
+}

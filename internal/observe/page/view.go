@@ -1,0 +1,148 @@
+package page
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/guard"
+)
+
+// mostRows bounds the quarantine's table and the list of findings.
+const mostRows = 20
+
+// view is what the page shows.
+type view struct {
+	health.Report
+	Name, Version string
+	At            time.Time
+	Unreachable   bool
+	Maintenance   *checkpoint.Maintenance
+
+	Received, Published string // rates; empty: this instance has no stream
+	Charts              []chart
+	Retained            retained
+	Quarantine          *checkpoint.QuarantineSummary
+	Gaps                []gap
+	Instances           []instance
+	Timeline            []entry
+
+	complete func(hint string) string
+}
+
+type retained struct {
+	Size, Limit string
+	Percent     string // empty: there is no limit
+	Severity    health.Severity
+}
+
+type gap struct {
+	ID             int64
+	Reason, Extent string
+}
+
+type instance struct {
+	ID, Role, Address string
+	This              bool
+}
+
+func (p *Page) newView(f *health.Facts) *view {
+	v := &view{
+		Report: health.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
+		Retained: retainedOf(f), Instances: instancesOf(f), complete: p.complete,
+	}
+	v.Findings = v.Findings[:min(len(v.Findings), mostRows)]
+	for i := range v.Parts {
+		v.Parts[i].State = spaced(v.Parts[i].State)
+	}
+	samples, changes := p.history.read()
+	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
+		last := samples[len(samples)-1]
+		v.Received, v.Published = health.Rate(last.received), health.Rate(last.published)
+	}
+	v.Charts = []chart{
+		newChart("Throughput", samples, v.At, func(s sample) float64 { return s.published }, 1, health.Rate),
+		newChart("Lag", samples, v.At, func(s sample) float64 { return s.lag }, 1, lagText),
+	}
+	if q := f.Quarantine; q != nil && q.Events > 0 {
+		v.Quarantine = new(*q)
+		v.Quarantine.Reasons = q.Reasons[:min(len(q.Reasons), mostRows)]
+	}
+	for _, g := range f.Gaps {
+		v.Gaps = append(v.Gaps, gap{g.ID, spaced(g.Reason), f.GapExtent(g)})
+	}
+	v.Timeline = changes
+	for _, op := range f.Operations {
+		detail := "by " + op.Operator
+		if op.Reason != "" {
+			detail += ": " + op.Reason
+		}
+		v.Timeline = append(v.Timeline, entry{At: op.At, What: op.Command, Detail: detail})
+	}
+	slices.SortStableFunc(v.Timeline, func(a, b entry) int { return b.At.Compare(a.At) })
+	v.Timeline = v.Timeline[:min(len(v.Timeline), mostEntries)]
+	return v
+}
+
+// isCommand says whether a next step can be pasted as a whole.
+func isCommand(next string) bool {
+	return strings.HasPrefix(next, "walpost ") || strings.HasPrefix(next, "select ")
+}
+
+func lagText(seconds float64) string {
+	switch {
+	case seconds < 1:
+		return fmt.Sprintf("%.0f ms", 1000*seconds)
+	case seconds < 60:
+		return fmt.Sprintf("%.1f s", seconds)
+	}
+	return health.Age(time.Duration(seconds) * time.Second)
+}
+
+func retainedOf(f *health.Facts) retained {
+	if f.Slot == nil || f.Slot.RetainedBytes == nil {
+		return retained{Size: "none"}
+	}
+	r := retained{Size: health.Size(f.Slot.RetainedBytes), Severity: health.Pass}
+	switch f.WAL.Limit {
+	case "":
+		return r
+	case "slot":
+		r.Limit = "max_slot_wal_keep_size is " + health.Size(f.Slot.LimitBytes)
+	default:
+		r.Limit = "the limit is guard.wal_budget"
+	}
+	if r.Percent = fmt.Sprintf("%.1f", 100*f.WAL.Share); f.WAL.Stage >= guard.Urgent {
+		r.Severity = health.Fail
+	} else if f.WAL.Stage > guard.Calm {
+		r.Severity = health.Warn
+	}
+	return r
+}
+
+// instancesOf lists the relays that PostgreSQL sees, and this one. The active one comes first.
+func instancesOf(f *health.Facts) (list []instance) {
+	add := func(id, address string) {
+		if id == "" || slices.ContainsFunc(list, func(i instance) bool { return i.ID == id }) {
+			return
+		}
+		i := instance{ID: id, Role: "standby", Address: address, This: f.Relay != nil && f.Relay.Instance == id}
+		if active := f.ActiveInstance(); active == id {
+			i.Role = "active"
+		} else if active == "" {
+			i.Role = "not streaming"
+		}
+		list = append(list, i)
+	}
+	for _, u := range f.Instances {
+		add(health.InstanceID(u.Application), u.Address)
+	}
+	if add(f.ActiveInstance(), ""); f.Relay != nil {
+		add(f.Relay.Instance, "")
+	}
+	slices.SortStableFunc(list, func(a, b instance) int { return strings.Compare(a.Role, b.Role) })
+	return list
+}

@@ -1,0 +1,120 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// OpenGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
+// may be some. A role without any right to the tables has chosen to do without them, unless a relay has used them.
+func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoint.Gap, denied, err error) {
+	gaps, err = checkpoint.OpenGaps(ctx, conn, name)
+	if err == nil {
+		return gaps, nil, nil
+	}
+	if !errors.Is(err, checkpoint.ErrNoStore) {
+		return nil, nil, pg.Describe(err)
+	}
+	if pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
+		return nil, nil, nil
+	}
+	role := pg.QuoteIdent(conn.Config().User)
+	grant := "grant select on all tables in schema walpost to " + role
+	var others bool // without the right to the schema, this fails
+	if conn.QueryRow(ctx, "select has_table_privilege('walpost.checkpoint', 'select')").Scan(&others) == nil && others {
+		return nil, &pg.Error{Text: "it is not known whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables", HintText: grant}, nil
+	}
+	switch hidden, err := checkpoint.ReadHidden(ctx, conn); {
+	case err != nil:
+		return nil, nil, pg.Describe(err)
+	case hidden.History:
+		return nil, &pg.Error{
+			Text:     checkpoint.UnreadText,
+			HintText: "for a relay's role: " + strings.Join(checkpoint.Grants(role), "; ") + ". For a role that only looks: grant usage on schema walpost to " + role + "; " + grant,
+		}, nil
+	}
+	return nil, nil, nil
+}
+
+// OfSource gives gaps with what their hints say of the source.
+func OfSource(cfg *config.Config, gaps []checkpoint.Gap) []checkpoint.Gap {
+	if cfg.Messages() {
+		return checkpoint.OfMessages(gaps)
+	}
+	return checkpoint.OfMarks(gaps, wire.MarksOf(cfg))
+}
+
+// countTime bounds the counting for all gaps together. "walpost recover --plan" is more patient.
+const countTime = 2 * time.Second
+
+// expose counts the rows that each gap can concern. A gap whose rows cannot be counted in time gets no entry.
+func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *health.Facts, gaps []checkpoint.Gap) {
+	f.Exposed = make(map[int64]health.Exposure)
+	deadline := time.Now().Add(countTime)
+	for _, gap := range gaps {
+		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
+			continue // transaction ids of this table do not show their rows
+		}
+		var sum health.Exposure
+		var err error
+		counted := false
+		for _, t := range f.Tables {
+			if since, some := checkpoint.MissingOf([]checkpoint.Gap{gap}, t.String()); some && err == nil {
+				counted, err = true, g.count(ctx, conn, t, since, time.Until(deadline), &sum)
+			}
+		}
+		if counted && err == nil {
+			f.Exposed[gap.ID] = sum
+		}
+	}
+}
+
+var errNotCounted = errors.New("the rows cannot be counted")
+
+// count adds the rows that the transaction xid and later ones wrote; with an empty xid, all rows.
+func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, within time.Duration, sum *health.Exposure) error {
+	def, err := slot.FindTable(ctx, conn, t)
+	if err != nil || def == nil || within < time.Millisecond {
+		return errNotCounted
+	}
+	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
+	if written, err := slot.WrittenAt(ctx, conn, def, g.Config.Retention.TimeColumn); err == nil {
+		at = slot.Finite(written)
+	}
+	sql, args := "select count(*), min("+at+"), max("+at+") from "+table, []any(nil)
+	if xid != "" {
+		sql, args = sql+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
+	}
+	var rows int64
+	var first, last *time.Time
+	err = pg.WithTimeout(ctx, conn, within, func() error {
+		if err := pg.MayRead(ctx, conn, table); err != nil {
+			return err
+		}
+		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
+			return err
+		}
+		return conn.QueryRow(ctx, sql, args...).Scan(&rows, &first, &last)
+	})
+	if sum.Rows += rows; first != nil && last != nil {
+		if sum.First.IsZero() || first.Before(sum.First) {
+			sum.First = *first
+		}
+		if last.After(sum.Last) {
+			sum.Last = *last
+		}
+	}
+	return err
+}

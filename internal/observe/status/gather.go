@@ -1,0 +1,208 @@
+// Package status gathers the facts that package health judges. It asks PostgreSQL, the relay on this
+// machine and Kafka, each by itself, and changes nothing.
+package status
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/slot"
+)
+
+// Gatherer gathers the facts of one slot or cursor.
+type Gatherer struct {
+	Config   *config.Config
+	ReadFile func(path string) ([]byte, error)
+	// Tables are those that the configuration names, and Select, which may be nil, finds those that it selects by pattern.
+	Tables []slot.Table
+	Select slot.Selector
+	// IDColumn names a table's id column; nil: reused ids are not looked for.
+	IDColumn func(*decoder.Relation) string
+	// Connector says that the publication is a Debezium connector's, which may filter rows.
+	Connector bool
+	// Operations says to read the operator log too.
+	Operations bool
+	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
+	Instance func(context.Context) *admin.Status
+}
+
+// Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
+func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
+	at, err := wire.Postgres(g.Config)
+	if err != nil {
+		return nil, err
+	}
+	var probe health.Probe
+	var probing sync.WaitGroup
+	probing.Go(func() { probe = g.probe(ctx) })
+	f := g.newFacts()
+	var left *checkpoint.Checkpoint
+	conn, err := g.connect(ctx, at)
+	if err == nil {
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+		left, err = g.query(ctx, conn, at, f)
+	}
+	probing.Wait()
+	last := g.instance(ctx) // after the probe, to see whether the relay got through meanwhile
+	if err != nil {
+		f = g.Without(err, last)
+		f.Kafka = probe
+		return f, nil
+	}
+	if f.Kafka = probe; last != nil && !f.Polls && !Relays(last, f.Slot) {
+		last = nil
+	}
+	f.Relay = LiveFrom(last)
+	if !f.Polls {
+		f.WAL = judgeWAL(g.Config, f.Slot, left, last)
+	}
+	if id := f.ActiveInstance(); id == "" && f.Clone == nil && probe.Err == nil && !probe.At.IsZero() {
+		f.Clone = g.findClone(ctx, conn, left)
+	} else if id != "" && (f.Relay == nil || !f.Relay.Streaming) {
+		f.Stall = readStall(ctx, conn, f.Name, id)
+	}
+	return f, nil
+}
+
+// Without gives the facts while PostgreSQL does not answer: what the instance, which may be nil, last knew.
+func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
+	f := g.newFacts()
+	if f.Unreachable, f.Relay = cause, LiveFrom(last); last != nil {
+		g.fromInstance(f, last)
+	} else if !f.Polls {
+		f.Slot = &slot.Info{Name: f.Name}
+	}
+	return f
+}
+
+func (g *Gatherer) newFacts() *health.Facts {
+	c := g.Config
+	return &health.Facts{At: time.Now(), Name: c.Postgres.Slot, Polls: c.Source == config.SourcePoll, Messages: c.Messages(), Listen: c.Admin.Listen}
+}
+
+func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.Slot + "/status" }
+
+// connect opens a connection to the server that has the slot or cursor.
+func (g *Gatherer) connect(ctx context.Context, at *pgx.ConnConfig) (*pgx.Conn, error) {
+	name := g.Config.Postgres.Slot
+	if g.Config.Source == config.SourcePoll {
+		name = ""
+	}
+	return pg.Connect(ctx, pg.Newest(ctx, at, name, g.application()), g.application())
+}
+
+// withConn runs f on a connection of its own.
+func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
+	at, err := wire.Postgres(g.Config)
+	if err != nil {
+		return err
+	}
+	conn, err := g.connect(ctx, at)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return f(conn)
+}
+
+func (g *Gatherer) instance(ctx context.Context) *admin.Status {
+	if g.Instance != nil {
+		return g.Instance(ctx)
+	}
+	return AskInstance(ctx, g.Config.Admin.Listen, g.Config.Postgres.Slot)
+}
+
+// query asks PostgreSQL. It returns the checkpoint, if there is one that this role may read.
+func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, f *health.Facts) (left *checkpoint.Checkpoint, err error) {
+	var inRecovery bool
+	if err := conn.QueryRow(ctx, "select now(), pg_is_in_recovery()").Scan(&f.At, &inRecovery); err != nil {
+		return nil, pg.Describe(err)
+	}
+	f.At = f.At.UTC()
+	if left, err = checkpoint.Read(ctx, conn, f.Name); err != nil {
+		left = nil
+	}
+	if f.Clone, f.HadSlot = relay.InDoubt(left), left != nil; left.Known() {
+		f.LastActive = left.SavedAt
+	}
+	if f.Polls {
+		err = g.queryCursor(ctx, conn, f)
+	} else {
+		err = g.querySlot(ctx, conn, at, f)
+	}
+	if err == nil {
+		err = g.queryStore(ctx, conn, f)
+	}
+	if err == nil && !inRecovery { // else other slots are on the primary
+		f.Stranded, err = setup.Stranded(ctx, conn, f.Name, f.Tables)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
+	if g.Operations {
+		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
+		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[health.Operation]) // the role may not read the log
+	}
+	gaps := f.Gaps
+	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
+		gaps = []checkpoint.Gap{{PublishedBefore: left.PublishedBefore}}
+	}
+	g.expose(ctx, conn, f, gaps)
+	return left, nil
+}
+
+// operationsSQL takes the row that each command writes before it acts.
+const operationsSQL = `select at, operator, command, reason from walpost.operator_log where slot = $1 and outcome is null order by id desc limit 20`
+
+// queryStore reads walpost's tables, which may be missing or unreadable.
+func (g *Gatherer) queryStore(ctx context.Context, conn *pgx.Conn, f *health.Facts) (err error) {
+	if f.Schema, err = checkpoint.ReadSchema(ctx, conn); err != nil {
+		return pg.Describe(err)
+	}
+	if f.Gaps, f.GapsDenied, err = OpenGaps(ctx, conn, f.Name); err != nil {
+		return err
+	}
+	OfSource(g.Config, f.Gaps)
+	if i := f.Slot; i != nil && (!i.Exists || len(f.Gaps) > 0 && !i.Active) {
+		f.Locked = slot.SnapshotLocked(ctx, conn, f.Name)
+	}
+	if f.Quarantine, err = checkpoint.ReadQuarantineForHints(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.Maintenance, err = checkpoint.ReadMaintenance(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.KafkaOnly, err = checkpoint.SumKafkaOnly(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.DeletedTopics, err = checkpoint.ReadDeletedTopics(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.Older, err = checkpoint.Undecided(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	return nil
+}
+
+// failed is false for a table of walpost that is missing or unreadable.
+func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.ErrNoStore) }
+
+// unanswered tells a failed query from a definite answer that something is wrong.
+func unanswered(err error) bool {
+	_, definite := errors.AsType[*slot.Error](err)
+	return err != nil && !definite
+}

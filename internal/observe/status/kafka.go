@@ -1,0 +1,59 @@
+package status
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
+)
+
+// Kafka is asked for probePatience. If it has neither answered nor failed by then, it gets slowPatience more.
+const (
+	probePatience = time.Second
+	slowPatience  = 4 * time.Second
+)
+
+// KafkaToAsk is a sink that publishes nothing.
+func KafkaToAsk(cfg *config.Config, readFile func(path string) ([]byte, error)) (*sink.Kafka, error) {
+	opt, err := wire.SinkOptions(cfg, readFile)
+	if err != nil {
+		return nil, err
+	}
+	opt.ClientID += "-status"
+	opt.Acked = func([]sink.Ack) {}
+	return sink.New(opt)
+}
+
+// probe asks Kafka for its metadata, if the configuration names brokers.
+func (g *Gatherer) probe(ctx context.Context) health.Probe {
+	if len(g.Config.Kafka.Brokers) == 0 || g.Config.Sink != config.SinkKafka {
+		return health.Probe{}
+	}
+	p := health.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
+	kafka, err := KafkaToAsk(g.Config, g.ReadFile)
+	if p.Err = err; err != nil {
+		return p
+	}
+	defer kafka.CloseIdle()
+	if p.Cluster, p.Err = kafka.Reach(ctx, probePatience); p.Err != nil && len(kafka.Status().Holds) == 0 {
+		p.Cluster, p.Err = kafka.Reach(ctx, slowPatience)
+	}
+	return p
+}
+
+// findClone recognizes a clone on which no relay has run yet, by the relay of its original.
+func (g *Gatherer) findClone(ctx context.Context, conn *pgx.Conn, left *checkpoint.Checkpoint) error {
+	kafka, err := KafkaToAsk(g.Config, g.ReadFile)
+	if err != nil {
+		return nil // the probe reports that
+	}
+	defer kafka.CloseIdle()
+	return topology.RefuseCopy(ctx, kafka, conn, g.Config.Postgres.Slot, left)
+}

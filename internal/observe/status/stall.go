@@ -1,0 +1,118 @@
+package status
+
+import (
+	"context"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
+)
+
+// Only the active relay knows that a topic is missing or an event is refused, and it answers only on its own
+// machine. So while it is stalled it keeps one more PostgreSQL session, which pg_stat_activity shows
+// everywhere: application_name has the instance and the code, and the last query has the texts. That writes no
+// WAL, needs no privilege, and disappears with the process.
+
+const (
+	stallPrefix = "walpost-stalled/"
+	// stallAfter keeps a fault that passes at once from costing a connection.
+	stallAfter = 2 * time.Second
+	// stallTick is how soon the announcement follows the relay's state.
+	stallTick = 250 * time.Millisecond
+	// longestQuery fits the default track_activity_query_size.
+	longestQuery = 1000
+)
+
+// unannounced are reasons that the reader sees itself, that are part of every start, or that a new session would meet too.
+var unannounced = []string{health.Publication, health.Recovering, health.KafkaConnecting, health.PostgresUnreachable, "postgres_silent"}
+
+// AnnounceStalls runs until ctx ends. A failure to announce is not reported: the reader then has fewer facts.
+func (g *Gatherer) AnnounceStalls(ctx context.Context, current func() admin.Status) {
+	stall := func() (instance string, f *health.Finding) {
+		s := current()
+		f = LiveFrom(&s).Unready()
+		if !s.Slot.Streaming || f == nil || f.Impact < health.Delays || slices.Contains(unannounced, f.Code) {
+			return "", nil
+		}
+		return s.Instance, f
+	}
+	for retry.Wait(ctx, stallAfter) == nil {
+		if _, f := stall(); f == nil || !f.Since.IsZero() && time.Since(f.Since) < stallAfter {
+			continue
+		}
+		_ = g.withConn(ctx, func(conn *pgx.Conn) error {
+			for said, at := "", time.Now(); ; {
+				instance, f := stall()
+				if f == nil {
+					return nil
+				}
+				if sql := stallQuery(instance, f); sql != said || time.Since(at) > health.Silence { // repeating it shows a lost connection
+					if _, err := conn.PgConn().Exec(ctx, sql).ReadAll(); err != nil {
+						return err
+					}
+					said, at = sql, time.Now()
+				}
+				if err := retry.Wait(ctx, stallTick); err != nil {
+					return err
+				}
+			}
+		})
+	}
+}
+
+// stallQuery leaves out the texts that do not fit. Percent-encoding keeps them from being SQL.
+func stallQuery(instance string, f *health.Finding) string {
+	sql := "set application_name = '" + stallPrefix + url.QueryEscape(instance) + "/" + url.QueryEscape(f.Code) + "' -- impact=" + strconv.Itoa(int(f.Impact))
+	if !f.Since.IsZero() {
+		sql += "&since=" + strconv.FormatInt(f.Since.Unix(), 10)
+	}
+	for _, field := range [][2]string{{"cause", f.Cause}, {"text", f.Text}, {"hint", f.Hint}} {
+		if more := "&" + field[0] + "=" + url.QueryEscape(logging.Scrub(field[1])); len(sql)+len(more) <= longestQuery {
+			sql += more
+		}
+	}
+	return sql
+}
+
+// stallSQL accepts only a session of the role with which that relay is connected.
+const stallSQL = `
+select substr(s.application_name, length($1::text) + 1), coalesce(s.query, '') from pg_stat_activity s
+ where starts_with(s.application_name, $1)
+   and s.usesysid = (select r.usesysid from pg_stat_activity r where r.application_name = $2
+                      order by r.pid in (select active_pid from pg_replication_slots where active) desc limit 1)
+ limit 1`
+
+// readStall gives what an instance announces, or nil. It looks twice, because an announcement outlives its
+// cause by a moment.
+func readStall(ctx context.Context, conn *pgx.Conn, slot, instance string) *health.Finding {
+	var code, query string
+	read := func() bool {
+		return conn.QueryRow(ctx, stallSQL, stallPrefix+instance+"/", "walpost/"+slot+"/"+instance).Scan(&code, &query) == nil
+	}
+	if !read() || retry.Wait(ctx, 2*stallTick) != nil || !read() {
+		return nil
+	}
+	return parseStall(instance, code, query)
+}
+
+func parseStall(instance, code, query string) *health.Finding {
+	_, encoded, _ := strings.Cut(query, " -- ")
+	fields, _ := url.ParseQuery(encoded) // another role sees no query
+	impact := health.Stops
+	if n, err := strconv.Atoi(fields.Get("impact")); err == nil {
+		impact = health.Impact(n)
+	}
+	var since time.Time
+	if n, err := strconv.ParseInt(fields.Get("since"), 10, 64); err == nil {
+		since = time.Unix(n, 0).UTC()
+	}
+	return health.Stall(instance, code, fields.Get("cause"), fields.Get("text"), fields.Get("hint"), impact, since)
+}

@@ -1,0 +1,151 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/slot"
+)
+
+// A relay blocks only the aggregates in its own quarantine. So a new slot or cursor may not start while another
+// one of the same tables has events there: it would publish their successors first (I2).
+
+// CheckPredecessors is that check for a relay. It passes once a relay of this name has run. topic is the topic
+// template, or empty if there is none. A refusal is a *slot.Error of the kind slot.ErrUnfit.
+func CheckPredecessors(ctx context.Context, conn *pgx.Conn, name, topic string, tables []slot.Table) error {
+	own, err := read(ctx, conn, name)
+	if err != nil || own != nil && own.Epoch > 0 {
+		return err
+	}
+	others, err := blocking(ctx, conn, name, topic, tables)
+	if err != nil || len(others) == 0 {
+		return err
+	}
+	there, err := existing(ctx, conn)
+	if err != nil {
+		return err
+	}
+	switch other := others[0]; {
+	case !slices.Contains(there, other.Slot):
+		return refusal(stranded(name, other))
+	case other.Polls():
+		return refusal(left(name, other))
+	default:
+		return refusal(superseded(name, own != nil, other))
+	}
+}
+
+// checkOldSlots is the check for init, which takes over the quarantine of a slot that is gone. server has the slots.
+func checkOldSlots(ctx context.Context, conn, server *pgx.Conn, opt Options, info *slot.Info, own *checkpoint.Checkpoint) error {
+	dropped := own != nil && !info.Exists && own.Publication == ""
+	if opt.Copy || own != nil && own.Epoch > 0 && !dropped {
+		return nil
+	}
+	others, err := blocking(ctx, conn, opt.Slot, opt.Topic, opt.Tables)
+	if err != nil || len(others) == 0 {
+		return err
+	}
+	there, err := existing(ctx, conn, server)
+	if err != nil {
+		return err
+	}
+	for _, other := range others {
+		if !other.Polls() && slices.Contains(there, other.Slot) { // a cursor is deleted after the slot was created
+			return refusal(superseded(opt.Slot, own != nil && !dropped, other))
+		}
+	}
+	return nil
+}
+
+// blocking returns the other slots and cursors whose quarantined events this one could overtake.
+func blocking(ctx context.Context, conn *pgx.Conn, name, topic string, tables []slot.Table) (list []checkpoint.Neighbour, err error) {
+	others, err := neighbours(ctx, conn, name, tables)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range others {
+		if other.Events == 0 {
+			continue
+		}
+		if apart, err := otherTopics(ctx, conn, topic, other.Slot); err != nil {
+			return nil, err
+		} else if !apart {
+			list = append(list, other)
+		}
+	}
+	return list, nil
+}
+
+// otherTopics reports whether a slot is known to publish with another topic template.
+func otherTopics(ctx context.Context, conn *pgx.Conn, topic, other string) (bool, error) {
+	theirs, err := lastTopic(ctx, conn, other)
+	return topic != "" && theirs != "" && theirs != topic, err
+}
+
+func lastTopic(ctx context.Context, conn *pgx.Conn, name string) (string, error) {
+	topic, err := checkpoint.LastTopic(ctx, conn, name)
+	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+		return "", failed("read the topic template", err)
+	}
+	return topic, nil
+}
+
+func refusal(e *slot.Error) *slot.Error {
+	e.Kind, e.Text = slot.ErrUnfit, e.Text+"; newer events of the same aggregates would pass them"
+	return e
+}
+
+// superseded describes the quarantine of another slot that exists. begun says that this slot has a position of its
+// own, and so needs nothing that the other one has not sent.
+func superseded(name string, begun bool, other checkpoint.Neighbour) *slot.Error {
+	drop := "--leave-gap"
+	if begun {
+		drop = "--skip-undelivered --reason renamed"
+	}
+	return &slot.Error{
+		Kind: slot.ErrNotFound,
+		Text: fmt.Sprintf("%s in quarantine of slot %q, which has published these tables too: only a relay of that slot publishes them", staying(other.Events), other.Slot),
+		HintText: fmt.Sprintf(`if %s %q takes its place, stop the relays, and run "walpost slot drop --slot %s %s" and "walpost init", which moves the quarantine; `+
+			`otherwise empty it: "walpost quarantine list --slot %[3]s"`, kind(name), name, shell.Quote(other.Slot), drop),
+	}
+}
+
+// inherit gives a slot that was created by hand the checkpoint and the gaps of a dropped one whose quarantine it is
+// about to adopt, as a slot gets them that init creates.
+func inherit(ctx context.Context, conn *pgx.Conn, opt Options, info *slot.Info, existing []string) ([]checkpoint.Gap, error) {
+	if own, err := read(ctx, conn, opt.Slot); err != nil || own != nil || info.Active || info.ConfirmedFlushLSN == nil {
+		return nil, err
+	}
+	others, err := blocking(ctx, conn, opt.Slot, opt.Topic, opt.Tables)
+	if err != nil || !slices.ContainsFunc(others, func(n checkpoint.Neighbour) bool { return !slices.Contains(existing, n.Slot) }) {
+		return nil, err
+	}
+	if found, err := noteGap(ctx, conn, opt, info, existing); err != nil || !found {
+		return nil, err
+	}
+	copied, err := read(ctx, conn, opt.Slot)
+	if err == nil {
+		err = notePublication(ctx, conn, opt)
+	}
+	if err != nil {
+		return nil, err
+	}
+	start := *info.ConfirmedFlushLSN
+	if copied.SystemID == info.SystemID {
+		start = max(start, copied.LSN) // what the two slots overlap is published, or in the gap
+	}
+	if err := checkpoint.NewSlot(ctx, conn, opt.Slot, info.SystemID, start); err != nil {
+		return nil, failed("note where the new slot begins", err)
+	}
+	gaps, err := checkpoint.OpenGaps(ctx, conn, opt.Slot)
+	if err != nil {
+		return nil, failed("read the gaps", err)
+	}
+	return gaps, nil
+}

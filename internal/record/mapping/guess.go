@@ -1,0 +1,252 @@
+package mapping
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/slot"
+)
+
+// Proposal is a mapping of one table.
+type Proposal struct {
+	Table config.Table
+	Topic string // the template that suits the table; empty if nothing was guessed
+	// Why explains the guesses, by their keys in the configuration. A role without a column can have an explanation, too.
+	Why map[string]string
+}
+
+// topicHeader carries the value of a column that names the topic.
+const topicHeader = "topic"
+
+// listenerHeader distinguishes the rows that Spring Modulith writes for one event.
+const listenerHeader = "listener_id"
+
+// guesser hands out each column once.
+type guesser struct {
+	Proposal
+	free []*Column
+}
+
+// Guess completes the configured mapping of a table from the names and types of its columns. The error is a
+// *slot.Error if nothing can serve as the id or the payload.
+func Guess(t config.Table, columns []Column) (*Proposal, error) {
+	t.Headers, t.Ignore = slices.Clone(t.Headers), slices.Clone(t.Ignore)
+	g := &guesser{Proposal: Proposal{Table: t, Why: map[string]string{}}}
+	for i := range columns {
+		if !mentions(t, columns[i].Name) {
+			g.free = append(g.free, &columns[i])
+		}
+	}
+	c := &g.Table.Columns
+	if c.ID == "" {
+		g.guessID()
+	}
+	g.byName("payload", &c.Payload, payloadRole)
+	g.guessHeaders()
+	if key := g.byName("aggregate_id", &c.AggregateID, keyRole); key != nil {
+		g.Why["aggregate_id"] += "; the record's key, which orders events"
+		if c.OptionalKey = !key.NotNull; c.OptionalKey {
+			g.Why["aggregate_id"] += "; rows with NULL get no key, and have no order"
+		}
+	}
+	g.byName("aggregate_type", &c.AggregateType, aggregateTypeRole)
+	topic := g.best(topicRole)
+	g.take(topic)
+	if c.Payload == "" {
+		g.guessPayload(kindJSON | kindBytes | kindLargeObject)
+	}
+	if c.Payload == "" {
+		g.byName("payload", &c.Payload, role{kindText, []string{"event", "json", "envelope"}})
+	}
+	g.byName("type", &c.Type, typeRole)
+	if c.Payload == "" {
+		g.guessPayload(kindText)
+	}
+	// With another prefix, such as message_partition, the number usually divides the work of pollers.
+	if p := g.best(partitionRole); p != nil && slices.Contains([]string{"partition", "kafkapartition"}, normalize(p.Name)) {
+		g.byName("partition", &c.Partition, partitionRole)
+	}
+	if err := g.complete(); err != nil {
+		return nil, err
+	}
+	if c.AggregateID == "" {
+		g.Why["aggregate_id"] = "no column looks like a key, so records have none and events have no order"
+	}
+	g.guessTopic(topic)
+	g.placeRest()
+	return &g.Proposal, nil
+}
+
+// mentions reports whether the configuration of a table names a column.
+func mentions(t config.Table, column string) bool {
+	c := t.Columns
+	all := append([]string{c.ID, c.AggregateType, c.AggregateID, c.Type, c.Payload, c.Timestamp, c.Partition, c.Headers}, t.Ignore...)
+	for _, h := range t.Headers {
+		all = append(all, h.Column)
+	}
+	return slices.ContainsFunc(all, func(names string) bool { return slices.Contains(strings.Split(names, event.NameSeparator), column) })
+}
+
+// best returns the free column that fits a role best, or nil.
+func (g *guesser) best(r role) (best *Column) {
+	for _, c := range g.free {
+		if rank := r.rank(c); rank >= 0 && (best == nil || rank < r.rank(best)) {
+			best = c
+		}
+	}
+	return best
+}
+
+func (g *guesser) take(c *Column) {
+	g.free = slices.DeleteFunc(g.free, func(free *Column) bool { return free == c })
+}
+
+func (g *guesser) assign(key string, at *string, c *Column, why string) {
+	*at, g.Why[key] = c.Name, "guessed from "+why
+	g.take(c)
+}
+
+// byName fills a role that is still empty, and returns its column.
+func (g *guesser) byName(key string, at *string, r role) *Column {
+	c := g.best(r)
+	if *at != "" || c == nil {
+		return nil
+	}
+	g.assign(key, at, c, "its name")
+	return c
+}
+
+// guessID prefers what is known to be unique, and then UUIDs, which a restore cannot repeat.
+func (g *guesser) guessID() {
+	var best *Column
+	most, reasons := 0, ""
+	for _, c := range g.free {
+		score := 0
+		var why []string
+		for _, sign := range []struct {
+			is     bool
+			weight int
+			text   string
+		}{{idRole.rank(c) >= 0, 4, "its name"}, {c.Unique, 4, "its unique index"}, {c.Counted, 1, "its default"}} {
+			if sign.is {
+				score, why = score+sign.weight, append(why, sign.text)
+			}
+		}
+		if score == 0 || !c.is(idRole.kinds) {
+			continue
+		}
+		if c.is(kindUUID) {
+			score += 2
+		}
+		if c.NotNull {
+			score += 3
+		}
+		if score > most {
+			best, most, reasons = c, score, strings.Join(why, " and ")
+		}
+	}
+	if best != nil {
+		g.assign("id", &g.Table.Columns.ID, best, reasons+"; it must differ for every event")
+	}
+}
+
+func (g *guesser) guessHeaders() {
+	c := g.best(headersRole)
+	switch {
+	case c == nil || g.Table.Columns.Headers != "":
+	case c.NotObjects || c.Type >= firstUserOID:
+		g.Why["headers"] = config.YAMLText(c.Name) + " does not hold JSON objects, so it is not expanded into headers"
+		g.Table.Ignore = append(g.Table.Ignore, c.Name)
+		g.take(c)
+	default:
+		g.assign("headers", &g.Table.Columns.Headers, c, "its name; each member of its JSON object becomes a header")
+	}
+}
+
+// guessPayload takes the last free column of these kinds: tables tend to list the payload after what describes it.
+func (g *guesser) guessPayload(kinds kind) {
+	for _, c := range slices.Backward(g.free) {
+		if c.is(kinds) && !isBookkeeping(c.Name) && usualHeaders[normalize(c.Name)] == "" && headersRole.rank(c) < 0 {
+			g.assign("payload", &g.Table.Columns.Payload, c, "its type alone")
+			return
+		}
+	}
+}
+
+// complete checks that the two required roles have columns.
+func (g *guesser) complete() error {
+	switch t := g.Table; {
+	case t.Columns.Payload == "":
+		return &slot.Error{
+			Kind: slot.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like a payload", t),
+			HintText: "name the outbox table with --table, or map id and payload in the columns of this table in the configuration",
+		}
+	case t.Columns.ID == "":
+		return &slot.Error{
+			Kind: slot.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like an event id", t),
+			HintText: fmt.Sprintf("map id in the configuration to a column that differs for every event, or add one: "+
+				"alter table %s add column event_id uuid not null unique default gen_random_uuid()", t),
+		}
+	}
+	return nil
+}
+
+// guessTopic routes by the column that names the topic if there is one, or else by the aggregate type.
+func (g *guesser) guessTopic(column *Column) {
+	switch t := &g.Table; {
+	case column != nil:
+		name := freeHeaderName(t.Headers, topicHeader)
+		t.Headers = append(t.Headers, config.Header{Column: column.Name, Name: name})
+		g.Topic, g.Why["topic"] = "<header:"+name+">", "guessed: column "+config.YAMLText(column.Name)+" names the topic of each event"
+	case t.Columns.AggregateType != "":
+		g.Topic, g.Why["topic"] = "outbox.event.<aggregate_type>", "one topic for each aggregate type"
+	default:
+		g.Topic, g.Why["topic"] = fixedTopic(*t), "no column names a topic or an aggregate type, so all events go to one topic"
+		if t.Columns.Type != "" {
+			g.Why["topic"] += "; add <event_type> to route by type"
+		}
+	}
+}
+
+// fixedTopic is a topic named after a table.
+func fixedTopic(t config.Table) string {
+	return "outbox.event." + strings.Map(func(r rune) rune {
+		if r < 0x80 && (normalize(string(r)) != "" || r == '-') {
+			return r
+		}
+		return '_'
+	}, t.Name)
+}
+
+// placeRest sends the remaining columns that consumers usually need, and lists the others as ignored. Those often
+// change after the insert, or are not meant for consumers.
+func (g *guesser) placeRest() {
+	t := &g.Table
+	for _, c := range g.free {
+		name := usualHeaders[normalize(c.Name)]
+		if name == "" || name == "occurred_at" && !c.is(kindTime) || hasHeader(t.Headers, name) {
+			t.Ignore = append(t.Ignore, c.Name)
+		} else {
+			t.Headers = append(t.Headers, config.Header{Column: c.Name, Name: name})
+		}
+	}
+	if hasHeader(t.Headers, listenerHeader) {
+		g.Why["listener"] = "Spring Modulith writes one row for each listener, so an event is published once per listener, " +
+			"with different ids; consumers should keep the records of one listener_id"
+	}
+}
+
+func hasHeader(headers []config.Header, name string) bool {
+	return slices.ContainsFunc(headers, func(h config.Header) bool { return h.Name == name })
+}
+
+// freeHeaderName changes a name that another header has, or that walpost reserves.
+func freeHeaderName(headers []config.Header, name string) string {
+	for hasHeader(headers, name) || slices.Contains([]string{"id", "aggregate_type", "event_type"}, name) {
+		name = "column_" + name
+	}
+	return name
+}

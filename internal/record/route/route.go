@@ -1,0 +1,193 @@
+package route
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/sink"
+)
+
+// maxTopics bounds the topic names that are kept. Beyond it all are forgotten:
+// an application with more topics pays an allocation now and then.
+const maxTopics = 1 << 14
+
+// Options of a Router. The zero value routes by aggregate type, to any topic.
+type Options struct {
+	// Topic is the template; DefaultTopic when empty.
+	Topic string
+	// Allow lists the topics that may be written to, as names or as patterns
+	// with *, ? and [a-z]; any topic when it is empty.
+	Allow []string
+}
+
+// Router makes records of events. It is not safe for concurrent use.
+type Router struct {
+	parts  []part
+	allow  Allow
+	topics map[string]string
+	name   []byte
+}
+
+// New checks the options.
+func New(o Options) (*Router, error) {
+	if o.Topic == "" {
+		o.Topic = DefaultTopic
+	}
+	parts, err := parseTemplate(o.Topic)
+	if err != nil {
+		return nil, err
+	}
+	allow, err := NewAllow(o.Allow)
+	if err != nil {
+		return nil, err
+	}
+	r := &Router{parts: parts, allow: allow, topics: make(map[string]string)}
+	if name, fixed := r.fixed(); fixed {
+		if text, _ := checkTopic(string(name), true); text != "" {
+			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: %s", o.Topic, text), HintText: "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -, and does not begin with __"}
+		}
+		if !r.allow.Has(string(name)) {
+			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: the topic is not among the allowed ones", o.Topic), HintText: "add it to the allowed topics: " + strings.Join(o.Allow, ", ")}
+		}
+	}
+	return r, nil
+}
+
+// fixed gives the topic of a template without placeholders.
+func (r *Router) fixed() ([]byte, bool) {
+	var name []byte
+	for i := range r.parts {
+		if r.parts[i].field != literal {
+			return nil, false
+		}
+		name = append(name, r.parts[i].literal...)
+	}
+	return name, true
+}
+
+// Route fills rec from ev; of its Tag only the Source. The record's slices are
+// those of the event, but for Headers, which belongs to rec and is reused. The
+// error is an *event.Reject, and rec is then not to be used.
+func (r *Router) Route(ev *event.Event, rec *sink.Record) error {
+	topic, err := r.topic(ev)
+	if err != nil {
+		return err
+	}
+	partition, err := r.partition(ev)
+	if err != nil {
+		return err
+	}
+	rec.Topic, rec.Partition = topic, partition
+	rec.Key, rec.Value = ev.AggregateID, ev.Payload
+	rec.Time, rec.Dated = ev.Time, ev.Dated
+	ids := 1
+	if ev.BinaryID != nil {
+		ids = 2
+	}
+	rec.Headers = slices.Grow(rec.Headers[:0], ids+len(ev.Headers))[:ids+len(ev.Headers)]
+	rec.Headers[0] = sink.Header{Name: "id", Value: ev.ID}
+	if ev.BinaryID != nil {
+		rec.Headers[0].Value, rec.Headers[1] = ev.BinaryID, sink.Header{Name: sink.TextIDHeader, Value: ev.ID}
+	}
+	for i := range ev.Headers {
+		to, from := &rec.Headers[ids+i], &ev.Headers[i]
+		to.Name, to.Value = from.Name, from.Value
+	}
+	rec.Tag.Source = ev.Source
+	return nil
+}
+
+// topic also gives a name that is only not allowed, with the error: once it is, later events have to wait for this one.
+func (r *Router) topic(ev *event.Event) (string, error) {
+	r.name = r.name[:0]
+	for i := range r.parts {
+		p := &r.parts[i]
+		switch p.field {
+		case literal:
+			r.name = append(r.name, p.literal...)
+		case schema:
+			r.name = append(r.name, ev.Schema...)
+		case table:
+			r.name = append(r.name, ev.Table...)
+		default:
+			v := p.value(ev)
+			if len(v) == 0 {
+				return "", reject(ev, fmt.Sprintf("no topic: the event has no value for %q", p.String()),
+					"the topic template needs it of every event; the application must write it, or the template do without")
+			}
+			// A value of any size must not make this buffer as large.
+			r.name = append(r.name, v[:min(len(v), MaxTopic+1)]...)
+		}
+	}
+	if name, known := r.topics[string(r.name)]; known {
+		return name, nil
+	}
+	name := string(r.name)
+	if text, hint := checkTopic(name, strings.HasPrefix(r.parts[0].literal, "_")); text != "" {
+		return "", reject(ev, text, hint)
+	}
+	if !r.allow.Has(name) {
+		bad := r.allow.Reject(name)
+		bad.Table, bad.EventID = ev.Table, string(ev.ID)
+		return name, bad
+	}
+	if len(r.topics) >= maxTopics {
+		clear(r.topics)
+	}
+	r.topics[name] = name
+	return name, nil
+}
+
+// Check refuses a table that has no column for the aggregate type if the topic template needs one.
+func (r *Router) Check(table string, plan *event.Plan) error {
+	_, column, _ := plan.LookupColumns()
+	if column != "" || !slices.ContainsFunc(r.parts, func(p part) bool { return p.field == aggregateType }) {
+		return nil
+	}
+	return &event.Reject{
+		Table: table, Text: "the topic template needs <aggregate_type>, and no column is mapped to aggregate_type", Unmapped: true,
+		HintText: "set topic to a fixed name, or map aggregate_type in the configuration",
+	}
+}
+
+// Reaches says whether an event could have that topic, as far as its beginning tells.
+func (r *Router) Reaches(topic string) bool {
+	return strings.HasPrefix(topic, r.parts[0].literal) && r.allow.Has(topic)
+}
+
+func (r *Router) partition(ev *event.Event) (int32, error) {
+	if ev.Partition == nil && ev.AggregateID == nil {
+		return sink.Spread(ev.ID), nil
+	}
+	if ev.Partition == nil {
+		return sink.ByKey, nil
+	}
+	n, ok := parsePartition(ev.Partition)
+	if !ok {
+		return 0, reject(ev, fmt.Sprintf("%s is not a partition's number", quote(ev.Partition)),
+			"the partition column holds 0 or more, or NULL for the partition of the key")
+	}
+	return n, nil
+}
+
+func parsePartition(text []byte) (int32, bool) {
+	n := int64(0)
+	for _, c := range text {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		if n = n*10 + int64(c-'0'); n > 1<<31-1 {
+			return 0, false
+		}
+	}
+	return int32(n), len(text) > 0
+}
+
+func reject(ev *event.Event, text, hint string) *event.Reject {
+	return &event.Reject{Table: ev.Table, EventID: string(ev.ID), Text: text, HintText: hint}
+}
+
+func quote(b []byte) string { return strconv.Quote(string(b[:min(len(b), 40)])) }

@@ -1,0 +1,149 @@
+package rows
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/quarantine"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Remaking makes records from the rows stored in quarantine.
+type Remaking struct {
+	Translator route.Translator
+	// Limit is the size above which a row is too large, and Parts gives a whole row that was kept in pieces, at the
+	// position of its event; nothing: there are none.
+	Limit int64
+	Parts func(context.Context, checkpoint.Position) ([]byte, error)
+	// Connect gives a connection, and what to do with it in the end: a row that came from the table
+	// is read there again.
+	Connect func(context.Context) (*pgx.Conn, func(), error)
+	// Key takes the place of the aggregate's id, and Payload that of what was left out; nil: they
+	// stay.
+	Key     *string
+	Payload []byte
+}
+
+// Record makes the record of a quarantined row. It returns false if the row makes none.
+func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
+	c, err := quarantine.ChangeOf(was.Value)
+	if err != nil {
+		return nil, false, err
+	}
+	switch {
+	case c.Long > 0 && r.Payload != nil && (c.Long > r.Limit || was.Reason == sink.RowTooLarge):
+		for i := range c.New {
+			if c.New[i].Kind == decoder.Unchanged {
+				c.New[i] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[i], r.Payload)}
+			}
+		}
+	case c.Long > r.Limit:
+		return nil, false, relay.TooLarge(c, nil)
+	case c.Long > 0 && c.Transaction != nil && c.Transaction.XID == 0:
+		if err := r.fromTable(ctx, c); err != nil {
+			return nil, false, err
+		}
+	case c.Long > 0:
+		if err := r.complete(ctx, c, checkpoint.Position{Commit: was.Commit, Ordinal: was.Ordinal}); err != nil {
+			return nil, false, err
+		}
+	}
+	record := &sink.Record{Partition: sink.ByKey}
+	if c.Kind == decoder.KindMessage {
+		needed, err := r.Translator.Message(c, record)
+		return record, needed, err
+	}
+	plan, err := Compile(ctx, r.Translator, c.Relation)
+	if err != nil {
+		return nil, false, err
+	}
+	if found, ok := plan.(route.LookupPlan); ok && r.Key != nil {
+		if at := slices.IndexFunc(c.Relation.Columns, func(c decoder.Column) bool { return c.Name == found.Columns().AggregateID }); at >= 0 {
+			c.New[at] = decoder.Value{Kind: decoder.Text, Data: event.ColumnText(c.Relation.Columns[at], []byte(*r.Key))}
+		}
+	}
+	needed, err := plan.Record(c, record)
+	return record, needed, err
+}
+
+// complete restores the values that were too large to store with the row. The parts are stored under the event's
+// current position, which changes after a dump or a move from a cursor to a slot.
+func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoint.Position) error {
+	row, err := r.Parts(ctx, at)
+	if err != nil {
+		return err
+	}
+	if len(row) == 0 {
+		return fmt.Errorf("what was left out of the row for its size is not in walpost.quarantine_part any more, at %s, number %d", at.Commit, at.Ordinal)
+	}
+	return decoder.Complete(c, row)
+}
+
+// fromTable reads the omitted values of a snapshot row from its table. The stored table name is trusted only if
+// the configuration and the catalog agree: another name could be a view that runs functions with our privileges.
+func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change) error {
+	table := slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}
+	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {
+		return fmt.Errorf("the row is only in %s, which is not configured: replace or discard its event", table)
+	}
+	plan, err := Compile(ctx, r.Translator, c.Relation)
+	if err != nil {
+		return err
+	}
+	id := -1
+	if found, ok := plan.(route.LookupPlan); ok {
+		id = slices.IndexFunc(c.Relation.Columns, func(column decoder.Column) bool { return column.Name == found.Columns().ID })
+	}
+	if id < 0 || c.New[id].Kind != decoder.Text {
+		return fmt.Errorf("the row is only in %s, and has no id by which it is found there", table)
+	}
+	conn, done, err := r.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	def, err := slot.FindTable(ctx, conn, table)
+	if err != nil {
+		return err
+	}
+	if def == nil {
+		return fmt.Errorf("%s is not there any more: replace or discard the event", table)
+	}
+	columns := make([]string, len(c.New))
+	for i := range columns {
+		columns[i] = pg.QuoteIdent(c.Relation.Columns[i].Name)
+	}
+	if c.Long > checkpoint.ReleaseBytes { // the copies of the event before go first: the collector would free them too late
+		debug.FreeOSMemory()
+	}
+	read := conn.PgConn().ExecParams(ctx, "select "+strings.Join(columns, ", ")+" from "+pg.QuoteQualified(table.Schema, table.Name)+
+		" where "+columns[id]+" = "+pg.QuoteLiteral(string(c.New[id].Data)), nil, nil, nil, nil).Read()
+	if read.Err != nil {
+		return pg.Describe(read.Err)
+	}
+	if len(read.Rows) != 1 {
+		return fmt.Errorf("the row is not in %s any more: replace or discard its event", table)
+	}
+	if len(read.Rows[0]) != len(c.New) {
+		return pg.WrongAnswer()
+	}
+	for i, v := range read.Rows[0] {
+		if c.New[i].Kind == decoder.Unchanged {
+			c.New[i] = decoder.Value{Kind: decoder.Text, Data: v}
+		}
+	}
+	c.Long = 0
+	return nil
+}

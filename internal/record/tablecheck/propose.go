@@ -1,0 +1,70 @@
+package tablecheck
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/slot"
+)
+
+// ProposeMapping returns a walpost.yaml under which every configured table is an outbox. Tables that are one already keep
+// their mapping. The topic template stays, too, if it works and was chosen or serves such a table.
+func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
+	check, err := rows.CheckTable(cfg)
+	if err != nil {
+		return "", err
+	}
+	proposed := *cfg
+	proposed.Postgres.Tables = nil
+	var proposals []*mapping.Proposal
+	var defs []*slot.Definition
+	keepTopic := cfg.Origin("topic") != "default"
+	for _, t := range cfg.Postgres.Tables {
+		if slices.ContainsFunc(proposed.Postgres.Tables, func(first config.Table) bool { return t.MatchedBy != nil && first.MatchedBy == t.MatchedBy }) {
+			continue // a pattern gets the mapping of its first table
+		}
+		def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name})
+		if err != nil {
+			return "", err
+		}
+		p := &mapping.Proposal{Table: t}
+		if def != nil {
+			defs = append(defs, def)
+		}
+		if def == nil || check(def) == nil {
+			keepTopic = true
+		} else if p, err = mapping.Propose(ctx, conn, cfg, t, def); err != nil {
+			return "", err
+		}
+		proposals, proposed.Postgres.Tables = append(proposals, p), append(proposed.Postgres.Tables, p.Table)
+	}
+	for _, topic := range mapping.Topics(proposals, cfg.Topic, keepTopic) {
+		proposed.Topic = topic.Template
+		if err = publishable(&proposed, defs); err == nil {
+			return mapping.File(proposals, topic, cfg.Topics.Allow), nil
+		}
+	}
+	return "", err
+}
+
+// publishable checks that the tables fit the configuration, and give what its topic template needs.
+func publishable(cfg *config.Config, defs []*slot.Definition) error {
+	check, err := rows.CheckTable(cfg)
+	if err != nil {
+		return err
+	}
+	for _, def := range defs {
+		if err := def.Check(check); err != nil {
+			return err
+		}
+		if unrouted := topicWarnings(cfg, def, rows.PlanOf(cfg, def)); len(unrouted) > 0 {
+			return unrouted[0]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package tablecheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
+)
+
+// uniqueSQL says whether an index proves a column unique, and whether the column has the best index that PostgreSQL
+// allows. A unique index of a partitioned table needs the partition key, too; or each partition has an index of its own.
+const uniqueSQL = `
+with tree as (select relid::oid, isleaf from pg_partition_tree($1::oid::regclass)),
+keys as (
+  select attname from pg_partitioned_table join pg_attribute on attrelid = partrelid and attnum = any (partattrs::int2[])
+   where partrelid in (select relid from tree)),
+indexes as (
+  select indrelid, indnkeyatts from pg_index i,
+         lateral (select array_agg(attname) as names from pg_attribute
+                   where attrelid = indrelid and attnum = any ((indkey::int2[])[:indnkeyatts - 1])) k
+   where (indrelid = $1::oid or indrelid in (select relid from tree)) and indisunique and indisvalid and indpred is null and indexprs is null
+     and $2::name = any (names) and names <@ array(select attname from keys union select $2::name))
+select exists (select from indexes where indrelid = $1::oid and indnkeyatts = 1),
+       exists (select from indexes where indrelid = $1::oid)
+       or coalesce((select bool_and(relid in (select indrelid from indexes)) from tree where isleaf), false)`
+
+const idsAreRepeats = "consumers take events with the same id for repeats, and drop them"
+
+// idIsKey is the error for a table whose events have the id of their aggregate.
+func idIsKey(def *slot.Definition, id string) *slot.Error {
+	return &slot.Error{
+		Kind:     slot.ErrTable,
+		Text:     fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
+		HintText: "map id to a column that is different for each event; if this column is, give it a unique index",
+	}
+}
+
+// CheckIDs refuses one column as the id of both the event and its aggregate, unless it has a unique index.
+func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definition) error {
+	return func(ctx context.Context, conn *pgx.Conn, def *slot.Definition) error {
+		plan := rows.PlanOf(cfg, def)
+		if plan == nil {
+			return nil
+		}
+		id, _, key := plan.LookupColumns()
+		if id != key {
+			return nil
+		}
+		var proven, indexed bool
+		if err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); err != nil {
+			return pg.Describe(err)
+		}
+		if !indexed {
+			return idIsKey(def, id)
+		}
+		return nil
+	}
+}
+
+// MappingWarnings returns the problems of a table that the relay can publish, but whose events would be
+// quarantined or misread by consumers. Checks that fail to run are skipped.
+func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (list []*slot.Error) {
+	plan := rows.PlanOf(cfg, def)
+	if plan == nil {
+		return nil
+	}
+	warn := func(text, hint string) {
+		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
+	}
+	id, _, key := plan.LookupColumns()
+	var proven, indexed bool
+	switch err := conn.QueryRow(ctx, uniqueSQL, def.OID, id).Scan(&proven, &indexed); {
+	case err != nil, proven:
+	case id == key:
+		warn(idIsKey(def, id).Text, `map id to a column that is different for each event; "walpost verify" names events that share an id`)
+	case !indexed:
+		create := fmt.Sprintf("create unique index concurrently on %s (%s)", def.Table, pg.QuoteIfNeeded(id))
+		if def.Partitioned {
+			create = "make a unique index of it and the columns of the partition key"
+		}
+		warn(fmt.Sprintf("the id column %s of table %s has no unique index: %s", id, def.Table, idsAreRepeats),
+			"map id to a column that is different for each event; if this column is: "+create)
+	}
+	if hasOtherIDs(ctx, conn, def, id) {
+		warn(fmt.Sprintf("the ids in column %s of table %s are no UUIDs: a consumer with package outbox or receive_event stops at such an event", id, def.Table),
+			"for these consumers, add a column of type uuid with the default gen_random_uuid(), and map id to it; other consumers can take any id")
+	}
+	if nullable := mapping.NullableKey(ctx, conn, def, plan); nullable != nil {
+		list = append(list, nullable)
+	}
+	list = slices.Concat(list, topicWarnings(cfg, def, plan), Notes(cfg, def))
+	for _, t := range cfg.Postgres.Tables {
+		for _, h := range t.Headers {
+			if meant := meantHeader(h.Name); meant != "" && t.Schema == def.Schema && t.Name == def.Name {
+				warn(fmt.Sprintf("table %s gives the header %s, but walpost's consumers read %s", def.Table, h.Name, meant),
+					"if that is a typing error, correct the name in the headers of the table in the configuration")
+			}
+		}
+	}
+	return list
+}
+
+// topicWarnings returns what the topic template needs and a table does not provide.
+func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (list []*slot.Error) {
+	warn := func(what, cure string) {
+		list = append(list, &slot.Error{
+			Kind:     slot.ErrTable,
+			Text:     fmt.Sprintf("table %s gives no %s, which the topic template needs: none of its events can be published", def.Table, what),
+			HintText: "correct the topic template, or " + cure + " of the table in the configuration",
+		})
+	}
+	if plan.Columns().Type == "" && strings.Contains(cfg.Topic, "<event_type>") {
+		warn("event type", "map type in the columns")
+	}
+	for _, name := range route.TopicHeaders(cfg.Topic) {
+		if !plan.MayGive(name) {
+			warn("header "+name, "add the header to the headers")
+		}
+	}
+	return list
+}
+
+// hasOtherIDs reports whether the event ids are not UUIDs, judging by the column's type or by a sample of rows.
+func hasOtherIDs(ctx context.Context, conn *pgx.Conn, def *slot.Definition, id string) bool {
+	for _, c := range def.Columns {
+		if c.Name == id && slices.Contains([]string{"uuid", "smallint", "integer", "bigint"}, c.Type) {
+			return c.Type != "uuid"
+		}
+	}
+	var ids []string
+	sql := "select array(select concat(" + pg.QuoteIdent(id) + ") from " + pg.QuoteQualified(def.Schema, def.Name) + " limit 100)"
+	return conn.QueryRow(ctx, sql).Scan(&ids) == nil && slices.ContainsFunc(ids, func(id string) bool { return uuid.Validate(id) != nil })
+}
+
+// meantHeader returns the header of walpost's consumers for which name may be a typo, or "".
+func meantHeader(name string) string {
+	for _, read := range []string{"aggregate_type", "aggregate_version", "event_type", "schema_version", "occurred_at", "tenant_id", "traceparent", "tracestate"} {
+		// Package outbox also reads the names that are usual with Debezium, such as eventType.
+		usual := strings.Contains(read, "_") && strings.EqualFold(name, strings.ReplaceAll(read, "_", ""))
+		if config.OneTypo(name, read) && !usual {
+			return read
+		}
+	}
+	return ""
+}
+
+// Notes returns what the records of a configured table lack.
+func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
+	published := *def
+	published.Generated = nil
+	plan := rows.PlanOf(cfg, &published)
+	entry, ok := cfg.Postgres.Table(def.Schema, def.Name)
+	if plan == nil || !ok {
+		return nil
+	}
+	return mapping.Notes(entry, def, plan, cfg.Postgres.MarkColumn)
+}
+
+// Unpublished returns the generated columns that events would use if PostgreSQL published them. It can from
+// version 18 on, if the publication asks for it.
+func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (columns []string, err error) {
+	mapper, err := event.NewMapper(rows.EventTables(cfg.Postgres.Tables))
+	if err != nil {
+		return nil, err
+	}
+	tables := rows.SlotTables(cfg.Postgres.Tables)
+	defs, err := slot.FindTables(ctx, conn, tables)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		def := defs[t]
+		index, ok := mapper.Lookup(t.Schema, t.Name)
+		if def == nil || !ok {
+			continue
+		}
+		first := len(def.Columns)
+		def.Columns = append(def.Columns, def.Generated...)
+		plan, err := mapper.Compile(relay.RelationOf(def), index)
+		if err != nil {
+			continue // the log has said why
+		}
+		for i, c := range def.Generated {
+			if plan.Uses(first + i) {
+				columns = append(columns, c.Name+" of "+t.String())
+			}
+		}
+	}
+	return columns, nil
+}

@@ -1,0 +1,288 @@
+package backfill
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Options are what a Job uses besides its rows.
+type Options struct {
+	Store Store
+	Kafka Kafka
+	// Topics reports whether the configuration can produce a topic. It may be nil.
+	Topics func(name string) bool
+	Log    *zap.Logger
+	Now    func() time.Time
+}
+
+// Job is a Plan bound to a snapshot.
+type Job struct {
+	Plan
+	// Scan says where Kafka may have the rows already.
+	Scan Scan
+
+	opt    Options
+	rows   Rows
+	tables []Table // the selected ones
+}
+
+// Scan extends the deduplication scan beyond the checkpoint's offsets. The zero value adds nothing.
+type Scan struct {
+	// From are offsets older than the checkpoint's.
+	From map[checkpoint.Partition]int64
+	// Whole are topics that are read from their beginning, or nil.
+	Whole *sink.Since
+	// AnyProducer says that others may have written these events, as to a mirrored topic.
+	AnyProducer bool
+}
+
+// UndecidedError says that nothing shows which rows were published, so an operator has to choose them.
+type UndecidedError struct{ Doubt *slot.Error }
+
+func (e *UndecidedError) Error() string { return e.Doubt.Text }
+
+// Prepare finds out which rows are from before the gaps, and where to look for the others in Kafka.
+func Prepare(ctx context.Context, plan Plan, rows Rows, opt Options) (*Job, error) {
+	j := &Job{Plan: plan, opt: opt, rows: rows}
+	if err := j.addParents(ctx); err != nil {
+		return nil, err
+	}
+	recent := j.oldest().Recent
+	if j.fromDump() {
+		recent = nil // transaction ids of another database
+	}
+	idsTell := true
+	for _, def := range rows.Tables() {
+		if !j.HasTable(def) {
+			continue
+		}
+		anchor, err := rows.Anchor(ctx, def, recent)
+		if err != nil {
+			return nil, err
+		}
+		idsTell = idsTell && anchor.Older
+		j.tables = append(j.tables, Table{def: def, Anchored: anchor.Kept, NeverTruncated: anchor.NeverTruncated})
+	}
+	if err := j.planScan(ctx, idsTell); err != nil {
+		return nil, err
+	}
+	return j, j.narrow(ctx)
+}
+
+// addParents selects the partitioned table above each selected partition: the snapshot reads partitions through it.
+func (j *Job) addParents(ctx context.Context) error {
+	named := j.Tables
+	j.Tables = maps.Clone(named)
+	for table := range named {
+		parent, err := j.rows.Above(ctx, table)
+		if err != nil {
+			return err
+		}
+		if parent != "" {
+			j.Tables[parent] = true
+		}
+	}
+	return nil
+}
+
+// planScan looks after the gaps' offsets. If transaction ids do not separate the rows from before the
+// gaps, any row may have been published, and the topics are read from their beginning. New tables have no such rows.
+func (j *Job) planScan(ctx context.Context, idsTell bool) error {
+	offsets := j.offsets()
+	j.Scan.AnyProducer = j.WasPublished() || j.Tables != nil // a new table's rows may have come through another slot
+	if !j.WasPublished() {                                   // else the offsets count records that are gone
+		j.Scan.From = offsets
+		if idsTell || !slices.ContainsFunc(j.Gaps, func(g checkpoint.Gap) bool { return !g.NewTables }) {
+			return nil
+		}
+	}
+	written := make(map[string]bool)
+	for p := range offsets {
+		written[p.Topic] = true
+	}
+	if j.Tables != nil {
+		if err := j.addTopicsOfOtherSlots(ctx, written); err != nil {
+			return err
+		}
+	}
+	reachable := j.opt.Topics
+	if !j.historyLost() {
+		reachable = nil
+	}
+	j.Scan.Whole = &sink.Since{All: true, Topics: func(name string) bool { return written[name] || reachable != nil && reachable(name) }}
+	return nil
+}
+
+func (j *Job) addTopicsOfOtherSlots(ctx context.Context, topics map[string]bool) error {
+	for _, gap := range j.Gaps {
+		for _, entry := range gap.Entries {
+			others, err := j.otherSlots(ctx, entry)
+			if err != nil {
+				return err
+			}
+			for _, other := range others {
+				for _, topic := range other.Topics {
+					topics[topic] = true
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (j *Job) otherSlots(ctx context.Context, entry string) ([]checkpoint.OtherSlot, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return j.opt.Store.OtherSlots(ctx, entry)
+}
+
+// narrow leaves out the rows published before the gaps where transaction ids do not identify them, as
+// after a dump or a table rewrite.
+func (j *Job) narrow(ctx context.Context) error {
+	if j.Scan.AnyProducer && j.Wanted.From.IsZero() {
+		return nil // everything that Kafka lacks is wanted
+	}
+	by := slot.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
+	var unknown []string
+	for i := range j.tables {
+		t := &j.tables[i]
+		if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *slot.Definition) bool { return former.Was == t.def.Table }) {
+			// It replaced the table that was published last, so all its rows are newer than that table's anchor.
+			t.Anchored = t.Anchored || t.NeverTruncated
+			continue
+		}
+		by.CheckNewer = func(oldest time.Time) error { return j.refuseIfNewerExpired(ctx, t.def, oldest) }
+		switch known, err := j.rows.Narrow(ctx, t.def, by); {
+		case err != nil:
+			return err
+		case known == slot.Unknown:
+			unknown = append(unknown, t.def.String())
+		case known == slot.ByNumber && (t.NeverTruncated || by.Copied):
+			t.Anchored = true // a truncated table may have been reloaded without its newer rows
+		}
+	}
+	if len(unknown) == 0 || j.Scan.Whole == nil {
+		return nil
+	}
+	return j.refuseIfExpired(ctx, unknown)
+}
+
+// refuseIfExpired returns an UndecidedError if Kafka has deleted records: the backfill could then publish
+// everything that was ever written to the tables again.
+func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
+	first, err := j.opt.Kafka.OffsetsSince(ctx, *j.Scan.Whole)
+	if err != nil {
+		return err
+	}
+	for p, offset := range first {
+		if offset > 0 {
+			return &UndecidedError{&slot.Error{
+				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
+					strings.Join(tables, ", "), offset, p.Topic, p.Number),
+				HintText: chooseRows,
+			}}
+		}
+	}
+	return nil
+}
+
+const chooseRows = `"walpost recover --plan" counts what Kafka lacks; "walpost recover ` + gapkind.FromTime + `" publishes what of it was written since, and "--from all" all of it`
+
+// refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
+// knowledge lags unless the relay stopped cleanly, so only Kafka shows whether they were published, and only
+// while it keeps records of their age.
+func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, oldest time.Time) error {
+	if j.Scan.Whole == nil {
+		return nil
+	}
+	first, err := j.opt.Kafka.OffsetsSince(ctx, *j.Scan.Whole)
+	if err != nil {
+		return err
+	}
+	var cut []string
+	for p, offset := range first {
+		if offset > 0 {
+			cut = append(cut, p.Topic)
+		}
+	}
+	if cut = unique(cut); len(cut) == 0 {
+		return nil
+	}
+	topics, err := j.opt.Kafka.DescribeTopics(ctx, cut)
+	if err != nil {
+		return err
+	}
+	for _, name := range cut {
+		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
+			return &UndecidedError{&slot.Error{
+				Text:     fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
+				HintText: chooseRows + `; if "walpost drain" succeeded before, and nothing was written since: "walpost recover --give-up REASON"`,
+			}}
+		}
+	}
+	return nil
+}
+
+// Result is what publishing a snapshot has done.
+type Result struct {
+	Rows      int    // handed to the sink
+	Published uint64 // of those, the ones that Kafka lacked
+	// Topics are those of Selection.Topics to which a row belonged.
+	Topics map[string]bool
+}
+
+// Verdict ends a backfill. Either Proof or Doubt is set.
+type Verdict struct {
+	// Summary says what was published. It begins with gapkind.Summary, a stored format.
+	Summary string
+	Proof   string
+	Doubt   *slot.Error
+}
+
+// Conclude decides whether the published rows were all that the gaps can have had.
+func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error) {
+	v.Summary = gapkind.Summary(result.Published, result.Rows)
+	if from := j.Wanted.From; !from.IsZero() {
+		v.Summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
+	}
+	if v.Doubt, err = j.outOfReach(ctx); err != nil || v.Doubt != nil {
+		return v, err
+	}
+	evidence := Evidence{Tables: j.tables, WasPublished: j.WasPublished()}
+	if !evidence.truncated() { // else the counter is not worth waiting for
+		if evidence.Counter, err = j.readCounter(ctx); err != nil {
+			return v, err
+		}
+	}
+	if v.Proof, v.Doubt = evidence.Judge(); v.Doubt == nil && j.Wanted.From.IsZero() {
+		if v.Doubt = j.topicsWithoutRows(result); v.Doubt != nil {
+			v.Proof = ""
+		}
+	}
+	return v, nil
+}
+
+// topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.
+func (j *Job) topicsWithoutRows(result Result) *slot.Error {
+	without := maps.Clone(j.Topics)
+	maps.DeleteFunc(without, func(topic string, _ bool) bool { return result.Topics[topic] })
+	if len(without) == 0 {
+		return nil
+	}
+	return &slot.Error{
+		Text:     gapkind.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
+		HintText: `"walpost verify --settle 0s" names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: "walpost recover --give-up REASON"`,
+	}
+}

@@ -1,0 +1,251 @@
+package backfill
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/slot"
+)
+
+// outOfReach returns a doubt if events of the gaps may be in a table or partition that the snapshot does
+// not have, because it was dropped, detached, truncated, swapped or left out of the configuration.
+func (j *Job) outOfReach(ctx context.Context) (*slot.Error, error) {
+	for _, doubt := range []*slot.Error{j.rows.Emptied(), j.swappedTables(), j.droppedTables()} {
+		if doubt != nil {
+			return doubt, nil
+		}
+	}
+	for _, check := range []func(context.Context) (*slot.Error, error){j.youngerTables, j.gonePartitions, j.unconfiguredTables} {
+		if doubt, err := check(ctx); err != nil || doubt != nil {
+			return doubt, err
+		}
+	}
+	if j.historyLost() {
+		return ask("nothing tells how many rows were deleted, because that was in walpost's tables, too: they may be missing"), nil
+	}
+	// Rows from before the gap are newer than those of any table that had the name earlier.
+	if j.fromDump() && len(j.tables) > 0 && !(Evidence{Tables: j.tables}).anchored() {
+		return j.namesakes(ctx, j.tables[0].def.String(), "came from a dump")
+	}
+	return nil, nil
+}
+
+// swappedTables is the doubt about another table that had an outbox's name for a while.
+func (j *Job) swappedTables() *slot.Error {
+	var replaced, others, inserts []string
+	for _, gap := range j.Gaps {
+		replaced, others = append(replaced, gap.Replaced...), append(others, gap.Others...)
+	}
+	if replaced = unique(replaced); len(replaced) == 0 {
+		return nil
+	}
+	for _, name := range replaced {
+		inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
+	}
+	doubt := &slot.Error{
+		Text:     "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
+		HintText: "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+	}
+	if len(others) > 0 {
+		doubt.Text += ": " + strings.Join(unique(others), ", ") + " may have had that name"
+	}
+	if j.SlotIntact() {
+		doubt.HintText = "if that table was in the publication, the stream may have brought its rows: look in Kafka first, and leave those out; " + doubt.HintText
+	}
+	return doubt
+}
+
+// droppedTables is the doubt about tables whose rows waited for a slot that is gone, or were written outside
+// the publication. A table that was dropped while it was published is complete in the stream.
+func (j *Job) droppedTables() *slot.Error {
+	var waited, unpublished []string
+	for _, gap := range j.Gaps {
+		switch {
+		case gap.Reason != checkpoint.PublicationChanged:
+			waited = append(waited, gap.Dropped...)
+		case gapkind.OfPublication(gap.Detail): // more than the table has changed
+			unpublished = append(unpublished, gap.Dropped...)
+		}
+	}
+	switch names := strings.Join(unique(waited), ", "); {
+	case names != "" && j.fromDump():
+		return ask("a gap was open before %s came from a dump, and nothing tells any more whether rows of that gap were deleted or dropped: they may be missing", names)
+	case names != "" && j.WasPublished():
+		return ask("an earlier table %s was dropped, and the events of its rows may be missing", names)
+	case names != "":
+		return ask("what waited in %s when it was dropped is missing", names)
+	case len(unpublished) > 0 && j.Wanted == checkpoint.Wanted{}:
+		return ask("%s was dropped: if it had left the publication before, what was written to it in between is missing", strings.Join(unique(unpublished), ", "))
+	}
+	return nil
+}
+
+// youngerTables is the doubt about a table that did not take its name directly from a known outbox.
+func (j *Job) youngerTables(ctx context.Context) (*slot.Error, error) {
+	for _, gap := range j.Gaps {
+		if len(gap.Younger) == 0 {
+			continue
+		}
+		if doubt, err := j.namesakes(ctx, gap.Younger[0], "is younger than the gap"); err != nil || doubt != nil {
+			return doubt, err
+		}
+		return ask("%s is younger than the gap, and what was written to another table that had its name before may be missing", strings.Join(gap.Younger, ", ")), nil
+	}
+	return nil, nil
+}
+
+// namesakes is the doubt about unread tables that may have had an outbox's name. why says what makes that possible.
+func (j *Job) namesakes(ctx context.Context, name, why string) (*slot.Error, error) {
+	tables, err := j.rows.Unread(ctx)
+	if err != nil || len(tables) == 0 {
+		return nil, err
+	}
+	var names, inserts []string
+	for _, t := range tables {
+		names = append(names, t.String())
+		inserts = append(inserts, "insert into "+name+" overriding user value select * from "+t.String())
+	}
+	return &slot.Error{
+		Text:     name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
+		HintText: "if nobody has published its rows, do it: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
+	}, nil
+}
+
+// gonePartitions is the doubt about partitions that may have taken unpublished rows with them. If Kafka has
+// lost the events, the partitions that walpost's cleanup dropped count too.
+func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
+	call, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	tables, published := j.rows.Tables(), j.WasPublished()
+	gone, err := j.opt.Store.GonePartitions(call, oids(tables))
+	if err != nil {
+		return nil, err
+	}
+	var attach, dropped, emptied []string
+	unknown := false
+	for _, g := range gone {
+		switch {
+		case !slices.ContainsFunc(j.Gaps, func(gap checkpoint.Gap) bool { return gap.ID == g.Gap }), g.Cleaned && !published:
+		case g.Name == "":
+			unknown = true
+		case g.Detached:
+			attach = append(attach, "alter table "+g.Parent+" attach partition "+g.Name+" for values ...")
+		case g.Emptied:
+			emptied = append(emptied, g.Name)
+		default:
+			dropped = append(dropped, g.Name)
+		}
+	}
+	doubt := &slot.Error{HintText: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
+	switch {
+	case len(attach) > 0:
+		doubt.Text = "partitions were detached, and their rows are not among them"
+		doubt.HintText = "attach them again, with the bounds that they had: " + strings.Join(unique(attach), "; ") + `; then "walpost recover". If all their rows were published: "walpost recover --give-up REASON"`
+	case len(dropped) > 0:
+		doubt.Text = "partitions were dropped, and rows may be missing with them: " + strings.Join(unique(dropped), ", ")
+	case len(emptied) > 0:
+		doubt.Text = "partitions were truncated, or written anew, and rows may be missing: " + strings.Join(unique(emptied), ", ")
+	case unknown:
+		doubt.Text = "nothing tells which partitions there were when the gap began, and one that is gone may have had rows"
+	case published && slices.ContainsFunc(j.Gaps, func(gap checkpoint.Gap) bool { return gap.PartitionsDropped }) &&
+		slices.ContainsFunc(tables, func(def *slot.Definition) bool { return def.Partitioned }):
+		doubt.Text = "partitions were dropped, or written anew, after their rows were published: these may be missing now"
+	default:
+		return nil, nil
+	}
+	return doubt, nil
+}
+
+// unconfiguredTables is the doubt about a table of the gaps that the configuration does not name any more.
+// A gap may know a table by a partition's OID, or after a dump only by its name.
+func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
+	read := make(map[string]bool)
+	for _, def := range j.rows.Tables() {
+		read[strconv.FormatUint(uint64(def.OID), 10)], read[def.String()], read[def.PublishedAs().String()] = true, true, true
+	}
+	for _, gap := range j.Gaps {
+		for _, entry := range gap.Entries {
+			oid, name, _ := strings.Cut(entry, " ")
+			if oid == "0" || read[oid] || read[name] {
+				continue
+			}
+			parent, err := j.rows.Above(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			if read[parent] {
+				continue
+			}
+			if doubt, err := j.unconfiguredTable(ctx, gap, entry); err != nil || doubt != nil {
+				return doubt, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// unconfiguredTable is nil if another slot has read the table since before the gap, or if it has no new rows.
+func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, entry string) (*slot.Error, error) {
+	oid, name, _ := strings.Cut(entry, " ")
+	others, err := j.otherSlots(ctx, entry)
+	if err != nil {
+		return nil, err
+	}
+	others = slices.DeleteFunc(others, func(o checkpoint.OtherSlot) bool { return !o.Reads })
+	if slices.ContainsFunc(others, func(o checkpoint.OtherSlot) bool { return o.Since <= gap.From }) {
+		return nil, nil
+	}
+	if gap.Asked {
+		j.opt.Log.Info("looking for new rows in a table that the relay does not read, for some minutes at most; new events wait meanwhile", zap.String("table", name))
+	}
+	written, known, err := j.rows.Written(ctx, oid, name, gap.Asked)
+	if err != nil || known && !written {
+		return nil, err
+	}
+
+	doubt := &slot.Error{Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it"}
+	if !known {
+		doubt.Text += "; the relay could not look at its rows in time, or has no right to"
+	}
+	switch {
+	case len(others) > 0: // naming it here too would publish all its events twice
+		doubt.Text += "; the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
+		doubt.HintText = `if that relay has published all its rows from since the gap began, or nobody wants them: "walpost recover --give-up REASON"`
+	case known:
+		doubt.HintText = "name it there (--table " + shell.Quote(name) + `), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first); if all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`
+	case gap.Asked: // another request would take as long
+		doubt.HintText = "look yourself whether it has rows from since the gap began, which stops no events: " + newRowsSQL(name, j.Since) +
+			`; if it has none, or all of these were published, or nobody wants them: "walpost recover --give-up REASON"; if some are missing, name the table in the configuration (--table ` + shell.Quote(name) +
+			`), restart walpost, and call "walpost recover", which publishes all its rows that Kafka lacks (--plan shows them first)`
+	default: // its events may be old and gone from Kafka, and naming it would publish them again
+		doubt.HintText = `"walpost recover" looks at all of them, and new events wait meanwhile, for some minutes at most; the relay's role needs the right to read ` + name +
+			`. If all its rows were published, or nobody wants them: "walpost recover --give-up REASON"`
+	}
+	return doubt, nil
+}
+
+// newRowsSQL is a query for the operator that finds rows written by a transaction or later ones.
+func newRowsSQL(table, xid string) string {
+	if t, err := slot.ParseTable(table); err == nil { // the name comes from walpost.gap
+		table = t.String()
+	} else {
+		table = pg.QuoteIdent(table)
+	}
+	if xid == "" {
+		return "select exists (select from " + table + ")"
+	}
+	return "select exists (select from " + table + " where " + pg.WrittenSince(pg.QuoteLiteral(xid)+"::xid8") + ")"
+}
+
+func unique(list []string) []string {
+	slices.Sort(list)
+	return slices.Compact(list)
+}

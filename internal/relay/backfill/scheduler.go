@@ -1,0 +1,254 @@
+package backfill
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/gapkind"
+)
+
+// ErrDue ends a session so that a backfill can run.
+var ErrDue = errors.New("events that are missing are published from the table first")
+
+const (
+	// UntilEnded is how long open transactions may take to end while nothing is published.
+	UntilEnded = 2 * time.Second
+	// untilEndedAtStart replaces it once, when a relay starts after its slot was gone. Events have
+	// waited long by then, and their order is worth another minute.
+	untilEndedAtStart = time.Minute
+	// requestInterval is how often the scheduler checks whether the tables are small enough for an
+	// automatic backfill, and retryInterval how soon it tries again after an error.
+	requestInterval = time.Minute
+	retryInterval   = 5 * time.Second
+	// checkTimeout bounds how long the stream waits while the connection for Check is broken.
+	checkTimeout = 10 * time.Second
+)
+
+// Relay is what the scheduler needs to know of the relay.
+type Relay interface {
+	// StreamsFirst reports whether the stream still has events that precede those of the gap.
+	StreamsFirst(checkpoint.Gap) bool
+	// QuarantineFull reports whether an event waits for room. Only a streaming relay can make room.
+	QuarantineFull() bool
+	// Starting reports whether the current term has not published anything yet.
+	Starting() bool
+}
+
+// SchedulerOptions configure a Scheduler.
+type SchedulerOptions struct {
+	Source Source // nil: gaps cannot be filled
+	Store  Store
+	Gaps   *continuity.Book
+	Relay  Relay
+	Log    *zap.Logger
+	Now    func() time.Time
+}
+
+// Scheduler decides when gaps are filled. A backfill runs between two sessions, before the stream brings
+// newer events. The scheduler requests one itself if no operator is needed and the tables are small. It
+// is safe for concurrent use.
+type Scheduler struct {
+	opt SchedulerOptions
+
+	olderOpen atomic.Bool               // a backfill waits for open transactions, and the stream goes on
+	underWay  atomic.Bool               // a backfill has its snapshot, or is about to take it
+	requestAt atomic.Pointer[time.Time] // the earliest time for the next request; nil: at once
+
+	turn        ctxlock.Mutex // admits one caller to the Source at a time; guards the rest
+	lastErr     string        // why the last request failed
+	interrupted bool          // that fault passes
+	olderThan   string        // the awaited transactions are older than this one
+	olderEnded  time.Time     // when they were found to have ended
+	waitedLong  bool          // untilEndedAtStart is used up
+}
+
+// NewScheduler returns a scheduler.
+func NewScheduler(opt SchedulerOptions) *Scheduler { return &Scheduler{opt: opt, turn: ctxlock.New()} }
+
+// Due returns the gaps to fill now.
+func (s *Scheduler) Due() []checkpoint.Gap {
+	if s.olderOpen.Load() {
+		return nil
+	}
+	return s.requested()
+}
+
+// requested is Due, also while an older transaction is open.
+func (s *Scheduler) requested() []checkpoint.Gap {
+	if !s.possible() {
+		return nil
+	}
+	return slices.DeleteFunc(s.opt.Gaps.Open(), func(g checkpoint.Gap) bool {
+		return !g.Requested || g.To == 0 || s.opt.Relay.StreamsFirst(g)
+	})
+}
+
+func (s *Scheduler) possible() bool { return s.opt.Source != nil && !s.opt.Relay.QuarantineFull() }
+
+// ComesFirst reports whether some of the stored gaps are filled before a session streams.
+func (s *Scheduler) ComesFirst(stored []checkpoint.Gap) bool {
+	return s.possible() && slices.ContainsFunc(stored, func(g checkpoint.Gap) bool {
+		return (g.Requested && !s.olderOpen.Load() || g.Refillable() && s.mayRequest()) && !s.opt.Relay.StreamsFirst(g)
+	})
+}
+
+// Begin marks a backfill as under way until end is called.
+func (s *Scheduler) Begin() (end func()) {
+	s.underWay.Store(true)
+	return func() { s.underWay.Store(false) }
+}
+
+// Reconsider allows the next request at once, because there are other gaps than at the last one.
+func (s *Scheduler) Reconsider() { s.requestAt.Store(nil) }
+
+func (s *Scheduler) postpone(wait time.Duration) { s.requestAt.Store(new(s.opt.Now().Add(wait))) }
+
+func (s *Scheduler) mayRequest() bool {
+	at := s.requestAt.Load()
+	return at == nil || s.opt.Now().After(*at)
+}
+
+// Poll is called regularly. It reports whether the session should end for a backfill.
+func (s *Scheduler) Poll(ctx context.Context) bool {
+	if s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return g.ID > 0 && g.Refillable() }) {
+		s.Request(ctx)
+	}
+	return !s.underWay.Load() && len(s.requested()) > 0 && s.AwaitOlder(ctx, 0) == nil
+}
+
+// Check is called before the stream brings events that may be newer than those of a gap. It writes the
+// gaps, requests a backfill of those that need no operator, and returns ErrDue if one has to run first.
+// After any fault that lasts, the stream goes on (I10).
+func (s *Scheduler) Check(ctx context.Context) error {
+	if s.opt.Source == nil || len(s.opt.Gaps.Open()) == 0 {
+		return nil
+	}
+	patience, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	known, err := s.checkOnce(ctx)
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pg.IsPassing(err) && retry.Wait(patience, backoff.Next()) == nil; {
+		known, err = s.checkOnce(ctx)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case known && len(s.Due()) > 0:
+		return ErrDue
+	case err != nil:
+		s.opt.Log.Warn("gaps not written or read: newer events may be published before those of a gap", zap.Error(err))
+	}
+	return nil
+}
+
+// checkOnce reports whether the gaps are written and read, even if the request has failed.
+func (s *Scheduler) checkOnce(ctx context.Context) (known bool, err error) {
+	if err := s.opt.Gaps.Sync(ctx); err != nil {
+		return false, err
+	}
+	interrupted := s.request(ctx, true) // it waits for a request that is under way
+	if err := s.opt.Gaps.Reload(ctx); err != nil {
+		return false, err
+	}
+	return true, interrupted
+}
+
+// Request asks for a backfill of the gaps that need no operator, if the tables are small. The stream
+// would wait too long for a large one.
+func (s *Scheduler) Request(ctx context.Context) { _ = s.request(ctx, false) }
+
+// request returns the error of an attempt that may succeed a moment later. After such an attempt, an
+// urgent one does not wait for retryInterval.
+func (s *Scheduler) request(ctx context.Context, urgent bool) (interrupted error) {
+	if err := s.turn.LockContext(ctx); err != nil {
+		return err
+	}
+	defer s.turn.Unlock()
+	if s.opt.Source == nil || !s.mayRequest() && (!urgent || !s.interrupted) {
+		return nil
+	}
+	s.postpone(requestInterval)
+	err := s.requestIfSmall(ctx)
+	s.interrupted = pg.IsPassing(err) && !errors.Is(err, context.DeadlineExceeded)
+	if err == nil {
+		s.lastErr = ""
+		return nil
+	}
+	s.postpone(retryInterval)
+	level := zapcore.WarnLevel
+	if err.Error() == s.lastErr {
+		level = zapcore.DebugLevel
+	}
+	s.lastErr = err.Error()
+	s.opt.Log.Log(level, "the gap is not refilled yet", zap.Error(err))
+	if s.interrupted {
+		return err
+	}
+	return nil
+}
+
+func (s *Scheduler) requestIfSmall(ctx context.Context) error {
+	small, err := s.opt.Source.Small(ctx)
+	ended := s.opt.Now()
+	if errors.Is(err, ErrOlder) && s.opt.Gaps.Sync(ctx) == nil && s.waitsLong() { // at a start the gaps are not read yet
+		ended, err = time.Time{}, nil // the backfill itself waits longer
+	}
+	if err != nil || !small {
+		return err
+	}
+	if err := s.opt.Gaps.Sync(ctx); err != nil { // only a written gap can be requested
+		return err
+	}
+	err = s.opt.Store.RequestAutoRefill(ctx)
+	s.opt.Gaps.Invalidate()
+	s.olderThan, s.olderEnded = "", ended
+	s.olderOpen.Store(false)
+	return err
+}
+
+// waitsLong reports whether untilEndedAtStart applies. The caller holds turn.
+func (s *Scheduler) waitsLong() bool {
+	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return gapkind.Of(g.Reason).SlotGone })
+}
+
+// AwaitOlder waits until a snapshot of the tables can be taken. After ErrOlder the stream goes on, and
+// Poll checks again.
+func (s *Scheduler) AwaitOlder(ctx context.Context, wait time.Duration) error {
+	if err := s.turn.LockContext(ctx); err != nil {
+		return err
+	}
+	defer s.turn.Unlock()
+	if s.opt.Now().Sub(s.olderEnded) < retryInterval {
+		return nil
+	}
+	const hint = `"walpost status" names the transaction`
+	xid, err := s.opt.Source.AwaitOlder(ctx, s.olderThan, wait)
+	if errors.Is(err, ErrOlder) && s.waitsLong() {
+		if wait == 0 {
+			return err // the session decides whether the stream goes first
+		}
+		s.waitedLong = true
+		s.opt.Log.Warn("events wait for a transaction to end, so that those of the gap come first", zap.Duration("at_most", untilEndedAtStart), zap.String("hint", hint))
+		xid, err = s.opt.Source.AwaitOlder(ctx, xid, untilEndedAtStart)
+	}
+	if err != nil && !errors.Is(err, ErrOlder) {
+		return err
+	}
+	if s.olderThan = xid; err == nil {
+		s.olderThan, s.olderEnded = "", s.opt.Now()
+	}
+	if was := s.olderOpen.Swap(err != nil); err != nil && !was {
+		s.opt.Log.Warn("the gap is not refilled yet", zap.Error(err), zap.String("hint", hint))
+	}
+	return err
+}

@@ -1,0 +1,74 @@
+package backfill
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Source is the outbox tables, as a backfill reads them.
+type Source interface {
+	// Open takes a snapshot of the rows written by transaction since and later ones, or of all rows if since is empty.
+	Open(ctx context.Context, since string) (Rows, error)
+	// Small reports whether the tables can be read within seconds. If so, it also waits UntilEnded for
+	// open transactions, and may return ErrOlder.
+	Small(context.Context) (bool, error)
+	// AwaitOlder waits until all transactions older than xid have ended. An empty xid means those that are
+	// open now. After wait it returns ErrOlder and the xid to ask for again.
+	AwaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error)
+	// GrowingColumn returns the column that numbers a table's rows in insert order, or "".
+	GrowingColumn(ctx context.Context, table string) (string, error)
+}
+
+// ErrOlder says that PostgreSQL cannot give a snapshot of the tables yet.
+var ErrOlder = errors.New("a transaction that began before is still running; events flow on meanwhile")
+
+// Snapshot is the part of slot.Snapshot that publishing needs, with the tables to read.
+type Snapshot interface {
+	// History is the position at which the tables are seen.
+	History() slot.History
+	// Start is where the stream will begin. It is not after History.
+	Start() pglogrepl.LSN
+	Taken() time.Time
+	Tables() []*slot.Definition
+	Rows(ctx context.Context, table *slot.Definition, each func(row [][]byte, long *slot.Long) error) error
+	Close(context.Context)
+}
+
+// Rows is a snapshot of rows that may be missing from Kafka. slot.Snapshot documents most methods.
+type Rows interface {
+	Snapshot
+	Anchor(ctx context.Context, table *slot.Definition, recent []string) (slot.Anchor, error)
+	Narrow(ctx context.Context, table *slot.Definition, by slot.Narrowing) (slot.Narrowed, error)
+	Above(ctx context.Context, table string) (string, error)
+	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
+	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
+	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
+	Emptied() *slot.Error
+	// Unread returns the published tables that have an outbox's columns and are not read.
+	Unread(ctx context.Context) ([]slot.Table, error)
+}
+
+// Store is the part of checkpoint.Store that a backfill uses.
+type Store interface {
+	RequestAutoRefill(context.Context) error
+	Deleted(ctx context.Context, tables []uint32) (checkpoint.Deletions, error)
+	GonePartitions(ctx context.Context, tables []uint32) ([]checkpoint.GonePartition, error)
+	OtherSlots(ctx context.Context, table string) ([]checkpoint.OtherSlot, error)
+}
+
+// Kafka is the part of the sink that a backfill uses.
+type Kafka interface {
+	OffsetsSince(context.Context, sink.Since) (map[sink.Partition]int64, error)
+	DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error)
+}
+
+// storeTimeout bounds a call of the store.
+const storeTimeout = continuity.StoreTimeout

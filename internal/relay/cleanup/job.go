@@ -1,0 +1,182 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/slot"
+)
+
+// Job is the periodic cleanup beside one relay. Fill the exported fields.
+type Job struct {
+	Config      *config.Config
+	Translation *rows.Translation
+	Hosts       *pg.Hosts
+	Application string // application_name
+	Metrics     *metrics.Metrics
+	Log         *zap.Logger
+	Session     func() *topology.Session // the relay's newest; nil before the first
+	Snapshot    func() relay.Snapshot
+	WALIsScarce func() bool
+
+	cleanupBlocked    atomic.Pointer[kept]     // nil: the last sweep finished
+	partitionsBlocked atomic.Pointer[kept]     // nil: all future partitions exist
+	stays             atomic.Pointer[pg.Error] // see staying
+}
+
+// Run creates partitions and deletes published rows at every interval while this instance streams. It also creates
+// partitions while a gap waits to be filled: that can take days, and without a partition the application cannot
+// write.
+func (j *Job) Run(ctx context.Context) {
+	tick := time.NewTicker(j.Config.Retention.Interval)
+	defer tick.Stop()
+	first, hurry := true, false
+	db := &connection{connect: j.ownSession}
+	defer db.close(ctx)
+	for {
+		db.closeBefore(ctx, time.Now().Add(j.Config.Retention.Interval))
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		s := j.Session()
+		streams := s != nil && !topology.Ended(s)
+		if !streams && len(j.Snapshot().Gaps) == 0 {
+			continue // another instance does, or the server is away
+		}
+		db.follow(ctx, s)
+		began := time.Now()
+		err := j.makePartitions(ctx, db)
+		if ctx.Err() != nil {
+			return
+		}
+		j.keeps(&j.partitionsBlocked, "partitions for times to come are not made", began, err)
+		if j.Config.Retention.Published == 0 || !streams {
+			continue
+		}
+		if began = time.Now(); first {
+			j.Metrics.CleanedUp(metrics.Cleanup{At: began}) // so that an alert can tell if no cleanup ever comes to its end
+			first = false
+		}
+		if j.WALIsScarce() {
+			continue // deletions are WAL, too
+		}
+		slow, err := j.sweep(ctx, db, hurry)
+		hurry = slow || hurry && err != nil // a sweep that could not run has left more rows, and not fewer
+		if ctx.Err() != nil {
+			return
+		}
+		j.keeps(&j.cleanupBlocked, "published rows are not deleted", began, err)
+	}
+}
+
+// ownSession opens a connection for session-level settings and locks. It refuses a pooler, which would leak them
+// to the application's sessions.
+func (j *Job) ownSession(ctx context.Context) (*pgx.Conn, error) {
+	cfg := pg.Direct(j.Hosts.Writable()).Copy()
+	if cfg.StatementCacheCapacity > 0 {
+		// A cleanup repeats a few statements, and to plan them takes longer than to run them. A statement that
+		// no longer fits its table fails once; then the connection is closed.
+		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
+	}
+	return pg.Connect(ctx, cfg, j.Application)
+}
+
+// makePartitions creates future partitions. It works even where a sweep cannot.
+func (j *Job) makePartitions(ctx context.Context, db *connection) (err error) {
+	if j.Config.Retention.PartitionsAhead == 0 {
+		return nil
+	}
+	conn, err := db.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { db.closeAfter(ctx, err) }()
+	var tables []*slot.Definition
+	var failed error
+	for _, t := range j.Translation.Current() {
+		def, err := slot.FindTable(ctx, conn, t)
+		if def != nil {
+			tables = append(tables, def)
+		}
+		failed = errors.Join(failed, err)
+	}
+	made, err := Sweeper(j.Config, conn).MakePartitions(ctx, tables)
+	if len(made) > 0 {
+		j.Log.Info("partitions made for times to come", zap.Strings("made", made))
+	}
+	return errors.Join(failed, err)
+}
+
+// sweep deletes published rows. slow reports that this took longer than the interval.
+func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool, err error) {
+	translator, err := j.Translation.Again(ctx) // the relay's own belongs to the stream
+	if err != nil {
+		return false, err
+	}
+	conn, err := db.open(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer func() { db.closeAfter(ctx, err) }()
+	s, interval := Sweeper(j.Config, conn), j.Config.Retention.Interval
+	if err := s.AwaitTurn(ctx, interval); err != nil {
+		return false, err
+	}
+	began := time.Now()
+	again := *j.Translation
+	again.Translator = translator
+	tables, err := Tables(ctx, conn, &again, j.Config)
+	if err != nil {
+		return false, err
+	}
+	for _, t := range tables {
+		if t.Refused != nil { // no later sweep resolves this, so the status reports it at once
+			j.stays.Store(&pg.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
+		}
+	}
+	s.Hurry, s.Ahead = hurry, 0
+	s.Ask = func() retention.Live {
+		return LiveOf(new(admin.StatusFrom(j.Snapshot(), func(hint string) string { return hint })))
+	}
+	results, err := s.Sweep(ctx, tables)
+	left := metrics.Cleanup{At: time.Now(), Kept: make(map[string]int64)}
+	for _, why := range retention.Reasons {
+		left.Kept[string(why)] = 0
+	}
+	for _, r := range results {
+		j.Metrics.RowsDeleted(r.Deleted.Rows)
+		for why, c := range r.Kept {
+			left.Kept[string(why)] += c.Rows
+			if left.Oldest.IsZero() || c.Oldest.Before(left.Oldest) {
+				left.Oldest = c.Oldest
+			}
+		}
+		if r.Deleted.Rows > 0 || len(r.Dropped) > 0 {
+			j.Log.Info("published rows deleted", zap.String("table", r.Table), zap.Int64("rows", r.Deleted.Rows), zap.Time("newest", r.Deleted.Newest),
+				zap.Strings("dropped", r.Dropped))
+		}
+		if r.Blocked != "" && err == nil {
+			err = &slot.Error{Text: r.Table + ": " + r.Blocked, HintText: r.HintText}
+		}
+	}
+	if err == nil {
+		j.Metrics.CleanedUp(left)
+		j.stays.Store(staying(results, began.Add(-j.Config.Retention.Published-long*interval)))
+	}
+	return time.Since(began) > interval, err
+}

@@ -1,0 +1,108 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/metrics"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/internal/relay/topology"
+)
+
+// TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may
+// connect can keep it for good.
+func TestCleanupKeptOffForLong(t *testing.T) {
+	t.Parallel()
+	core, logged := observer.New(zapcore.WarnLevel)
+	cfg := &config.Config{}
+	cfg.Retention.Interval = 5 * time.Minute
+	j := &Job{Config: cfg, Log: zap.New(core)}
+	keep := func(began time.Time) {
+		j.keeps(&j.cleanupBlocked, "published rows are not deleted", began, retention.ErrBusy)
+	}
+	for _, since := range []time.Duration{0, 20 * time.Hour} { // a replay can take that long
+		j.cleanupBlocked.Store(nil)
+		keep(time.Now().Add(-since))
+		if err := j.Overdue(); err != nil || logged.Len() != 0 {
+			t.Errorf("after %s: %v, %d lines in the log", since, err, logged.Len())
+		}
+	}
+	j.cleanupBlocked.Store(nil)
+	for range 2 {
+		keep(time.Now().Add(-busy))
+	}
+	if err := j.Overdue(); err == nil || logged.Len() != 1 {
+		t.Errorf("after %s: %v, %d lines in the log", busy, err, logged.Len())
+	}
+}
+
+// TestRowsThatStay: what only an operator can end is in the status, and what ends by itself is not.
+func TestRowsThatStay(t *testing.T) {
+	t.Parallel()
+	since := time.Now().Add(-24 * time.Hour)
+	for name, test := range map[string]struct {
+		result retention.Result
+		want   string
+	}{
+		"published since":       {retention.Result{Kept: map[retention.Kept]*retention.Count{retention.Unpublished: {Rows: 3, Oldest: since.Add(time.Hour)}}, Slow: "other"}, ""},
+		"nobody else is behind": {retention.Result{Kept: map[retention.Kept]*retention.Count{retention.Unpublished: {Rows: 3, Oldest: since.Add(-time.Hour)}}}, ""},
+		"another slot":          {retention.Result{Kept: map[retention.Kept]*retention.Count{retention.Unpublished: {Rows: 3, Oldest: since.Add(-time.Hour)}}, Slow: "other"}, "slot other has not confirmed them"},
+		"a gap":                 {retention.Result{Kept: map[retention.Kept]*retention.Count{retention.InGap: {Rows: 3, Oldest: since.Add(-time.Hour)}}}, "they may be missing in Kafka"},
+		"no time":               {retention.Result{Kept: map[retention.Kept]*retention.Count{retention.Undated: {Rows: 3}}}, "nothing tells when they were written"},
+	} {
+		j := &Job{}
+		j.stays.Store(staying([]*retention.Result{&test.result}, since))
+		err := j.Overdue()
+		if (err != nil) != (test.want != "") || err != nil && !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// streaming is a session that goes on.
+type streaming struct{ topology.Session }
+
+func (streaming) Done() <-chan struct{} { return nil }
+
+// TestCleanupThatNeverSucceeds: an alert looks at the time of the last cleanup. So there is one also before the first.
+func TestCleanupThatNeverSucceeds(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{}
+	cfg.Retention.Interval, cfg.Retention.Published = time.Millisecond, time.Hour
+	tried := make(chan struct{})
+	again := func(context.Context) (route.Translator, error) {
+		tried <- struct{}{}
+		return nil, errors.New("nothing works")
+	}
+	j := &Job{Config: cfg, Log: zap.NewNop(), Translation: &rows.Translation{Again: again}, WALIsScarce: func() bool { return false }, Metrics: metrics.New(metrics.Options{Slot: "s"})}
+	var s topology.Session = streaming{}
+	j.Session = func() *topology.Session { return &s }
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan struct{})
+	go func() { j.Run(ctx); close(ended) }()
+	<-tried
+	families, err := j.Metrics.Registry().Gather()
+	if err != nil || !slices.ContainsFunc(families, func(f *dto.MetricFamily) bool { return f.GetName() == "walpost_cleanup_last_success_timestamp_seconds" }) {
+		t.Errorf("no alert can tell: %v", err)
+	}
+	stop()
+	for waiting := true; waiting; {
+		select {
+		case <-tried:
+		case <-ended:
+			waiting = false
+		}
+	}
+}

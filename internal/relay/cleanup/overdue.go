@@ -1,0 +1,86 @@
+package cleanup
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/retention"
+)
+
+// kept is a failure of the cleanup, and when it began.
+type kept struct {
+	since time.Time
+	err   error
+	usual bool // the operator need not know yet
+}
+
+// long is how many intervals a cleanup may fail before the status reports it.
+const long = 12
+
+// busy is the least time for which another process, such as a replay, may hold the cleanup's lock before the
+// status reports it.
+const busy = 24 * time.Hour
+
+// bearable reports whether a failure is still too recent for the status.
+func (j *Job) bearable(since time.Time, err error) bool {
+	most := long * j.Config.Retention.Interval
+	if errors.Is(err, retention.ErrBusy) {
+		most = max(most, busy)
+	}
+	return time.Since(since) < most
+}
+
+// Overdue returns the problem that the status should report about the cleanup, or nil.
+func (j *Job) Overdue() error {
+	for _, of := range []struct {
+		what string
+		k    *kept
+	}{{"partitions for times to come have not been made", j.partitionsBlocked.Load()}, {"published rows have not been deleted", j.cleanupBlocked.Load()}} {
+		if of.k != nil && !j.bearable(of.k.since, of.k.err) {
+			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: pg.Hint(of.k.err, "it is tried again")}
+		}
+	}
+	if stays := j.stays.Load(); stays != nil {
+		return stays
+	}
+	return nil
+}
+
+// staying describes the rows that no sweep will delete until an operator acts, or returns nil. Rows in a gap, and
+// rows that another slot has not confirmed, count once they are older than since.
+func staying(results []*retention.Result, since time.Time) *pg.Error {
+	for _, r := range results {
+		if c := r.Kept[retention.Undated]; c != nil {
+			return &pg.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
+		}
+		if c := r.Kept[retention.InGap]; c != nil && c.Oldest.Before(since) {
+			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), HintText: r.Gap}
+		}
+		if c := r.Kept[retention.Unpublished]; c != nil && r.Slow != "" && c.Oldest.Before(since) {
+			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
+		}
+	}
+	return nil
+}
+
+// keeps records the outcome of a step, and warns if the failure is new.
+func (j *Job) keeps(blocked *atomic.Pointer[kept], warning string, began time.Time, err error) {
+	before := blocked.Load()
+	if err == nil {
+		blocked.Store(nil)
+		return
+	}
+	if before != nil {
+		began = before.since
+	}
+	usual := errors.Is(err, retention.ErrBusy) && j.bearable(began, err)
+	blocked.Store(&kept{began, err, usual})
+	if !usual && (before == nil || before.usual || before.err.Error() != err.Error()) {
+		j.Log.Warn(warning, zap.Error(err), zap.String("hint", pg.Hint(err, "it is tried again")))
+	}
+}

@@ -1,0 +1,81 @@
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Tables describes the outbox tables for a sweep.
+func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *config.Config) ([]retention.Table, error) {
+	defs, err := rows.OutboxTables(ctx, conn, t)
+	if err != nil {
+		return nil, err
+	}
+	tables := make([]retention.Table, len(defs))
+	for i, def := range defs {
+		plan, err := rows.Compile(ctx, t.Translator, relay.RelationOf(def))
+		if err != nil {
+			return nil, err
+		}
+		found, ok := plan.(route.LookupPlan)
+		if !ok || found.Columns().ID == "" {
+			return nil, &slot.Error{Kind: slot.ErrTable, Text: "nothing tells which column of " + def.String() + " has the id of the event", HintText: "name it in postgres.tables"}
+		}
+		c := found.Columns()
+		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: t.NoID}
+		for _, name := range []string{"tenant_id", "tenant"} {
+			if tables[i].Tenant == "" && slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == name }) {
+				tables[i].Tenant = name
+			}
+		}
+		if tables[i].Condition, tables[i].Refused, err = mapping.RetentionCondition(ctx, conn, cfg, def); err != nil {
+			return nil, err
+		}
+		if tables[i].Written, err = slot.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err != nil {
+			if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable {
+				e.HintText = "alter table " + pg.QuoteQualified(def.Schema, def.Name) + " add column created_at timestamptz not null default now(): it is quick, and the rows that are there count from then on; or name a column with retention.time_column"
+			}
+			return nil, err
+		}
+	}
+	return tables, nil
+}
+
+// Sweeper builds a retention.Sweeper from the configuration.
+func Sweeper(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
+	return &retention.Sweeper{
+		Conn: conn, Slot: cfg.Postgres.Slot, Initial: cfg.Postgres.Snapshot == config.SnapshotInitial,
+		Keep: cfg.Retention.Published, Ahead: cfg.Retention.PartitionsAhead,
+	}
+}
+
+// LiveOf extracts what a sweep needs from a relay's status, which is nil if no relay has answered.
+func LiveOf(s *admin.Status) (live retention.Live) {
+	if s == nil {
+		return live
+	}
+	live.Missing = append(live.Missing, s.MissingTopics...)
+	for _, h := range s.Holds {
+		if h.Reason == sink.TopicMissing && h.Topic != nil {
+			live.Missing = append(live.Missing, *h.Topic)
+		}
+	}
+	if s.CleanupWaits != nil {
+		live.Waits = *s.CleanupWaits
+	}
+	return live
+}

@@ -1,0 +1,226 @@
+package quarantine
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/sink"
+)
+
+// Decisions is the index of the events that operators have discarded or replaced. The zero value is empty.
+//
+// A decision is about an event, not about its id: the application may write the event again, corrected. It
+// applies to a row with the same table and id if
+//
+//   - the row makes the same record as then;
+//   - a record was discarded, and the row has its payload, whatever topic and key it gets now;
+//   - a row that made no record was discarded, and this one has its values; or
+//   - the event was replaced, and its id is a UUID. A sequence may give a number to another event.
+type Decisions struct {
+	byDigest  map[[16]byte]int64             // the entry with the replacement, or 0 if nothing is to be published
+	discarded map[checkpoint.EventName]int64 // records
+	otherForm map[checkpoint.KeyName]int64   // entries that do not hold the row's record
+}
+
+// NewDecisions indexes the decisions in what was read from the quarantine.
+func NewDecisions(in *checkpoint.InQuarantine) Decisions {
+	return Decisions{byDigest: in.Decided, discarded: in.Discarded, otherForm: in.Named}
+}
+
+// ReadDecisions is NewDecisions for a command. A database without a quarantine has no decisions.
+func ReadDecisions(ctx context.Context, store checkpoint.DecisionReader) (Decisions, error) {
+	in, err := store.Read(ctx)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return Decisions{}, nil
+	}
+	if err != nil {
+		return Decisions{}, err
+	}
+	return NewDecisions(in), nil
+}
+
+// DecisionStore reads the entries that a lookup compares a row with.
+type DecisionStore interface {
+	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
+	PayloadSum(ctx context.Context, id int64) ([]byte, error)
+}
+
+// Empty reports whether there are no decisions.
+func (d Decisions) Empty() bool { return len(d.byDigest)+len(d.discarded) == 0 }
+
+// Knows reports whether the quarantine has kept enough of a decided event to tell it from another one with its id.
+func (d Decisions) Knows(name checkpoint.EventName) bool {
+	return d.discarded[name] > 0 || d.otherFormOf(name) > 0
+}
+
+func (d Decisions) otherFormOf(name checkpoint.EventName) int64 {
+	if len(d.otherForm) == 0 {
+		return 0
+	}
+	return d.otherForm[checkpoint.NameOf(name.Table, []byte(name.ID))]
+}
+
+// Row is what a lookup needs of an outbox row.
+type Row struct {
+	// MayBeNew says that the row can be a correction written since, as with polling. Its id then proves nothing.
+	MayBeNew bool
+
+	name       checkpoint.EventName
+	digest     [16]byte        // zero: not known
+	payloadSum []byte          // only if a record with this name was discarded
+	change     *decoder.Change // only if its values may be compared
+}
+
+// Row describes a row by the record that it makes.
+func (d Decisions) Row(name checkpoint.EventName, c *decoder.Change, r *sink.Record) Row {
+	row := d.RejectedRow(name, c, sink.Digest(r))
+	if d.discarded[name] > 0 {
+		sum := sha256.Sum256(r.Value)
+		row.payloadSum = sum[:]
+	}
+	return row
+}
+
+// RejectedRow describes a row that makes no record, by the digest under which it would be quarantined. Only the
+// relay has that. With a zero digest, the newest decision on the id applies: the row cannot be published as it is.
+func (d Decisions) RejectedRow(name checkpoint.EventName, c *decoder.Change, digest [16]byte) Row {
+	row := Row{name: name, digest: digest}
+	if d.otherFormOf(name) > 0 {
+		row.change = c
+	}
+	return row
+}
+
+// Clone returns a Row that stays valid when its change is reused.
+func (r Row) Clone() Row {
+	if r.change != nil {
+		c := *r.change
+		c.New = slices.Clone(c.New)
+		for i := range c.New {
+			c.New[i].Data = bytes.Clone(c.New[i].Data)
+		}
+		r.change = &c
+	}
+	return r
+}
+
+// Decision is what becomes of a row. The zero value says that no operator has decided on it.
+type Decision struct {
+	// Dropped says that nothing is published: the event was discarded, or its replacement is not kept any more.
+	Dropped bool
+	// Replacement is published in the row's place.
+	Replacement *checkpoint.Quarantined
+}
+
+// Applies reports whether an operator has decided on the row.
+func (d Decision) Applies() bool { return d.Dropped || d.Replacement != nil }
+
+// Lookup returns the decision on a row. An *event.Reject says that too little is kept of a discarded large row
+// to tell whether this is the same one.
+func (d Decisions) Lookup(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
+	if row.payloadSum != nil {
+		sum, err := store.PayloadSum(ctx, d.discarded[row.name])
+		if err != nil || bytes.Equal(sum, row.payloadSum) {
+			return Decision{Dropped: err == nil}, err
+		}
+	}
+	id, found := d.byDigest[row.digest]
+	compare := false
+	switch named := d.otherFormOf(row.name); {
+	case found:
+	case row.digest == [16]byte{}:
+		if id, found = named, named > 0; d.discarded[row.name] > named {
+			return Decision{Dropped: true}, nil
+		}
+	case !row.MayBeNew:
+		id, found, compare = named, named > 0, true
+	}
+	var decision Decision
+	for found { // a replacement may have been refused, and decided on in turn
+		var entry *checkpoint.Quarantined
+		if id > 0 {
+			var err error
+			if entry, err = store.Changed(ctx, id); err != nil {
+				return Decision{}, err
+			}
+		}
+		if compare {
+			if same, err := sameEvent(entry, row.change); err != nil || !same {
+				return Decision{}, err
+			}
+		}
+		if entry == nil || entry.State == checkpoint.StateDiscarded {
+			return Decision{Dropped: true}, nil
+		}
+		decision.Replacement, compare = entry, false
+		next, again := d.byDigest[sink.Digest(RecordOf(entry))]
+		id, found = next, again && next != id
+	}
+	return decision, nil
+}
+
+// LookupOrDrop is Lookup for a command, which cannot ask an operator again: a row in doubt counts as discarded.
+func (d Decisions) LookupOrDrop(ctx context.Context, store DecisionStore, row Row) (Decision, error) {
+	decision, err := d.Lookup(ctx, store, row)
+	if _, doubt := errors.AsType[*event.Reject](err); doubt {
+		return Decision{Dropped: true}, nil
+	}
+	return decision, err
+}
+
+// sameEvent says whether a row is the event of its table and id on which an operator has decided; was may be nil. Where the quarantine
+// has the row, its values tell: the application may have written the event again, corrected. Of a replaced event only
+// the id is left. A UUID tells, but a sequence may give its number to another event.
+// The error says that the quarantine has too little of the row to tell.
+func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
+	if was == nil {
+		return false, nil
+	}
+	if !was.Row {
+		return uuid.Validate(was.EventID) == nil, nil
+	}
+	old, err := ChangeOf(was.Value)
+	if err != nil || old.Relation == nil || c.Relation == nil {
+		return false, nil
+	}
+	leftOut := false
+	for i, column := range old.Relation.Columns {
+		at := slices.IndexFunc(c.Relation.Columns, func(now decoder.Column) bool { return now.Name == column.Name })
+		if at < 0 {
+			continue
+		}
+		if !sameValue(old.New[i], c.New[at]) {
+			return false, nil
+		}
+		leftOut = leftOut || old.New[i].Kind != c.New[at].Kind
+	}
+	if !leftOut {
+		return true, nil
+	}
+	var kept keptRow
+	if json.Unmarshal(was.Value, &kept) == nil && kept.Sum != nil && c.Long == 0 {
+		return bytes.Equal(kept.Sum, longValuesSum(c.New)), nil
+	}
+	return false, &event.Reject{
+		EventID: was.EventID, Table: was.Table, LSN: c.LSN,
+		Text:     "an operator has discarded a large row with this id, and nothing tells whether this is that row or a corrected one",
+		HintText: `look at the row in the outbox; "walpost quarantine retry" publishes it, "walpost quarantine discard" leaves it out from now on`,
+	}
+}
+
+// sameValue takes a value that was left out for its size as the same as any other long one.
+func sameValue(a, b decoder.Value) bool {
+	if a.Kind != decoder.Unchanged && b.Kind != decoder.Unchanged {
+		return a.Kind == b.Kind && bytes.Equal(a.Data, b.Data)
+	}
+	return a.Kind == b.Kind || max(len(a.Data), len(b.Data)) > longValue
+}

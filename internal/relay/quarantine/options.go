@@ -1,0 +1,65 @@
+package quarantine
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/sink"
+)
+
+// Options configure the quarantine.
+type Options struct {
+	Store      Store         // nil: a refused event stalls the relay
+	Off        bool          // the same, and the relay also stalls while the Store has events
+	MaxEvents  int64         // the last batch from the sink may exceed it
+	MaxBytes   int64         // the same
+	TopicAfter time.Duration // how long a topic may refuse everything before its events are quarantined
+	InARow     int           // so many refusals in a row mean that the configuration is at fault
+	// Remake makes the record of a quarantined row. It returns false if the row needs no record any more.
+	Remake func(context.Context, *checkpoint.Quarantined) (*sink.Record, bool, error)
+	// Undated says that the configuration takes no record's time from a column.
+	Undated bool
+	// Refused returns an error for a topic that the configuration forbids. Nil allows all.
+	Refused func(topic string) error
+}
+
+// Store is the part of checkpoint.Store that holds quarantined events.
+type Store interface {
+	InQuarantine(ctx context.Context, from pglogrepl.LSN) (*checkpoint.InQuarantine, error)
+	Waiting(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
+	Changed(ctx context.Context, id int64) (*checkpoint.Quarantined, error)
+	PayloadSum(ctx context.Context, id int64) ([]byte, error)
+	Keep(context.Context, []checkpoint.Quarantined) error
+	Due(context.Context) ([]checkpoint.Group, error)
+	HeldKeys(ctx context.Context, topic string) ([]checkpoint.Group, error)
+	Release(ctx context.Context, groups []checkpoint.Group, limit int) (list []checkpoint.Quarantined, all bool, err error)
+	Published(ctx context.Context, ids []int64, because string) error
+	Found(ctx context.Context, ids []int64) error
+	Unreleased(ctx context.Context, ids []int64, in time.Duration) error
+	NotTried(ctx context.Context, ids []int64, head int64, why string) error
+	TryAgain(ctx context.Context, topic string, most int) error
+	SetTopicReason(ctx context.Context, topic, reason, detail string) error
+	TopicsAfter(ctx context.Context, topic string) ([]string, error)
+	Orphans(context.Context) error
+	Reorder(context.Context) error
+	Forget(context.Context) error
+	Quarantine(context.Context) (*checkpoint.QuarantineSummary, error)
+	KeepPart(ctx context.Context, at checkpoint.Position, number int, data []byte) error
+	NoteOvertaken(context.Context, []checkpoint.Overtaken) (events int64, err error)
+	ReplaceAgain(context.Context, []checkpoint.ReplacedBefore) (ids []int64, err error)
+	WithoutEntry(ctx context.Context, ids [][]byte) ([][]byte, error)
+	NoteReplaced(context.Context, *checkpoint.Quarantined) error
+}
+
+// storeTimeout bounds a call of the Store.
+const storeTimeout = continuity.StoreTimeout
+
+func callStore(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return call(ctx)
+}

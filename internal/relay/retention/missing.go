@@ -1,0 +1,112 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+)
+
+// topicMissing is sink.TopicMissing, as the quarantine stores it. This package must not import sink.
+const topicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
+
+// Live is what the database does not know. A running relay tells it, or Kafka itself.
+type Live struct {
+	// Missing are the topics that Kafka does not know: it had them before, or their events wait in the relay.
+	Missing []string
+	// Lost is a topic that lacks records, of which no relay has made a gap yet; empty: none is known.
+	Lost string
+	// Unknown says why Kafka has not told whether the topics have their records, where no relay tells it; empty: it is told.
+	Unknown string
+	// Waits says why no row may be deleted at the moment; empty: the relay knows no reason.
+	Waits string
+}
+
+// blocks says why no row may be deleted, apart from missing topics; empty: rows may be.
+func (l *Live) blocks() (why, hint string) {
+	switch {
+	case l.Lost != "":
+		return "topic " + l.Lost + " lacks records that it had, and no relay has noted that as a gap yet: the rows may be the last copy of its events",
+			`start or restart "walpost run", which notes the gap; "walpost recover" then publishes the events from the table`
+	case l.Unknown != "":
+		return "no relay answers at admin.listen, and it is not known whether the topics still have their records: " + l.Unknown,
+			`run this again when Kafka answers, or give it the relay's --admin-listen or Kafka settings; where kafka.brokers is not set, it deletes without this check`
+	case l.Waits != "":
+		return l.Waits, `the next cleanup goes on when the relay has done that; if it lasts, "walpost status" says why`
+	}
+	return "", ""
+}
+
+// missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.
+// When the topic is made again, its waiting events are published before the relay notes the gap. So the last of them, which
+// stays in quarantine, counts for longer than that takes. The relays of other outboxes keep no rows of this table.
+const missingSQL = `
+select slot, topic, waits from (
+  select slot, topic, state = 'topic' as waits from walpost.quarantine q
+   where reason = '` + topicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
+     and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, unnest(c.tables) t where substr(t, strpos(t, ' ') + 1) = $2))
+  union
+  select slot, topic, true from (` + checkpoint.DeletedTopicsSQL + `) d where slot = $1
+  union
+  select $1, unnest($3::text[]), true) m
+ where exists (select from walpost.checkpoint_offset o where o.slot = m.slot and o.topic = m.topic and o.log_offset > 0)
+ order by waits desc, slot, topic limit 1`
+
+// lacksTopic says whether the table may have the last copy of the events of a topic that was deleted. All rows stay
+// then, as for a gap of what Kafka has lost: only the relay can tell the topic of a row.
+func (s *Sweeper) lacksTopic(ctx context.Context, r *Result, held []string) (bool, error) {
+	var name, topic string
+	var waits bool
+	err := s.Conn.QueryRow(ctx, missingSQL, s.Slot, r.Table, held).Scan(&name, &topic, &waits)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	of := ""
+	if name != s.Slot {
+		of = " " + checkpoint.RelayFlags(name)
+	}
+	if !waits {
+		r.Blocked = "topic " + topic + " was missing a moment ago, and the relay looks whether it has lost records"
+		r.HintText = fmt.Sprintf(`cleanup goes on within two minutes; if "walpost status%s" shows a gap, "walpost recover%[1]s" publishes what the topic lacks`, of)
+		return true, nil
+	}
+	r.Blocked = "topic " + topic + " had records and is missing now: the rows may be the last copy of its events"
+	r.HintText = DeletedTopicHint(topic, of)
+	return true, nil
+}
+
+// DeletedTopicHint says what to do about a topic that had records and is missing. flags name the relay; empty: it is that of the command.
+func DeletedTopicHint(topic, flags string) string {
+	return fmt.Sprintf(`if it is gone, create the topic again; within a minute "walpost status%s" shows a gap, and "walpost recover%[1]s" publishes its events from the table (with source poll: "walpost replay"). `+
+		`If it is there, grant WRITE and READ on it to walpost's principal, which may be another one since a new client certificate. `+
+		`If it was deleted on purpose: "walpost cleanup%[1]s --forget-topic %[2]s --reason WHY"`, flags, shell.Quote(topic))
+}
+
+// hadRecordsSQL counts the partitions of a topic that a relay has found missing. The offsets of another topic keep
+// a relay from publishing events twice after a crash, so they must stay.
+const hadRecordsSQL = `
+select count(*) from walpost.checkpoint_offset o
+ where slot = $1 and topic = $2
+   and ($3 or exists (select from walpost.quarantine q where q.slot = o.slot and q.topic = o.topic and q.state = 'topic' and q.reason = '` + topicMissing + `')
+        or (slot, topic) in (` + checkpoint.DeletedTopicsSQL + `))`
+
+// HadRecords says whether a topic is missing, and the checkpoint of a slot still says that it had records.
+func HadRecords(ctx context.Context, conn *pgx.Conn, slot, topic string, live Live) (bool, error) {
+	var partitions int
+	err := conn.QueryRow(ctx, hadRecordsSQL, slot, topic, slices.Contains(live.Missing, topic)).Scan(&partitions)
+	return partitions > 0, err
+}
+
+// ForgetTopic deletes the offsets of a topic that an operator has deleted on purpose. Cleanup keeps no rows for it any more.
+func ForgetTopic(ctx context.Context, conn *pgx.Conn, slot, topic string) error {
+	_, err := conn.Exec(ctx, "delete from walpost.checkpoint_offset where slot = $1 and topic = $2", slot, topic)
+	return err
+}

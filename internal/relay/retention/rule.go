@@ -1,0 +1,334 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Kept says why a row stays.
+type Kept string
+
+// The reasons, in the order in which they are looked for.
+const (
+	Undated     Kept = "undated"     // nothing tells when it was written
+	Young       Kept = "young"       // it is not old enough yet
+	InGap       Kept = "gap"         // it may be missing in Kafka
+	Unpublished Kept = "unpublished" // not known to be published, or not confirmed by another reader
+	Last        Kept = "last"        // the newest published row, as a proof
+	Quarantined Kept = "quarantined"
+	Held        Kept = "held"       // by walpost.hold
+	Unfinished  Kept = "unfinished" // it does not meet Table.Condition
+)
+
+// Reasons lists them.
+var Reasons = []Kept{Undated, Young, InGap, Unpublished, Last, Quarantined, Held, Unfinished}
+
+// NoTime is the reason of Undated rows in words, and NoTimeHint what mends it.
+const (
+	NoTime     = "nothing tells when they were written"
+	NoTimeHint = "give them a time in that column, or name another column with retention.time_column"
+)
+
+const deletable = "deletable"
+
+// rule says which rows of a table may go. The lists are ages of transactions: a row stays unless its
+// transaction is older than all of them.
+type rule struct {
+	published, gaps, last []string
+	// blocked says why nothing is known to be published; empty: something is.
+	blocked string
+	hint    string
+	// slow is the slot that has published or confirmed the least; empty: it is the relay's own. before is its
+	// transaction id, and idle what to do if that slot is not needed any more.
+	slow, idle string
+	before     uint64
+	gap        string
+	// without are relays for which no row is kept.
+	without []without
+}
+
+// without is a relay whose slot is gone. unpublished is a condition: it is not known to have published a row.
+type without struct{ slot, unpublished string }
+
+// unpublished is an SQL array that says of a row which of these relays may not have published it.
+func (r *rule) unpublished() string {
+	terms := make([]string, len(r.without))
+	for i, w := range r.without {
+		terms[i] = w.unpublished
+	}
+	return "array[" + strings.Join(terms, ", ") + "]::boolean[]"
+}
+
+// waits adds what a reader of the table has published or confirmed.
+func (r *rule) waits(name, before, idle string) {
+	r.published = append(r.published, full(before))
+	if n, err := strconv.ParseUint(before, 10, 64); err == nil && (len(r.published) == 1 || n < r.before) {
+		r.slow, r.before, r.idle = name, n, idle
+	}
+}
+
+// look finds that out. The order matters: what a relay has published is read together with the
+// gaps, and the publication after that. If it was changed in between, it is not what the relay
+// has noted; and before a relay notes a new one, it has noted the gap.
+func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
+	list, gaps, err := checkpoint.Publishers(ctx, s.Conn, s.Slot, fmt.Sprint(t.Def.OID), t.Def.Table.String())
+	if err != nil {
+		return r, err
+	}
+	if len(list) == 0 || list[0].Slot != s.Slot {
+		list = append([]checkpoint.Publisher{{Slot: s.Slot}}, list...)
+	}
+	pollers, err := checkpoint.PollersOf(ctx, s.Conn, t.Def.Table.String())
+	if err != nil {
+		return r, err
+	}
+	for _, p := range pollers {
+		gone := "if nobody polls with cursor " + p.Source + " any more: delete from walpost.poll_cursor where source = " + pg.QuoteLiteral(p.Source)
+		undecided, err := checkpoint.Undecided(ctx, s.Conn, p.Source)
+		if err != nil {
+			return r, err
+		}
+		if r.blocked, r.hint = unpolled(&p, undecided); r.blocked != "" {
+			if p.Source != s.Slot {
+				r.hint += "; " + gone
+			}
+			return r, nil
+		}
+		r.waits(s.other(p.Source), p.PublishedBefore, gone)
+	}
+	for i := range list {
+		p := &list[i]
+		if p.InDoubt == "" && slices.ContainsFunc(pollers, func(polled checkpoint.Polled) bool { return polled.Source == p.Slot }) {
+			continue // its cursor tells it
+		}
+		if p.Gone {
+			ages := []string{full(p.PublishedBefore)}
+			if r.without = append(r.without, without{p.Slot, youngerThan(ages)}); !p.Began || p.PublishedBefore == "" {
+				r.without[len(r.without)-1].unpublished = "true"
+			}
+			continue
+		}
+		why, hint := s.unproven(p)
+		if why == "" && checkpoint.IsCursor(p.Slot) {
+			why, hint = "cursor "+p.Slot+" does not exist", `"walpost init `+checkpoint.RelayFlags(p.Slot)+`" makes it anew`
+		}
+		left := false
+		if why == "" {
+			if left, err = s.publishes(ctx, p, t.Def); err != nil {
+				if _, definite := errors.AsType[*slot.Error](err); !definite {
+					return r, err
+				}
+				why, hint = err.Error(), "the relay of slot "+p.Slot+" looks at it; this passes, or is shown by its status"
+			}
+		}
+		if why != "" {
+			if r.blocked, r.hint = why, hint; p.Slot != s.Slot {
+				r.hint += "; " + idle(p)
+			}
+			return r, nil
+		}
+		r.waits(s.other(p.Slot), p.PublishedBefore, idle(p))
+		if p.Last != "" && !left {
+			r.last = append(r.last, short(p.Last))
+		}
+	}
+	for _, g := range gaps {
+		r.gap = fmt.Sprintf(`gap %d of slot %s: "walpost status %s" says how to close it`, g.ID, g.Slot, checkpoint.RelayFlags(g.Slot))
+		if g.Slot != s.Slot {
+			r.gap += "; " + giveUp(g)
+		}
+		if g.PublishedBefore == "" {
+			r.blocked, r.hint = "all rows may be missing in Kafka", r.gap
+			return r, nil
+		}
+		r.gaps = append(r.gaps, full(g.PublishedBefore))
+		for _, last := range g.Recent {
+			r.last = append(r.last, short(last))
+		}
+	}
+	return r, s.otherReaders(ctx, &r)
+}
+
+// other is the name of another slot, and empty for that of the relay.
+func (s *Sweeper) other(name string) string {
+	if name == s.Slot {
+		return ""
+	}
+	return name
+}
+
+// idle says what to do if another relay is not needed any more.
+func idle(p *checkpoint.Publisher) string {
+	if p.NoSlot {
+		return "if nobody publishes from slot " + p.Slot + " any more: delete from walpost.checkpoint where slot = " + pg.QuoteLiteral(p.Slot)
+	}
+	return `if nobody publishes from slot ` + p.Slot + ` any more: "walpost slot drop --slot ` + shell.Quote(p.Slot) + ` --reason WHY"`
+}
+
+// giveUp is that for its gaps.
+func giveUp(g checkpoint.Gap) string {
+	return fmt.Sprintf(`if nobody publishes from %s any more: "walpost recover %s --give-up REASON --gap %d"`, g.Slot, checkpoint.RelayFlags(g.Slot), g.ID)
+}
+
+// nobodyDecided keeps all rows: nothing tells the older ones from those that are published.
+const nobodyDecided = "nobody has decided whether to publish the rows that are older than "
+
+// unpolled says why a cursor does not tell what is published.
+func unpolled(p *checkpoint.Polled, undecided bool) (why, hint string) {
+	switch {
+	case p.PublishedBefore == "":
+		return "cursor " + p.Source + " was made in another database", `see "Another database" in docs/polling.md`
+	case !p.Used: // the first relay decides whether the rows from before the cursor are events
+		return "no relay has polled with cursor " + p.Source + " yet, and the first one may publish older rows, too",
+			`start "walpost run ` + checkpoint.RelayFlags(p.Source) + `"`
+	case undecided:
+		return nobodyDecided + "cursor " + p.Source, checkpoint.OlderPolledHint
+	}
+	return "", ""
+}
+
+// unproven says why a relay's checkpoint does not tell what is published.
+func (s *Sweeper) unproven(p *checkpoint.Publisher) (why, hint string) {
+	of := ""
+	if p.Slot != s.Slot {
+		of = " " + checkpoint.RelayFlags(p.Slot)
+	}
+	runs := `start "walpost run` + of + `"; where it runs, "walpost status` + of + `" tells`
+	switch {
+	case p.InDoubt != "":
+		return "it is not known whether this database is a copy: " + p.InDoubt, `"walpost init` + of + ` --original" or "--copy" says it`
+	case p.Snapshot == checkpoint.SnapshotBegun, s.Initial && p.Slot == s.Slot && (p.Snapshot == checkpoint.SnapshotNone || p.Snapshot == checkpoint.SnapshotUndecided):
+		return "the rows from before slot " + p.Slot + " are still to be published", runs
+	case p.Snapshot == checkpoint.SnapshotUndecided:
+		return nobodyDecided + "slot " + p.Slot, checkpoint.OlderHint
+	case !p.Knows || !p.Began:
+		return "no relay has published events of this table from slot " + p.Slot, runs
+	case p.PublishedBefore == "":
+		return "slot " + p.Slot + " does not tell yet what is published", "it does when some more events are"
+	}
+	return "", ""
+}
+
+// publishes says whether the publication is as that relay has seen it last. left says that the table is not one of
+// another relay's any more: what that relay has published tells of the rows from before, and no later ones come to it.
+func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, def *slot.Definition) (left bool, err error) {
+	var now *slot.Published
+	err = (&Table{Def: def}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
+		now, err = slot.CheckPublication(ctx, s.Conn, slot.MarkedName(p.Publication), []slot.Table{def.Table})
+		return err
+	})
+	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && slot.MarkedWithout(p.Publication, def.OID) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return false, now.Unchanged(p.Publication)
+}
+
+// otherReaders adds what readers of other tools have confirmed, for which it may wait a little.
+func (s *Sweeper) otherReaders(ctx context.Context, r *rule) error {
+	before, slow, err := checkpoint.ReadersConfirmed(ctx, s.Conn, s.Slot)
+	for end := s.now().Add(s.Wait); err == nil && slow != "" && s.now().Before(end); {
+		// The pair that was taken first, or a moment ago, is confirmed soon.
+		again := ""
+		if err = s.pause(ctx, waitStep); err == nil {
+			again, slow, err = checkpoint.ReadersConfirmed(ctx, s.Conn, s.Slot)
+		}
+		if again != before {
+			before = again
+			break
+		}
+	}
+	if err != nil || slow == "" {
+		return err
+	}
+	const hint = "let its reader catch up, or drop the slot if nobody reads from it"
+	if before == "" {
+		r.slow, r.idle = slow, hint
+		r.blocked, r.hint = "slot "+slow+", which may read this table too, has not confirmed it", hint
+		return nil
+	}
+	r.waits(slow, before, hint)
+	return nil
+}
+
+// full and short are the ages of transaction ids with and without their epoch, as SQL.
+func full(xid string) string  { return pg.AgeOf(pg.QuoteLiteral(xid) + "::xid8") }
+func short(xid string) string { return pg.Age(pg.QuoteLiteral(xid) + "::xid") }
+
+// youngerThan is a condition: the row's transaction is as old as one of them, or younger. The
+// subquery is evaluated once.
+func youngerThan(ages []string) string {
+	if len(ages) == 0 {
+		return "false"
+	}
+	return pg.Age("xmin") + " <= (select " + oldest(ages) + ")"
+}
+
+func oldest(ages []string) string { return "greatest(" + strings.Join(ages, ", ") + ")" }
+
+// fate is an SQL expression: what becomes of a row, which is named t. $1 is since when rows are
+// young.
+func (r *rule) fate(t *Table) string {
+	published := youngerThan(r.published)
+	if r.blocked != "" {
+		published = "true"
+	}
+	return `case when ` + t.Written + ` is null then '` + string(Undated) + `'
+       when ` + t.Written + ` >= $1 then '` + string(Young) + `'
+       when ` + youngerThan(r.gaps) + ` then '` + string(InGap) + `'
+       when ` + published + ` then '` + string(Unpublished) + `'
+       when ` + youngerThan(r.last) + ` then '` + string(Last) + `'
+       when exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = ` + t.id() + `) or ` + nameless(t) + ` then '` + string(Quarantined) + `'
+       when exists (select from walpost.hold h where (h.until is null or h.until > now()) and ` + covered(t) + `) then '` + string(Held) + `'
+       when ` + cmp.Or(t.Condition, "true") + ` is not true then '` + string(Unfinished) + `'
+       else '` + deletable + `' end`
+}
+
+// nameless is a condition: the quarantine has records of the table without the id of their event. Any row can be theirs. Records beside
+// the events never have one, and can have the name of the table, too.
+func nameless(t *Table) string {
+	if !t.NoID {
+		return "false"
+	}
+	return "exists (select from walpost.quarantine q where q.state in ('refused', 'behind', 'topic') and q.event_id = '' and not q.is_row and q.source_table = " + pg.QuoteLiteral(t.Def.Table.String()) + ")"
+}
+
+// lastOf finds the newest published transaction of a table, unless the relays name one that is
+// older than all rows that may be missing one day. The relay needs such a row to fill a gap.
+func (s *Sweeper) lastOf(ctx context.Context, t *Table, r *rule) error {
+	if r.blocked != "" {
+		return nil
+	}
+	if len(r.last) > 0 {
+		var enough bool
+		err := s.Conn.QueryRow(ctx, "select "+oldest(r.last)+" > "+oldest(append(r.gaps[:len(r.gaps):len(r.gaps)], r.published...))).Scan(&enough)
+		if err != nil || enough {
+			return err
+		}
+	}
+	var xid string
+	err := t.work(false).Do(ctx, s.Conn, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, "select xmin::text from "+t.from()+" where not ("+youngerThan(r.published)+") and not ("+youngerThan(r.gaps)+") order by "+pg.Age("xmin")+" limit 1").Scan(&xid)
+	})
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil
+	}
+	if err == nil {
+		r.last = append(r.last, short(xid))
+	}
+	return err
+}

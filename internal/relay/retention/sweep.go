@@ -1,0 +1,571 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// step is the work of one transaction: it looks at so many blocks of the heap, and deletes so many rows at most.
+type step struct{ blocks, rows int64 }
+
+var (
+	// smallStep is short, so that an insert on the same processor does not wait long. Its blocks seldom have more rows
+	// than it deletes: else the next transaction looks at them again.
+	smallStep = step{blocks: 16, rows: 500}
+	// checkedStep is for a role whose transactions begin with a check of the table's owners. The check takes longer than
+	// the deletion of 1000 rows. With so few, cleanup did not keep up with 5000 inserts a second.
+	checkedStep = step{blocks: idleBlocks, rows: 5000}
+)
+
+const (
+	// idleBlocks bounds a step. It doubles after each transaction that has deleted nothing: most of a large table is too young.
+	idleBlocks = 128
+	// lockTimeout bounds how long a deletion waits for a lock. Other sessions wait behind it.
+	lockTimeout = 200 * time.Millisecond
+	waitStep    = 100 * time.Millisecond
+	// calm is how many times longer a sweep rests than it works.
+	calm = 4
+)
+
+// Table is an outbox table with what has to be known of its columns; empty: there is none.
+type Table struct {
+	Def                                    *slot.Definition
+	ID, AggregateType, AggregateID, Tenant string
+	// Written is SQL: when a row was written. One that says never, or always, stays.
+	Written string
+	// NoID says that records can be without the id of their event, as behind Debezium's DropHeaders.
+	NoID bool
+	// Condition is SQL in parentheses that a row named t must meet to be deleted; empty: every row does.
+	Condition string
+	// Refused says why no row may be deleted until the configuration changes; may be nil.
+	Refused *pg.Error
+
+	leaf *leaf
+}
+
+// id is the event's id of row t, as the relay publishes it. A cast would take the spaces off a char(n).
+func (t *Table) id() string { return "concat(t." + pg.QuoteIdent(t.ID) + ")" }
+
+// from names the heap that is looked at, or the table as a whole.
+func (t *Table) from() string {
+	switch {
+	case t.leaf != nil:
+		return "only " + t.leaf.quoted()
+	case t.Def.Partitioned:
+		return pg.QuoteQualified(t.Def.Schema, t.Def.Name)
+	}
+	return "only " + pg.QuoteQualified(t.Def.Schema, t.Def.Name)
+}
+
+// work is a statement of a sweep on what from names.
+func (t *Table) work(deletes bool) pg.Work {
+	name, only := strings.CutPrefix(t.from(), "only ")
+	return pg.Work{
+		Table: name, Partitions: !only, Deletes: deletes,
+		HintText: `delete as a role that has no more rights than select and delete on the table need, or as an owner of the table who is no administrator; "walpost init --grant-relay ROLE" grants the privileges`,
+	}
+}
+
+// Count is a number of rows, and when the oldest and the newest of them were written.
+type Count struct {
+	Rows           int64
+	Oldest, Newest time.Time
+}
+
+func (c *Count) add(n int64, oldest, newest time.Time) {
+	if c.Rows == 0 || oldest.Before(c.Oldest) {
+		c.Oldest = oldest
+	}
+	if c.Rows == 0 || newest.After(c.Newest) {
+		c.Newest = newest
+	}
+	c.Rows += n
+}
+
+func (c *Count) plus(more Count) {
+	if more.Rows > 0 {
+		c.add(more.Rows, more.Oldest, more.Newest)
+	}
+}
+
+// Result is what became of a table's rows.
+type Result struct {
+	Table string
+	// Deleted are gone; or would be, where nothing was to be changed.
+	Deleted Count
+	Kept    map[Kept]*Count
+	// Blocked says why no row can be deleted; HintText what to do about it.
+	Blocked, HintText string
+	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
+	Gap, Slow, Idle string
+	// Dropped are partitions that went as a whole, Made those that are ahead of time.
+	Dropped, Made []string
+	Locked        int // pieces that were left out because another session had a lock on them
+}
+
+// Sweeper deletes what may go. It has its connection for itself.
+type Sweeper struct {
+	Conn *pgx.Conn
+	Slot string // of the relay
+	// Initial says that the relay is to publish the rows from before the slot, too.
+	Initial bool
+	// Keep is how old rows become.
+	Keep time.Duration
+	// Plan says that nothing is to be changed.
+	Plan bool
+	// Hurry says that it is to rest only as long as it works, because rows come faster than they go.
+	Hurry bool
+	// Wait is how long other readers of the database may take to confirm what is committed now.
+	Wait time.Duration
+	// Ahead is how many partitions there are to be for times to come.
+	Ahead int
+	// Ask gives what the database does not know; may be nil. It is called before each deletion.
+	Ask func() Live
+	// Show tells how many blocks are done with; may be nil.
+	Show func(table string, done, of int64)
+
+	pause func(context.Context, time.Duration) error // nil: the clock's
+	now   func() time.Time
+}
+
+// ErrBusy says that another process deletes at the moment, or has asked for a Pause.
+var ErrBusy = errors.New("another process deletes rows at the moment, or reads them")
+
+// Deletions are not worth a wait for the disk: a crash of the server brings rows and ledger back
+// together.
+const settings = `set synchronous_commit = off; set row_security = off; set statement_timeout = 0; set idle_in_transaction_session_timeout = '1min'`
+
+const (
+	cleanupLock = "walpost cleanup"
+	sweepLock   = `select pg_try_advisory_lock(hashtextextended('` + cleanupLock + `', 0))`
+	pauseLock   = `select pg_advisory_lock_shared(hashtextextended('` + cleanupLock + `', 0))`
+	turnLock    = `select pg_advisory_lock(hashtextextended('walpost cleanup turn', 0))`
+	// pauseWait is longer than a sweep takes to end, also one that reads a partition before it drops it.
+	pauseWait = 5 * time.Minute
+)
+
+// Pause keeps rows from being deleted until the session ends or unlocks. A sweep that is under way
+// ends soon because of it.
+func Pause(ctx context.Context, conn *pgx.Conn) error { return pause(ctx, conn, pauseWait) }
+
+func pause(ctx context.Context, conn *pgx.Conn, within time.Duration) error {
+	err := lock(ctx, conn, pauseLock, within)
+	if pg.IsLocked(err) {
+		return busy(ctx, conn)
+	}
+	return err
+}
+
+// lock takes a lock until the session ends or unlocks, and waits that long for it.
+func lock(ctx context.Context, conn *pgx.Conn, sql string, within time.Duration) error {
+	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, fmt.Sprintf("set local statement_timeout = 0; set local lock_timeout = %d", max(within.Milliseconds(), 1)))
+		if err == nil {
+			_, err = tx.Exec(ctx, sql)
+		}
+		return err
+	})
+}
+
+// turnStep is how long one wait for a turn is at most: the server keeps what was deleted since it began.
+const turnStep = time.Minute
+
+// AwaitTurn is called before Sweep by relays, which come again and again. Several in one database begin at the same time, and the
+// same one could always be the first. So each waits behind those that came before it, for that time at most, and then
+// tries without: this is only for fairness.
+func (s *Sweeper) AwaitTurn(ctx context.Context, within time.Duration) error {
+	for end := time.Now().Add(within); ; {
+		err := lock(ctx, s.Conn, turnLock, min(time.Until(end), turnStep))
+		if !pg.IsLocked(err) {
+			return err
+		}
+		if !time.Now().Before(end) {
+			return nil
+		}
+	}
+}
+
+// busy is ErrBusy, with the session that has the lock.
+func busy(ctx context.Context, conn *pgx.Conn) error {
+	who, hint := pg.Holder(ctx, conn, cleanupLock)
+	if who == "" {
+		return ErrBusy
+	}
+	return &pg.Error{Text: ErrBusy.Error() + ": " + who, HintText: hint, Err: ErrBusy}
+}
+
+func (s *Sweeper) begin(ctx context.Context) error {
+	if s.pause == nil {
+		s.pause = retry.Wait
+	}
+	if s.now == nil {
+		s.now = time.Now
+	}
+	for _, statement := range []string{settings, fmt.Sprintf("set lock_timeout = %d", lockTimeout.Milliseconds())} {
+		if _, err := s.Conn.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Sweep makes partitions, and goes once through the tables. An error in one table does not stop
+// the work on the others.
+func (s *Sweeper) Sweep(ctx context.Context, tables []Table) (results []*Result, err error) {
+	if err := s.begin(ctx); err != nil {
+		return nil, err
+	}
+	made := make([][]string, len(tables))
+	var failed error
+	for i := range tables {
+		var err error
+		made[i], err = s.makeFuturePartitions(ctx, tables[i].Def)
+		failed = errors.Join(failed, err)
+	}
+	if !s.Plan {
+		var ours bool
+		if err := s.Conn.QueryRow(ctx, sweepLock).Scan(&ours); err != nil {
+			return nil, err
+		}
+		if !ours {
+			return nil, errors.Join(failed, busy(ctx, s.Conn))
+		}
+		defer func() {
+			_, _ = s.Conn.Exec(context.WithoutCancel(ctx), "select pg_advisory_unlock_all()")
+		}()
+	}
+	for i := range tables {
+		r, err := s.table(ctx, &tables[i])
+		r.Made = made[i]
+		results = append(results, r)
+		failed = errors.Join(failed, err)
+		if ctx.Err() != nil || s.Conn.IsClosed() {
+			break
+		}
+	}
+	return results, failed
+}
+
+func (s *Sweeper) table(ctx context.Context, t *Table) (*Result, error) {
+	r := &Result{Table: t.Def.Table.String(), Kept: make(map[Kept]*Count)}
+	if t.Refused != nil {
+		r.Blocked, r.HintText = t.Refused.Text, t.Refused.HintText
+		return r, nil
+	}
+	finite := *t
+	finite.Written, t = slot.Finite(t.Written), &finite
+	if err := t.work(true).Check(ctx, s.Conn); err != nil {
+		return r, s.refused(ctx, t, err)
+	}
+	gaps, err := s.openGaps(ctx)
+	if err != nil {
+		return r, err
+	}
+	if reads, err := s.rowsInUse(ctx, r, gaps); err != nil || reads {
+		return r, err
+	}
+	rule, err := s.look(ctx, t)
+	if err == nil {
+		err = s.lastOf(ctx, t, &rule)
+	}
+	if pg.IsLocked(err) {
+		r.Blocked, r.HintText = "another session has a lock on the table", `the next cleanup tries again. An administrator's role also waits for a vacuum of another role's table, and the relay's role does not`
+		return r, nil
+	}
+	if err != nil {
+		return r, s.refused(ctx, t, err)
+	}
+	r.Blocked, r.HintText, r.Gap, r.Slow, r.Idle = rule.blocked, rule.hint, rule.gap, rule.slow, rule.idle
+	// One time for all rows, by the server's clock.
+	var since time.Time
+	if err := s.Conn.QueryRow(ctx, "select now() - make_interval(secs => $1)", s.Keep.Seconds()).Scan(&since); err != nil {
+		return r, err
+	}
+	leaves, err := s.leaves(ctx, t)
+	if err != nil {
+		return r, err
+	}
+	ledger, err := openLedger(ctx, s.Conn, r.Table, rule.without)
+	if err != nil {
+		return r, err
+	}
+	w := &walk{Sweeper: s, table: *t, rule: &rule, gaps: gaps, since: since, ledger: ledger, result: r, step: smallStep}
+	checked, err := t.work(true).IsChecked(ctx, s.Conn)
+	if err != nil {
+		return r, err
+	}
+	if checked {
+		w.step = checkedStep
+	}
+	for i := range leaves {
+		if err := w.leaf(ctx, &leaves[i]); err != nil {
+			return r, s.refused(ctx, t, err)
+		}
+		if w.stopped() {
+			return r, nil
+		}
+	}
+	return r, nil
+}
+
+// openGaps are those that the rule knows.
+func (s *Sweeper) openGaps(ctx context.Context) (ids []int64, err error) {
+	err = s.Conn.QueryRow(ctx, "select coalesce(array_agg(id), '{}') from walpost.gap where closed_at is null").Scan(&ids)
+	return ids, err
+}
+
+// A replay has a lock while it runs. Its row stays when it fails.
+const readingSQL = `
+select coalesce((select run from walpost.replay where finished_at is null and exists (
+         select from pg_locks where locktype = 'advisory' and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
+            and (classid::bigint << 32 | objid::bigint) = hashtextextended('walpost replay ' || run, 0)) limit 1), ''),
+       coalesce((select slot from walpost.gap where closed_at is null and requested_at is not null order by id limit 1), ''),
+       coalesce((select id from walpost.gap where closed_at is null and requested_at is not null order by id limit 1), 0),
+       coalesce((select 'gap ' || id || ' of slot ' || slot from walpost.gap where closed_at is null and id <> all ($1) order by id limit 1), ''),
+       coalesce((select min(pid) from pg_locks where locktype = 'advisory' and not granted and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
+            and (classid::bigint << 32 | objid::bigint) = hashtextextended('` + cleanupLock + `', 0)), 0)`
+
+// rowsInUse says whether a reader needs the rows at the moment: a replay, the relay for a gap, or a command that has asked
+// for a Pause. A gap that is not among those that the rule knows needs them, too.
+// So do a topic that was deleted, and a relay that cannot tell yet.
+func (s *Sweeper) rowsInUse(ctx context.Context, r *Result, gaps []int64) (reads bool, err error) {
+	var live Live
+	if s.Ask != nil { // first: a gap that the relay writes meanwhile is in the database then
+		live = s.Ask()
+	}
+	var run, begun string
+	var refills checkpoint.Gap
+	var waits int32 // a PID
+	err = s.Conn.QueryRow(ctx, readingSQL, gaps).Scan(&run, &refills.Slot, &refills.ID, &begun, &waits)
+	switch {
+	case run != "":
+		r.Blocked, r.HintText = `"walpost replay" publishes events from the table: run `+run, "wait until it has ended, or stop it: it can be resumed"
+	case refills.Slot != "":
+		r.Blocked = "the relay of slot " + refills.Slot + " publishes from the table what a gap lacks"
+		r.HintText = `wait until the gap is closed: "walpost status --slot ` + shell.Quote(refills.Slot) + `" shows it; ` + giveUp(refills)
+	case begun != "":
+		r.Blocked, r.HintText = begun+" has begun meanwhile", "the next cleanup keeps only the rows that it needs"
+	case waits != 0:
+		r.Blocked, r.HintText = fmt.Sprintf("another process reads the rows: PID %d", waits), "the next cleanup goes on when that has ended"
+	case err == nil:
+		if lacks, err := s.lacksTopic(ctx, r, live.Missing); err != nil || lacks {
+			return lacks, err
+		}
+		if why, hint := live.blocks(); why != "" { // else r keeps what the rule has said
+			r.Blocked, r.HintText = why, hint
+			return true, nil
+		}
+	}
+	return run != "" || refills.Slot != "" || begun != "" || waits != 0, err
+}
+
+// lackingSQL finds what keeps this role from deleting rows: each partition needs the rights itself.
+const lackingSQL = `
+select quote_ident(current_user),
+       coalesce((select quote_ident(n.nspname) from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = $1::bigint::oid and not has_schema_privilege(n.oid, 'usage')), ''),
+       coalesce(string_agg(format('%I.%I', n.nspname, c.relname), ', ' order by n.nspname, c.relname), '')
+  from (select $1::bigint::oid as oid union select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf) t
+  join pg_class c on c.oid = t.oid join pg_namespace n on n.oid = c.relnamespace
+ where not (has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete'))`
+
+// refused says which right is lacking.
+func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
+	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.Table.String(), SQLState: pg.SQLState(err), Err: err}
+	switch {
+	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
+		var role, schema, tables string
+		if failed := s.Conn.QueryRow(ctx, lackingSQL, int64(t.Def.OID)).Scan(&role, &schema, &tables); failed != nil {
+			return errors.Join(err, failed)
+		}
+		var ways []string
+		if schema != "" {
+			ways = append(ways, "grant usage on schema "+schema+" to "+role)
+		}
+		if tables != "" {
+			ways = append(ways, "grant select, delete on "+tables+" to "+role)
+		}
+		if strings.Contains(err.Error(), "row-level security") {
+			ways = append(ways, "alter role "+role+" bypassrls")
+		}
+		if len(ways) == 0 {
+			ways = checkpoint.Grants(role) // its own tables are read in the same statement
+		}
+		e.HintText = strings.Join(ways, "; ")
+	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:
+		e.Kind, e.HintText = slot.ErrPublication, "a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')"
+	default:
+		return err
+	}
+	return e
+}
+
+// walk goes through the heaps of one table.
+type walk struct {
+	*Sweeper
+	table  Table
+	rule   *rule
+	gaps   []int64 // that it knows
+	since  time.Time
+	ledger *ledger
+	result *Result
+	step   step
+}
+
+func (w *walk) leaf(ctx context.Context, l *leaf) error {
+	w.table.leaf = l
+	if dropped, err := w.drop(ctx); dropped || err != nil || w.stopped() {
+		return err
+	}
+	for block, blocks := int64(0), w.step.blocks; block < l.Blocks; {
+		if !w.Plan {
+			if reads, err := w.rowsInUse(ctx, w.result, w.gaps); err != nil || reads {
+				return err
+			}
+		}
+		began, before := w.now(), w.result.Deleted.Rows
+		more, err := w.piece(ctx, block, blocks)
+		if pg.IsLocked(err) { // another session has a lock: the next sweep comes here again
+			w.result.Locked++
+			more, err = false, nil
+		}
+		if err != nil {
+			return err
+		}
+		if !more {
+			block += blocks
+			if w.Show != nil {
+				w.Show(w.result.Table, min(block, l.Blocks), l.Blocks)
+			}
+		}
+		if blocks = min(2*blocks, idleBlocks); !w.Plan && w.result.Deleted.Rows > before {
+			blocks = w.step.blocks
+		}
+		// The application comes first.
+		if !w.Plan {
+			rest := w.now().Sub(began)
+			if !w.Hurry {
+				rest *= calm
+			}
+			if err := w.pause(ctx, rest); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// stopped says that a reader needs the rows since the walk began.
+func (w *walk) stopped() bool { return w.result.Blocked != "" && w.rule.blocked == "" }
+
+// keepingSQL finds the triggers that can keep a row from being deleted.
+const keepingSQL = `
+select coalesce(string_agg(quote_ident(tgname), ', ' order by tgname), '') from pg_trigger
+ where tgrelid = $1::text::regclass and not tgisinternal and tgenabled in ('O', 'A') and tgtype & 11 = 11`
+
+// undeletable is an error where a trigger has kept all rows that were to be deleted. Else another session
+// was faster.
+func (w *walk) undeletable(ctx context.Context) error {
+	name := w.table.leaf.quoted()
+	var triggers string
+	if err := w.Conn.QueryRow(ctx, keepingSQL, name).Scan(&triggers); err != nil || triggers == "" {
+		return err
+	}
+	return &slot.Error{
+		Kind: slot.ErrTable, Text: "rows of " + w.result.Table + " cannot be deleted: a trigger of " + name + " keeps them: " + triggers,
+		HintText: "let it return OLD for published rows; or turn it off: alter table " + name + " disable trigger NAME",
+	}
+}
+
+const (
+	inBlocks = `t.ctid >= $2::text::tid and t.ctid < $3::text::tid`
+	// PostgreSQL 13, which can be polled, would read the whole table for that, again for each piece. It finds rows by their places.
+	inBlocks13 = `t.ctid = any (array(select format('(%s,%s)', block, n)::tid
+      from generate_series(($2::text::point)[0]::bigint, ($3::text::point)[0]::bigint - 1) block, generate_series(1, current_setting('block_size')::int / 28) n))`
+)
+
+// piece deletes rows of some blocks. more says that there are others.
+func (w *walk) piece(ctx context.Context, block, blocks int64) (more bool, err error) {
+	t := &w.table
+	within := inBlocks
+	if strings.HasPrefix(w.Conn.PgConn().ParameterStatus("server_version"), "13") {
+		within = inBlocks13
+	}
+	sql := `with seen as materialized (
+  select t.ctid as place, coalesce(` + t.Written + `, now()) as written, ` + w.rule.fate(t) + ` as fate
+    from ` + t.from() + ` t where ` + within + `)`
+	if !w.Plan {
+		sql += `, gone as (
+  delete from ` + t.from() + ` t where t.ctid = any (array(select place from seen where fate = '` + deletable + `' limit ` + fmt.Sprint(w.step.rows) + `))
+  returning ` + t.id() + ` as id, coalesce(` + t.Written + `, now()) as written, ` + w.rule.unpublished() + ` as unpublished)
+select '' as fate, id, 1::bigint, written, written, unpublished from gone union all`
+	}
+	sql += ` select fate, '', count(*), min(written)::timestamptz, max(written)::timestamptz, '{}'::boolean[] from seen group by fate`
+	var gone Count
+	counts := make(map[string]Count)
+	w.ledger.begin()
+	do := func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, sql, w.since, fmt.Sprintf("(%d,0)", block), fmt.Sprintf("(%d,0)", block+blocks))
+		if err != nil {
+			return err
+		}
+		var fate, id string
+		var n int64
+		var oldest, newest time.Time
+		var unpublished []bool
+		if _, err := pgx.ForEachRow(rows, []any{&fate, &id, &n, &oldest, &newest, &unpublished}, func() error {
+			if fate == "" {
+				gone.add(1, oldest, newest)
+				w.ledger.add([]byte(id), oldest, unpublished)
+			} else {
+				counts[fate] = Count{n, oldest, newest}
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+		return w.ledger.save(ctx, tx)
+	}
+	if !w.Plan {
+		// To its end: the server counts deletions also where they are taken back, and a gap
+		// would stay open because of them.
+		ctx = context.WithoutCancel(ctx)
+	}
+	if err := t.work(!w.Plan).Do(ctx, w.Conn, do); err != nil {
+		return false, err
+	}
+	w.ledger.committed()
+	w.result.Deleted.plus(gone)
+	if !w.Plan && counts[deletable].Rows > 0 && gone.Rows == 0 {
+		return false, w.undeletable(ctx)
+	}
+	if more = !w.Plan && counts[deletable].Rows > gone.Rows; more {
+		return true, nil // the rest is counted when it is the last time
+	}
+	for fate, c := range counts {
+		if fate != deletable {
+			w.keep(Kept(fate), c)
+		} else if w.Plan {
+			w.result.Deleted.plus(c)
+		}
+	}
+	return false, nil
+}
+
+func (w *walk) keep(why Kept, c Count) {
+	if w.result.Kept[why] == nil {
+		w.result.Kept[why] = &Count{}
+	}
+	w.result.Kept[why].plus(c)
+}

@@ -1,0 +1,215 @@
+package snapshot
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/slot"
+)
+
+// Backfill returns the source of backfills, or nil if the relay only prints.
+func (r *Reader) Backfill() backfill.Source {
+	if r.Config.Sink == config.SinkStdout {
+		return nil
+	}
+	return outboxSource{r, smallSize}
+}
+
+// outboxSource implements backfill.Source.
+type outboxSource struct {
+	*Reader
+	smallSize int64
+}
+
+func (r outboxSource) Open(ctx context.Context, since string) (_ backfill.Rows, err error) {
+	at := r.Hosts.Config()
+	defer func() { r.Failed(at, err) }()
+	conn, err := pg.Connect(ctx, at, r.Application)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := r.tables(ctx, conn)
+	_ = conn.Close(context.WithoutCancel(ctx)) // roles may have few connections
+	if err != nil {
+		return nil, err
+	}
+	s, err := r.openSnapshot(ctx, slot.SnapshotOptions{
+		Config: at, Application: r.Application, Slot: r.Config.Postgres.Slot, Existing: true,
+		Tables: tables, Order: r.Config.Postgres.SnapshotOrder, WrittenSince: since,
+		LongRow: int(r.Config.Relay.MaxEventBytes),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.AwaitStandbys(ctx); err != nil {
+		s.Close(context.WithoutCancel(ctx))
+		return nil, err
+	}
+	return &missing{Snapshot: s, tables: tables, cfg: r.Config}, nil
+}
+
+// tables returns all that a backfill reads, oldest first.
+func (r outboxSource) tables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, error) {
+	outbox, err := rows.Resolve(ctx, conn, r.Config.Postgres.Slot, r.Translation)
+	if err != nil {
+		return nil, err
+	}
+	former, err := r.former(ctx, conn, outbox.All())
+	return append(former, outbox.All()...), err
+}
+
+// former returns the tables that had the name of an outbox table before a dump.
+func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) ([]*slot.Definition, error) {
+	gaps, err := checkpoint.OpenGaps(ctx, conn, r.Config.Postgres.Slot)
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	for _, g := range gaps {
+		if g.FromDump() {
+			return slot.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
+		}
+	}
+	return nil, nil
+}
+
+func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column string, err error) {
+	name, err := slot.ParseTable(table)
+	if err != nil {
+		return "", err
+	}
+	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	def, err := slot.FindTable(ctx, conn, name)
+	if err != nil || def == nil {
+		return "", err
+	}
+	return slot.Growing(ctx, conn, def)
+}
+
+// missing implements backfill.Rows.
+type missing struct {
+	*slot.Snapshot
+	tables  []*slot.Definition
+	cfg     *config.Config
+	emptied []*slot.Error // what Rows has left out, for each table
+}
+
+func (m *missing) Tables() []*slot.Definition { return m.tables }
+
+// Rows skips rows whose payloads were emptied: as tombstones, they would delete their keys from a compacted topic.
+func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
+	if plan := rows.PlanOf(m.cfg, def); plan != nil {
+		emptied, err := m.PassEmptied(ctx, def, plan.PayloadColumn())
+		if err != nil {
+			return err
+		}
+		if emptied != nil {
+			m.emptied = append(m.emptied, emptied)
+		}
+	}
+	return m.Snapshot.Rows(ctx, def, each)
+}
+
+// Emptied implements backfill.Rows.
+func (m *missing) Emptied() *slot.Error {
+	if len(m.emptied) == 0 {
+		return nil
+	}
+	all := &slot.Error{HintText: m.emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	for _, e := range m.emptied {
+		all.Text += e.Text + "; "
+	}
+	all.Text += "these rows are left out"
+	return all
+}
+
+// Narrow adds the configured time column.
+func (m *missing) Narrow(ctx context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
+	by.TimeColumn = m.cfg.Retention.TimeColumn
+	return m.Snapshot.Narrow(ctx, def, by)
+}
+
+// Unread implements backfill.Rows.
+func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
+	return m.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
+}
+
+// smallSize is the size in bytes that can be read within seconds.
+const smallSize = 1 << 30
+
+const smallSQL = `
+select coalesce(sum(pg_table_size(p.relid)) <= $2, false) and coalesce(bool_and(has_table_privilege(t.oid::oid, 'select')), false)
+  from unnest($1::bigint[]) as t (oid)
+ cross join lateral (select t.oid::oid::regclass as relid union select relid from pg_partition_tree(t.oid::oid::regclass)) p`
+
+func (r outboxSource) AwaitOlder(ctx context.Context, xid string, wait time.Duration) (string, error) {
+	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
+	if err != nil {
+		return xid, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return r.awaitOlderOn(ctx, conn, xid, wait)
+}
+
+func (r *Reader) awaitOlderOn(ctx context.Context, conn *pgx.Conn, xid string, wait time.Duration) (string, error) {
+	// A server that was restored may not have come to that transaction.
+	if err := conn.QueryRow(ctx, "select least(nullif($1, '')::xid8, pg_snapshot_xmax(pg_current_snapshot()))::text", xid).Scan(&xid); err != nil {
+		return "", pg.Describe(err)
+	}
+	writable, where := r.Hosts.Writable(), ""
+	if writable != r.Hosts.Config() {
+		where = slot.OnPrimary
+	}
+	defer slot.NameOpenTransaction(ctx, writable, where)()
+	for began := time.Now(); ; {
+		var ended bool
+		if err := conn.QueryRow(ctx, "select pg_snapshot_xmin(pg_current_snapshot()) >= $1::xid8", xid).Scan(&ended); err != nil {
+			return xid, pg.Describe(err)
+		}
+		if ended {
+			return xid, nil
+		}
+		if time.Since(began) >= wait {
+			return xid, backfill.ErrOlder
+		}
+		select {
+		case <-time.After(backfill.UntilEnded / 50):
+		case <-ctx.Done():
+			return xid, context.Cause(ctx)
+		}
+	}
+}
+
+func (r outboxSource) Small(ctx context.Context) (small bool, err error) {
+	conn, err := pg.Connect(ctx, r.Hosts.Config(), r.Application)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	tables, err := r.tables(ctx, conn)
+	if err != nil {
+		return false, err
+	}
+	oids := make([]int64, len(tables))
+	for i, def := range tables {
+		oids[i] = int64(def.OID)
+	}
+	if err := pg.InquireRow(ctx, conn, smallSQL, oids, r.smallSize).Scan(&small); err != nil {
+		return false, pg.Describe(err)
+	}
+	if !small {
+		return false, nil
+	}
+	_, err = r.awaitOlderOn(ctx, conn, "", backfill.UntilEnded)
+	return true, err
+}

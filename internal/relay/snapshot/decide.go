@@ -1,0 +1,243 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// Debezium's modes of a snapshot, and the two that postgres.snapshot stands for.
+const (
+	modeNoData      = "no_data"
+	modeInitial     = "initial"
+	ModeInitialOnly = "initial_only"
+	modeAlways      = "always"
+	modeWhenNeeded  = "when_needed"
+	// modeAsked is postgres.snapshot=initial: the rows from before the slot are
+	// wanted, unless walpost has delivered them.
+	modeAsked = "asked"
+	// modeNone is postgres.snapshot=none, set beside a connector: they are taken to
+	// be published.
+	modeNone = "none"
+)
+
+func (r *Reader) mode() string {
+	mode := r.Translation.SnapshotMode
+	explicit := r.Config.Origin("postgres.snapshot") != "default"
+	switch {
+	case mode == ModeInitialOnly, mode != "" && !explicit:
+		return mode
+	case r.Config.Postgres.Snapshot == config.SnapshotInitial, !explicit: // with the default, a snapshot may have been begun
+		return modeAsked
+	}
+	return modeNone
+}
+
+// decide returns the plan for the slot's state. If the plan would touch a slot that is in use, it returns an
+// error.
+func (r *Reader) decide(ctx context.Context, conn *pgx.Conn, info *slot.Info) (plan, error) {
+	mode := r.mode()
+	broken := slot.CheckSlot(info, r.Hosts.Config().Database)
+	if !info.Exists || mode == ModeInitialOnly {
+		broken = nil // it is not going to be used
+	}
+	if broken != nil && !(mode == modeWhenNeeded && errors.Is(broken, slot.ErrLost)) {
+		return 0, broken
+	}
+	left, err := r.left(ctx, info)
+	if err != nil {
+		return 0, err
+	}
+	if !info.Exists && left.Checkpoint != nil {
+		// Another instance may have ended its snapshot since info was read. It makes the slot first, and then writes the checkpoint.
+		if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {
+			return 0, err
+		} else if now.Exists {
+			return 0, r.inUse()
+		}
+	}
+	what, err := r.choose(ctx, conn, mode, info, left, broken != nil)
+	if info.Exists && info.Active && (err != nil || what != planNothing) {
+		return 0, r.inUse()
+	}
+	if err == nil && !info.Exists && left.Checkpoint == nil {
+		err = r.checkOthers(ctx, conn, mode)
+	}
+	if err == nil {
+		r.lookBack(mode, what, left)
+	}
+	return what, err
+}
+
+// checkOthers refuses to create a connector's slot while another slot of the same tables has no reader (I6): that
+// one has the events and retains WAL. --snapshot overrides it.
+func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) error {
+	if mode == modeAsked || mode == modeNone || mode == ModeInitialOnly {
+		return nil
+	}
+	name := r.Config.Postgres.Slot
+	oids, names, err := slot.Identify(ctx, conn, r.Translation.Current())
+	if err != nil {
+		return err
+	}
+	others, err := checkpoint.Neighbours(ctx, conn, name, oids, names)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, other := range others {
+		info, err := slot.Inspect(ctx, conn, other.Slot)
+		if err != nil {
+			return err
+		}
+		if info.Exists && !info.Active && info.Database == r.Hosts.Config().Database { // else this database is a copy
+			return &slot.Error{
+				Kind: slot.ErrUnfit,
+				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which has no reader now", name, other.Slot),
+				HintText: fmt.Sprintf("--slot %s goes on with that one. If a new slot is wanted, --snapshot initial makes it and publishes all rows of the table that Kafka lacks, "+
+					"and --snapshot none makes it and begins with the next row", shell.Quote(other.Slot)),
+			}
+		}
+	}
+	return nil
+}
+
+// choose is the decision table. The first matching case wins.
+func (r *Reader) choose(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left, lost bool) (plan, error) {
+	name, there := r.Config.Postgres.Slot, info.Exists
+	before := left.Checkpoint != nil && left.LSN > 0 // we have streamed from it
+	hadSlot := before || left.Known() && (mode == modeNoData || mode == modeNone)
+	mayBeMissing := r.Translation.DropsSlot || mode == modeAlways || mode == modeWhenNeeded
+	switch {
+	case mode == ModeInitialOnly && before:
+		r.Log.Info("the snapshot was taken before (snapshot.mode=initial_only)", zap.Stringer("lsn", left.LSN))
+		return planNothing, nil
+	case mode == ModeInitialOnly:
+		return planSnapshot, nil
+	case lost:
+		return planReplace, nil
+	case !there && hadSlot && !mayBeMissing:
+		// I6: what was committed since is missed, and must not be skipped.
+		return 0, missed(name, left.Checkpoint)
+	case left.snapshot == checkpoint.SnapshotBegun && mode != modeNone:
+		// A relay of ours was stopped in the middle of it. What that one has sent is
+		// found in Kafka.
+		return planSnapshot, nil
+	case !there && (mode == modeNoData || mode == modeNone):
+		return planSlot, nil
+	case !there, mode == modeAlways:
+		return planSnapshot, nil
+	case mode == modeNoData && !before && left.snapshot != checkpoint.SnapshotDelivered:
+		return r.ask(ctx, conn, mode, left) // a signal may have asked for a snapshot, which is not finished
+	case mode == modeNoData, mode == modeNone:
+		return planNothing, nil
+	case mode == modeAsked && left.snapshot == checkpoint.SnapshotDelivered:
+		r.Log.Info("no snapshot: walpost has delivered the rows that were there before the slot", zap.String("slot", name),
+			zap.String("hint", "to take it again, stop, "+forgetSnapshot(name)+", and start again"))
+		return planNothing, nil
+	case mode == modeAsked && left.snapshot == checkpoint.SnapshotUnknown && r.Translation.SnapshotMode == "":
+		r.Log.Warn("no snapshot: the slot exists, and no checkpoint says whether the rows from before it are published", zap.String("slot", name),
+			zap.String("hint", `if they are not: "walpost init" makes the checkpoint tables; then stop, `+forgetSnapshot(name)+", and start again"))
+		return planNothing, nil
+	case mode == modeAsked:
+		return planSnapshot, nil
+	case before, left.snapshot == checkpoint.SnapshotDelivered:
+		return planNothing, nil // it was decided when this relay took the slot
+	}
+	// A relay of ours that was killed before it had a position may have decided on no snapshot.
+	return r.ask(ctx, conn, mode, left)
+}
+
+// ask finds out whether the tool that created the slot has published the rows from before it.
+func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left) (plan, error) {
+	name := r.Config.Postgres.Slot
+	why := "nothing tells whether the rows that were there before it are published"
+	known := false
+	if r.Translation.Published != nil {
+		var published bool
+		var reason string
+		if published, known, reason = r.Translation.Published(ctx); published {
+			r.Log.Info("no snapshot of the rows from before the slot", zap.String("slot", name), zap.String("reason", reason))
+			return planNothing, nil
+		}
+		why += ": " + reason
+	}
+	if left.snapshot == checkpoint.SnapshotUnknown && !known {
+		// Without the checkpoint tables we do not know our own slot. One that was
+		// streamed from was made by a relay that had come to the stream.
+		var used bool
+		err := pg.InquireRow(ctx, conn, "select exists (select from pg_stat_replication_slots where slot_name = $1 and total_txns > 0)", name).Scan(&used)
+		if err != nil {
+			return 0, pg.Describe(err)
+		}
+		if used {
+			r.Log.Warn("the slot was streamed from before: no snapshot", zap.String("slot", name))
+			return planNothing, nil
+		}
+	}
+	return 0, &slot.Error{
+		Kind: slot.ErrUnfit,
+		Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode),
+		HintText: "--snapshot initial publishes first all rows of the table that Kafka lacks, and then streams; " +
+			"--snapshot none takes them to be published, and only streams",
+	}
+}
+
+// forgetSnapshot is the statement after which a snapshot is taken again.
+func forgetSnapshot(name string) string {
+	return "update walpost.checkpoint set snapshot = 'none' where slot = " + pg.QuoteLiteral(name)
+}
+
+// missed is the error for a slot that is gone after walpost has published from it.
+func missed(name string, left *checkpoint.Checkpoint) error {
+	return &slot.Error{
+		Kind:     slot.ErrNotFound,
+		Text:     fmt.Sprintf("slot %q does not exist, and walpost has published from it up to %s: what was committed since is not in Kafka", name, max(left.LSN, left.Began)),
+		HintText: `"walpost recover" makes it anew and publishes what is missing from the table; --plan shows it first`,
+	}
+}
+
+// left is what an earlier relay has stored in this database cluster.
+type left struct {
+	*checkpoint.Checkpoint // nil: nothing
+	snapshot               checkpoint.Snapshot
+}
+
+func (r *Reader) left(ctx context.Context, info *slot.Info) (left, error) {
+	c, err := r.Store.Load(ctx)
+	switch {
+	case errors.Is(err, checkpoint.ErrNoStore):
+		return left{snapshot: checkpoint.SnapshotUnknown}, nil
+	case err != nil:
+		return left{}, err
+	case c != nil && fromDump(c, info.SystemID):
+		return left{snapshot: checkpoint.SnapshotNone}, nil
+	}
+	note, err := r.Store.Snapshot(ctx)
+	return left{c, note}, err
+}
+
+// fromDump reports whether a checkpoint belongs to another database cluster. pg_upgrade also changes the system
+// identifier, but what was published before it stays published.
+func fromDump(c *checkpoint.Checkpoint, systemID string) bool {
+	return !c.Original && systemID != "" && c.SystemID != "" && c.SystemID != systemID
+}
+
+func (r *Reader) inUse() error {
+	return &slot.Error{
+		Kind:     slot.ErrInUse,
+		Text:     fmt.Sprintf("slot %q is in use, or was a moment ago", r.Config.Postgres.Slot),
+		HintText: "this one waits for it",
+	}
+}

@@ -1,0 +1,163 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestChoose: what happens before the stream, by the mode, by whether the slot is
+// there, and by what a relay of ours has left.
+func TestChoose(t *testing.T) {
+	t.Parallel()
+	const missing, there = false, true
+	const gap, question = "a gap", "a question"
+	nothing := left{snapshot: checkpoint.SnapshotNone}
+	noTables := left{snapshot: checkpoint.SnapshotUnknown}
+	with := func(lsn pglogrepl.LSN, note checkpoint.Snapshot) left {
+		return left{&checkpoint.Checkpoint{LSN: lsn, Epoch: 1}, note}
+	}
+	claimed, streamed := with(0, checkpoint.SnapshotNone), with(1, checkpoint.SnapshotNone)
+	begun, begunLater := with(0, checkpoint.SnapshotBegun), with(1, checkpoint.SnapshotBegun)
+	deliveredLast := with(0, checkpoint.SnapshotDelivered) // and killed then
+	delivered, older := with(1, checkpoint.SnapshotDelivered), with(1, checkpoint.SnapshotUnknown)
+	published := func(yes, known bool) func(context.Context) (bool, bool, string) {
+		return func(context.Context) (bool, bool, string) { return yes, known, "why" }
+	}
+	for _, test := range []struct {
+		mode      string
+		connector bool
+		slot      bool
+		left      left
+		published func(context.Context) (bool, bool, string)
+		want      any
+	}{
+		{modeAsked, false, missing, nothing, nil, planSnapshot},
+		{modeAsked, false, missing, begun, nil, planSnapshot},
+		{modeAsked, false, missing, delivered, nil, gap},
+		{modeAsked, false, there, nothing, nil, planSnapshot}, // init made the slot
+		{modeAsked, false, there, streamed, nil, planSnapshot},
+		{modeAsked, false, there, begunLater, nil, planSnapshot},
+		{modeAsked, false, there, delivered, nil, planNothing},
+		{modeAsked, false, there, older, nil, planNothing},
+		{modeAsked, false, there, noTables, nil, planNothing},
+		{modeAsked, true, there, older, nil, planSnapshot},
+		{modeAsked, true, there, noTables, nil, planSnapshot},
+		{modeAsked, true, there, streamed, nil, planSnapshot}, // only a takeover
+		{modeAsked, true, there, delivered, nil, planNothing},
+
+		{modeNone, true, missing, nothing, nil, planSlot},
+		{modeNone, true, there, nothing, nil, planNothing},
+		{modeNone, true, there, begun, nil, planNothing},
+		{modeNoData, true, missing, nothing, nil, planSlot},
+		{modeNoData, true, missing, streamed, nil, gap},
+		{modeNoData, true, there, nothing, published(true, true), planNothing},
+		{modeNoData, true, there, nothing, published(false, true), question}, // an incremental snapshot
+		{modeNoData, true, there, streamed, published(false, true), planNothing},
+		{modeNoData, true, there, deliveredLast, published(false, true), planNothing},
+		{modeNoData, true, there, begun, nil, planSnapshot},
+
+		{modeInitial, true, missing, nothing, nil, planSnapshot},
+		{modeInitial, true, missing, streamed, nil, gap},
+		{modeInitial, true, there, claimed, nil, question}, // the first relay may have been told --snapshot none
+		{modeInitial, true, there, claimed, published(true, true), planNothing},
+		{modeInitial, true, there, begun, published(true, true), planSnapshot},
+		{modeInitial, true, there, deliveredLast, nil, planNothing},
+		{modeInitial, true, there, streamed, nil, planNothing},
+		{modeInitial, true, there, begunLater, nil, planSnapshot},
+		{modeInitial, true, there, nothing, nil, question},
+		{modeInitial, true, there, nothing, published(true, true), planNothing},
+		{modeInitial, true, there, nothing, published(false, true), question},
+		{modeInitial, true, there, nothing, published(false, false), question},
+		{modeInitial, true, there, noTables, published(false, true), question},
+
+		{modeWhenNeeded, true, missing, streamed, nil, planSnapshot},
+		{modeWhenNeeded, true, there, nothing, nil, question},
+		{modeAlways, true, there, delivered, nil, planSnapshot},
+		{ModeInitialOnly, true, missing, nothing, nil, planSnapshot},
+		{ModeInitialOnly, true, missing, delivered, nil, planNothing},
+	} {
+		cfg := &config.Config{}
+		cfg.Postgres.Slot = "s"
+		r := &Reader{Config: cfg, Log: zap.NewNop(), Translation: &rows.Translation{Published: test.published}}
+		if test.connector {
+			r.Translation.SnapshotMode = modeInitial
+		}
+		what, err := r.choose(t.Context(), nil, test.mode, &slot.Info{Exists: test.slot}, test.left, false)
+		var got any = what
+		switch {
+		case errors.Is(err, slot.ErrNotFound):
+			got = gap
+		case errors.Is(err, slot.ErrUnfit):
+			got = question
+		case err != nil:
+			got = err
+		}
+		if got != test.want {
+			t.Errorf("%s, slot %v, %v: got %v, want %v", test.mode, test.slot, fmt.Sprint(test.left.snapshot, test.left.Checkpoint), got, test.want)
+		}
+	}
+}
+
+// TestI6AnotherSlotWaits: a connector whose slot was taken over under another name gets no new slot without a word.
+func TestI6AnotherSlotWaits(t *testing.T) {
+	t.Parallel()
+	dsn, taken := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("taken")
+	conn := testkit.Connect(t, dsn)
+	testkit.Exec(t, dsn, append([]string{"create table outbox (id int primary key)", "create schema walpost"}, checkpoint.Statements()...)...)
+	cfg := &config.Config{}
+	cfg.Postgres.Slot = testkit.Unique("new")
+	at, err := pg.ParseDSN(dsn)
+	must.OK(t, err)
+	r := &Reader{Config: cfg, Log: zap.NewNop(), Hosts: pg.NewHosts(at, cfg.Postgres.Slot, "walpost/test"), Translation: &rows.Translation{SnapshotMode: modeNoData, Tables: []slot.Table{{Schema: "public", Name: "outbox"}}}}
+	check := func(mode string, refused bool) {
+		t.Helper()
+		if err := r.checkOthers(t.Context(), conn, mode); errors.Is(err, slot.ErrUnfit) != refused || err != nil && !refused {
+			t.Errorf("%s: got %v", mode, err)
+		}
+	}
+	check(modeNoData, false)
+	testkit.Exec(t, dsn, "insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables) values ('"+taken+"', '7', 1, '0/1', 'k', array['1 public.outbox'])")
+	check(modeNoData, false) // that slot is gone
+	testkit.Exec(t, dsn, "select pg_create_logical_replication_slot('"+taken+"', 'pgoutput')")
+	defer testkit.ExecOn(t, conn, "select pg_drop_replication_slot('"+taken+"')")
+	check(modeNoData, true)
+	check(modeInitial, true)
+	check(modeNone, false) // --snapshot none
+	copied := at.Copy()
+	copied.Database = "copy"
+	r.Hosts = pg.NewHosts(copied, cfg.Postgres.Slot, "walpost/test")
+	check(modeNoData, false) // the slot is that of the original
+}
+
+// TestSnapshotBeforeAnUpgrade: after pg_upgrade it is still known that the snapshot was delivered. After a dump it is not.
+func TestSnapshotBeforeAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		original bool
+		systemID string
+		want     bool
+	}{
+		{true, "7000", false},
+		{true, "8000", false},
+		{false, "8000", true},
+		{false, "7000", false},
+		{false, "", false},
+	} {
+		if got := fromDump(&checkpoint.Checkpoint{SystemID: "7000", Original: test.original}, test.systemID); got != test.want {
+			t.Errorf("%+v: %t", test, got)
+		}
+	}
+}

@@ -1,0 +1,249 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
+)
+
+// plan is what happens before the stream.
+type plan uint8
+
+const (
+	planNothing  plan = iota
+	planSlot          // make the slot
+	planSnapshot      // publish the rows that are there, then make the slot unless it is there
+	planReplace       // drop the slot, which is lost, and do the same
+)
+
+// Initial runs before a relay's first session. It creates the slot if the configuration asks for that, and returns
+// the snapshot to publish first, or nil.
+func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
+	cfg := r.Config
+	if cfg.Sink == config.SinkStdout {
+		return nil, nil // looks, and leaves everything as it is
+	}
+	if r.Translation.SnapshotMode == "" && cfg.Postgres.Snapshot != config.SnapshotInitial {
+		// A snapshot that was begun is finished, unless it is said that it is not wanted.
+		if cfg.Origin("postgres.snapshot") != "default" {
+			r.leaveOlder(ctx)
+			return nil, nil
+		}
+		note, err := r.Store.Snapshot(ctx)
+		if note == checkpoint.SnapshotUndecided {
+			r.olderTold.Do(func() {
+				r.Log.Warn("the outbox had rows that are older than the slot, and the relay does not publish them", zap.String("hint", checkpoint.OlderHint))
+			})
+		}
+		if err != nil || note != checkpoint.SnapshotBegun {
+			return nil, err
+		}
+	}
+	at := r.Hosts.Config()
+	defer func() { r.Failed(at, err) }()
+	conn, err := pg.Connect(ctx, at, r.Application)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
+	if err != nil {
+		return nil, err
+	}
+	what, err := r.decide(ctx, conn, info)
+	if err != nil {
+		return nil, err
+	}
+	if what == planNothing || what == planSlot {
+		if err := r.giveUp(ctx, info); err != nil {
+			return nil, err
+		}
+	}
+	if what == planNothing {
+		return nil, r.inherit(ctx, conn, info)
+	}
+	if _, err := slot.CheckPublication(ctx, conn, cfg.Postgres.Publication, r.Translation.Current()); err != nil {
+		return nil, err
+	}
+	failover := r.Translation.Failover
+	if what == planSlot {
+		defer r.tellRunning(ctx)()
+		at, err := checkpoint.Begin(ctx, conn, cfg.Postgres.Slot, info.SystemID,
+			slot.Creating(ctx, conn, slot.CreateOptions{Name: cfg.Postgres.Slot, Failover: failover, Patient: true}))
+		if err == nil {
+			r.Log.Warn("there was no slot of this name, so one is made; what was committed before is not published",
+				zap.String("slot", cfg.Postgres.Slot), zap.Stringer("lsn", at),
+				zap.String("hint", `if a slot with another name was to be taken over, stop, drop this one, and run "walpost debezium takeover"`))
+		}
+		return nil, err
+	}
+	if what == planReplace {
+		r.Log.Warn("the slot is lost, and snapshot.mode=when_needed: it is made anew, and all rows that Kafka lacks are published",
+			zap.String("slot", cfg.Postgres.Slot))
+		if _, err := conn.Exec(ctx, dropLostSQL, cfg.Postgres.Slot); err != nil {
+			return nil, pg.Describe(err)
+		}
+		info.Exists, what = false, planSnapshot
+	}
+	tables, err := rows.OutboxTables(ctx, conn, r.Translation)
+	if err != nil {
+		return nil, err
+	}
+	for _, def := range tables {
+		def.Select = r.Translation.SnapshotSelects[def.Schema+"."+def.Name]
+	}
+	if r.delivered != nil && r.Translation.Named != nil {
+		// Before the snapshot is taken: what is written from now on, no other tool has published.
+		if r.Named, err = r.Translation.Named(ctx, tables); err != nil {
+			if ctx.Err() != nil || pg.IsPassing(err) {
+				return nil, err // among all topics, the events of these rows may not be found, and come twice
+			}
+			r.Log.Warn("all topics are looked at that the connector can name: it is not known which ones the rows of the tables go to", zap.Error(err),
+				zap.String("hint", "topics.allow leaves other topics out"))
+		}
+	}
+	only := r.Translation.SnapshotMode == ModeInitialOnly
+	// Roles may have few connections.
+	_ = conn.Close(ctx)
+	s, err := r.openSnapshot(ctx, slot.SnapshotOptions{
+		Config: at, Application: r.Application, Slot: cfg.Postgres.Slot, Failover: failover,
+		Existing: info.Exists, NoSlot: only, LongRow: int(cfg.Relay.MaxEventBytes), Tables: tables, Order: cfg.Postgres.SnapshotOrder,
+		Check: func(ctx context.Context, conn *pgx.Conn) error {
+			info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
+			if err != nil {
+				return err
+			}
+			now, err := r.decide(ctx, conn, info)
+			if err == nil && now != what {
+				err = r.inUse()
+			}
+			return err
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if info.Exists && r.mode() == modeAsked {
+		r.warnOfLateSnapshot(ctx, info)
+	}
+	return &initial{Snapshot: s, r: r, tables: tables, only: only}, nil
+}
+
+// leaveOlder records that the operator does not want the rows from before the slot. If that fails, status keeps
+// asking.
+func (r *Reader) leaveOlder(ctx context.Context) {
+	if note, err := r.Store.Snapshot(ctx); err == nil && note == checkpoint.SnapshotUndecided {
+		_, _ = r.note(ctx, checkpoint.SnapshotNone)
+	}
+}
+
+// warnOfLateSnapshot warns if a relay has already published from the slot.
+func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
+	left, err := r.left(ctx, info)
+	if err != nil || left.Checkpoint == nil || left.LSN == 0 || len(left.Offsets) == 0 || left.snapshot == checkpoint.SnapshotBegun {
+		return
+	}
+	r.Log.Warn("events were published before this snapshot: older events will follow newer ones in Kafka, and newer ones may come once more",
+		zap.String("hint", "consumers that begin with version 1 (FirstOne, from_beginning) put them in order; "+
+			`other consumers that check versions drop the older events as stale: see "The consumer" in docs/contract.md`))
+}
+
+const dropLostSQL = `
+select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and wal_status = 'lost'`
+
+// initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
+type initial struct {
+	*slot.Snapshot
+	r      *Reader
+	tables []*slot.Definition
+	only   bool // no stream follows, and a slot without a reader would keep the WAL
+	begun  bool
+}
+
+func (i *initial) Tables() []*slot.Definition { return i.tables }
+
+func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
+	if !i.begun {
+		if _, err := i.r.note(ctx, checkpoint.SnapshotBegun); err != nil {
+			return err
+		}
+		i.begun = true
+	}
+	order, err := i.Order(ctx, table)
+	if err != nil {
+		return err
+	}
+	if !order.Exact && table.Select == "" {
+		i.r.Log.Warn("the table does not tell the order of concurrent writers: its rows come in the order of the transaction ids",
+			zap.Stringer("table", table), zap.String("hint",
+				"events of one aggregate can be exchanged where their transactions waited for the same lock; postgres.snapshot_order names a column that is better"))
+	}
+	return i.Snapshot.Rows(ctx, table, each)
+}
+
+func (i *initial) MakeSlot(ctx context.Context) error {
+	if !i.only {
+		if err := i.Snapshot.MakeSlot(ctx); err != nil {
+			return err
+		}
+	}
+	noted, err := i.r.note(ctx, checkpoint.SnapshotDelivered)
+	switch {
+	case err != nil:
+		return err
+	case noted:
+		// What the stream brings again is found from the offsets in the checkpoint.
+		i.r.delivered = nil
+	default:
+		i.r.Log.Warn("it cannot be noted that the snapshot is delivered: the next start with --snapshot initial may take it again",
+			zap.String("hint", `"walpost init" makes the checkpoint tables`))
+	}
+	return nil
+}
+
+// note records the state of the snapshot, if the checkpoint tables exist.
+func (r *Reader) note(ctx context.Context, state checkpoint.Snapshot) (noted bool, err error) {
+	err = r.Store.NoteSnapshot(ctx, state)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// giveUp records that an unfinished or undecided snapshot is not wanted.
+func (r *Reader) giveUp(ctx context.Context, info *slot.Info) error {
+	if r.mode() != modeNone || info.Active {
+		return nil
+	}
+	note, err := r.Store.Snapshot(ctx)
+	if err != nil || note != checkpoint.SnapshotBegun && note != checkpoint.SnapshotUndecided {
+		return err
+	}
+	_, err = r.note(ctx, checkpoint.SnapshotNone)
+	return err
+}
+
+// DecideOlderPolled records the configured decision on the rows from before a cursor, or warns that there is none.
+// Only a cursor's first session can publish them.
+func (r *Reader) DecideOlderPolled(ctx context.Context, first bool) {
+	cfg := r.Config
+	if note, err := r.Store.Snapshot(ctx); err != nil || note != checkpoint.SnapshotUndecided || r.ReadOnly {
+		return
+	}
+	if cfg.Origin("postgres.snapshot") != "default" && (first || cfg.Postgres.Snapshot != config.SnapshotInitial) {
+		_, _ = r.note(ctx, checkpoint.SnapshotNone) // if that fails, status goes on asking
+		return
+	}
+	r.olderTold.Do(func() {
+		r.Log.Warn("the outbox had rows that are older than the cursor, and the relay does not publish them", zap.String("hint", checkpoint.OlderPolledHint))
+	})
+}

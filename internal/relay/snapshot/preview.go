@@ -1,0 +1,29 @@
+package snapshot
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/slot"
+)
+
+// Preview returns the rows that a backfill from transaction since would read, without a slot. It opens a second
+// connection to conn's server.
+func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t *rows.Translation, since string) (backfill.Rows, error) {
+	tables, err := outboxSource{Reader: &Reader{Config: cfg, Translation: t}}.tables(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	s, err := slot.PreviewSnapshot(ctx, slot.SnapshotOptions{
+		Config: conn.Config(), Application: conn.Config().RuntimeParams["application_name"], Slot: cfg.Postgres.Slot,
+		Tables: tables, Order: cfg.Postgres.SnapshotOrder, WrittenSince: since, LongRow: int(cfg.Relay.MaxEventBytes),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &missing{Snapshot: s, tables: tables, cfg: cfg}, nil
+}

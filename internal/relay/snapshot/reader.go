@@ -1,0 +1,70 @@
+package snapshot
+
+import (
+	"context"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// Reader takes snapshots of the outbox tables for one relay. Fill the fields up to Log.
+type Reader struct {
+	Config      *config.Config
+	Translation *rows.Translation
+	Hosts       *pg.Hosts
+	Store       *checkpoint.Store
+	Application string // application_name
+	ReadOnly    bool   // the relay confirms nothing
+	// Failed receives the outcome of each attempt to read from a server; the error may be nil.
+	Failed func(at *pgx.ConnConfig, err error)
+	Log    *zap.Logger
+
+	// Named are the topics of the rows that the initial snapshot reads, or nil if they are unknown. Initial sets it.
+	Named map[string]bool
+
+	delivered *sink.Since // see Predecessor
+	olderTold sync.Once   // the warning about rows from before the slot
+}
+
+// Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial
+// determines it.
+func (r *Reader) Predecessor() *sink.Since { return r.delivered }
+
+// openSnapshot is slot.OpenSnapshot on the server of the session.
+func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
+	defer r.tellRunning(ctx)()
+	opt.NoHoles = true
+	if primary := r.Hosts.Writable(); primary != r.Hosts.Config() {
+		opt.Primary = primary
+	}
+	opt.GaveWay = func(pid string) {
+		r.Log.Warn("the relay has stopped reading the tables: a migration waited for its lock, and the application's inserts waited behind that",
+			zap.String("migration_pid", pid), zap.String("hint", "nothing: the relay reads them again, and does not repeat what Kafka has"))
+	}
+	return slot.OpenSnapshot(ctx, opt)
+}
+
+// tellRunning runs slot.LogRunning on the primary while a standby decodes, until stop is called.
+func (r *Reader) tellRunning(ctx context.Context) (stop func()) {
+	if r.Hosts.Writable() == r.Hosts.Config() {
+		return func() {}
+	}
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		conn, err := pg.Connect(ctx, r.Hosts.Writable(), r.Application)
+		if err != nil {
+			return
+		}
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+		slot.LogRunning(ctx, conn, ctx.Done())
+	}()
+	return stop
+}
