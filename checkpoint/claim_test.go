@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -237,8 +238,8 @@ func TestI9RightOnTheGaps(t *testing.T) {
 		testkit.Exec(t, dsn, "revoke select on walpost.gap from "+role)
 		_, err = s.Load(t.Context())
 		for doing, err := range map[string]error{"load": err, "usable": s.Usable(t.Context())} {
-			if !errors.Is(err, checkpoint.ErrNoStore) || !strings.Contains(pg.Hint(err, ""), "walpost.gap") {
-				t.Errorf("%s, %s: %v, hint %q", name, doing, err, pg.Hint(err, ""))
+			if !errors.Is(err, checkpoint.ErrNoStore) || !strings.Contains(problem.Hint(err), "walpost.gap") {
+				t.Errorf("%s, %s: %v, hint %q", name, doing, err, problem.Hint(err))
 			}
 		}
 		testkit.Exec(t, dsn, checkpoint.Grants(role)...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -34,5 +35,5 @@ func (s *Store) explained(err error) error {
 	if why == nil || !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return &pg.Error{Text: why.Error(), HintText: pg.Hint(why, ""), Err: errors.Join(why, err)}
+	return &pg.Error{Text: why.Error(), HintText: problem.Hint(why), Err: errors.Join(why, err)}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -35,7 +35,7 @@ func TestLockOfAStranger(t *testing.T) {
 	_, err = operator.Exec(t.Context(), "set lock_timeout = 1")
 	must.OK(q, err)
 	_, err = checkpoint.Retry(t.Context(), operator, "orders", checkpoint.Selection{})
-	if want := fmt.Sprintf("PID %d (role %s) has the lock", stranger.PgConn().PID(), role); err == nil || !strings.Contains(err.Error(), want) || pg.Hint(err, "") == "" {
+	if want := fmt.Sprintf("PID %d (role %s) has the lock", stranger.PgConn().PID(), role); err == nil || !strings.Contains(err.Error(), want) || problem.Hint(err) == "" {
 		t.Errorf("an operator gets %v, want %q and a hint", err, want)
 	}
 	must.OK(q, stranger.Close(t.Context()))

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -165,7 +166,7 @@ func parse(args []string) (*options, error) {
 	}
 	if o.dsn != "" {
 		if _, err := pg.ParseDSN(o.dsn); err != nil {
-			return nil, &cli.Exit{Code: cli.Usage, Err: fmt.Errorf("--dsn: %w", err)}
+			return nil, &problem.Error{Code: cli.Usage, Err: fmt.Errorf("--dsn: %w", err)}
 		}
 	}
 	for i, b := range o.brokers {

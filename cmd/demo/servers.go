@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -237,5 +238,5 @@ func withHint(err error, hint string) error {
 	if err == nil {
 		return nil
 	}
-	return &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
+	return &problem.Error{Code: cli.Failure, Err: err, HintText: hint}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -55,7 +56,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 	}
 	a.warned = true
 	if _, err := route.New(route.Options{Topic: cfg.Topic, Allow: cfg.Topics.Allow}); err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if a.Share != "" {
 		cfg = wire.OfShare(cfg, a.Share)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/check"
 	"github.com/walpost/walpost/internal/observe/health"
 )
@@ -44,7 +45,7 @@ func (a *app) check(cmd *cobra.Command) error {
 	}
 	report, err := check.Run(cmd.Context(), opt)
 	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	for i := range report.Lines {
 		l := &report.Lines[i]

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
@@ -24,7 +25,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 	}
 	conn, err := wire.Postgres(cfg)
 	if err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 10 * time.Second}
 	var t *debezium.Translator

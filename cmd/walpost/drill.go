@@ -18,6 +18,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/drill"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
@@ -108,15 +109,15 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	}
 	opt.Brokers, opt.Polls = cfg.Kafka.Brokers, cfg.Source == config.SourcePoll
 	if opt.Conn, err = wire.Postgres(cfg); err != nil {
-		return opt, &cli.Exit{Code: cli.Usage, Err: err}
+		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	security, err := wire.Security(cfg, a.ReadFile)
 	if err != nil {
-		return opt, &cli.Exit{Code: cli.Usage, Err: err}
+		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	opt.TLS = security.TLS
 	if opt.SASL, err = security.SASL(); err != nil {
-		return opt, &cli.Exit{Code: cli.Usage, Err: err}
+		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if security.OAuth != nil { // the drill's own Kafka clients do not wait for a slow token service
 		if _, err := security.OAuth.Token(cmd.Context()); err != nil {
@@ -138,7 +139,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 
 func (a *app) drillRun(cmd *cobra.Command, name string, events int, keep bool) error {
 	if err := drill.Validate(name, events); err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	opt, err := a.drillOptions(cmd)
 	if err != nil {
@@ -160,7 +161,7 @@ func (a *app) drillRun(cmd *cobra.Command, name string, events int, keep bool) e
 		return err
 	}
 	if !report.Held() {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New("not everything held"), HintText: "see the lines that end with NOT HELD"}
+		return &problem.Error{Code: cli.Findings, Err: errors.New("not everything held"), HintText: "see the lines that end with NOT HELD"}
 	}
 	return nil
 }
@@ -197,7 +198,7 @@ func (a *app) drillList(cmd *cobra.Command) error {
 	if cfg.Postgres.DSN != "" {
 		conn, err := wire.Postgres(cfg)
 		if err != nil {
-			return &cli.Exit{Code: cli.Usage, Err: err}
+			return &problem.Error{Code: cli.Usage, Err: err}
 		}
 		left, err := drill.Leftovers(cmd.Context(), conn)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -105,7 +106,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	}
 	check, err := rows.CheckTable(cfg)
 	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if cfg.Messages() && f.createTable {
 		return cli.UsageError("--create-table: with source message the services write events without a table", "omit it")
@@ -164,7 +165,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 	}
 	for _, g := range result.Gaps {
 		p := ops.GapProblem(g)
-		a.Warn(p.Error(), p.Hint())
+		a.Warn(p.Error(), problem.Hint(p))
 	}
 	if result.Marked {
 		a.Warn("rows have marks already, and count as published. If walpost has polled this table before, those that were in its quarantine have marks and are not in Kafka",

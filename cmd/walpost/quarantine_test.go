@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/testkit"
@@ -118,8 +118,8 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 	list := ops.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
 	}}, nil))
-	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(cli.Hint(list[0]), `"walpost quarantine replace"`) {
-		t.Errorf("%v\nhint: %s", list, cli.Hint(list[0]))
+	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
+		t.Errorf("%v\nhint: %s", list, problem.Hint(list[0]))
 	}
 }
 

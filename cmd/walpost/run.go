@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -56,7 +57,7 @@ func (a *app) run(cmd *cobra.Command) error {
 func (a *app) relay(ctx context.Context, cfg *config.Config, beside func(context.Context)) error {
 	log, err := a.logger(cfg)
 	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	defer logging.Flush(log)
 	if cfg.Sink != config.SinkStdout {
@@ -131,9 +132,9 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 		log.Info("stopped")
 		return nil
 	case relay.IsFenced(err):
-		return &cli.Exit{Code: cli.Fenced, Err: err}
+		return &problem.Error{Code: cli.Fenced, Err: err}
 	case relay.NeedsDecision(err):
-		return &cli.Exit{Code: cli.Decision, Err: err}
+		return &problem.Error{Code: cli.Decision, Err: err}
 	default:
 		return err
 	}

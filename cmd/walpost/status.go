@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
@@ -92,7 +93,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return &r, ops.Exit(f.Unreachable)
 	}
 	for _, err := range f.Skipped {
-		a.Warn(err.Error(), cli.Hint(err))
+		a.Warn(err.Error(), problem.Hint(err))
 	}
 	if f.Unreachable == nil && !f.Polls {
 		a.WarnOfServer(cfg, f.Slot)
@@ -109,7 +110,7 @@ func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
 		}
 	}
 	if len(unexplained) > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
+		return &problem.Error{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
 	}
 	for _, x := range found {
 		cli.PrintNote(a.Stderr, "as announced: "+x.Text)

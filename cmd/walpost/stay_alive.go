@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
@@ -35,7 +36,7 @@ func (a *app) stayAlive(ctx context.Context, cfg *config.Config, log *zap.Logger
 		if err != nil {
 			return err
 		}
-		log.Error("waiting for an operator", zap.String("reason", reason), zap.Error(cause), zap.String("hint", cmp.Or(cli.Hint(cause), `run "walpost status"`)))
+		log.Error("waiting for an operator", zap.String("reason", reason), zap.Error(cause), zap.String("hint", cmp.Or(problem.Hint(cause), `run "walpost status"`)))
 		a.awaitDecision(ctx, cfg, w, pauses.Next())
 		if w.end(); ctx.Err() != nil {
 			log.Info("stopped")

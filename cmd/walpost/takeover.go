@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
@@ -85,7 +86,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 	}
 	conn, err := wire.Postgres(cfg)
 	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if f.plan {
 		return a.printPlan(cmd, cfg, conn, f)
@@ -94,7 +95,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		Config: conn, Application: ops.TakeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
 	}
 	if release.Log, err = a.logger(cfg); err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	defer logging.Flush(release.Log)
 	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
@@ -135,7 +136,7 @@ func planExit(p *takeover.Plan) error {
 	for _, f := range p.Findings {
 		switch f.Level {
 		case takeover.LevelDecision:
-			return &cli.Exit{Code: cli.Decision, Err: errors.New("it takes a decision first: " + f.Text), HintText: f.HintText}
+			return &problem.Error{Code: cli.Decision, Err: errors.New("it takes a decision first: " + f.Text), HintText: f.HintText}
 		case takeover.LevelFinding:
 			n := 0
 			for _, f := range p.Findings {
@@ -143,7 +144,7 @@ func planExit(p *takeover.Plan) error {
 					n++
 				}
 			}
-			return &cli.Exit{Code: cli.Findings, Err: errors.New("it can be done, with " + health.Plural(int64(n), "finding")), HintText: "see the lines that begin with finding"}
+			return &problem.Error{Code: cli.Findings, Err: errors.New("it can be done, with " + health.Plural(int64(n), "finding")), HintText: "see the lines that begin with finding"}
 		}
 	}
 	return nil

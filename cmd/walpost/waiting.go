@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -86,7 +86,7 @@ func (w *waiting) snapshot() relay.Snapshot {
 		Slot: w.seen.Slot, SlotAt: w.seenAt, Gaps: w.seen.Gaps,
 	}
 	if w.err != nil {
-		s.Detail, s.Hint = w.err.Error(), cli.Hint(w.err)
+		s.Detail, s.Hint = w.err.Error(), problem.Hint(w.err)
 	}
 	return s
 }

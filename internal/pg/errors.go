@@ -32,15 +32,6 @@ func (e *Error) Hint() string { return e.HintText }
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Hint is what an error, or what it wraps, says to do; where neither has a hint, otherwise.
-func Hint(err error, otherwise string) string {
-	var hinted interface{ Hint() string }
-	if errors.As(err, &hinted) {
-		return hinted.Hint()
-	}
-	return otherwise
-}
-
 // WrongAnswer is the error for an answer that does not have the form that its query gives.
 func WrongAnswer() error {
 	return &Error{

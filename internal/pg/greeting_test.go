@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/certs"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -147,7 +148,7 @@ func TestRefusedLoginIsNamed(t *testing.T) {
 		must.OK(t, err)
 		_, err = Connect(t.Context(), cfg, "test")
 		if e := Describe(err); e == nil || !strings.Contains(e.Text, test.text) || !strings.Contains(e.HintText, test.hint) || strings.Contains(e.Text+e.HintText, "refused TLS") || strings.Contains(e.HintText, "disable") {
-			t.Errorf("%+v: %v; hint %q", test, err, Hint(err, ""))
+			t.Errorf("%+v: %v; hint %q", test, err, problem.Hint(err))
 		}
 	}
 }
@@ -174,7 +175,7 @@ func TestShortRows(t *testing.T) {
 	})
 	cfg, err := ParseDSN("postgres://relay@127.0.0.1:" + port + "/app?sslmode=disable")
 	must.OK(t, err)
-	if _, err := Connect(t.Context(), cfg, "test"); !strings.Contains(Hint(err, ""), "verify-full") {
+	if _, err := Connect(t.Context(), cfg, "test"); !strings.Contains(problem.Hint(err), "verify-full") {
 		t.Errorf("Connect: %v", err)
 	}
 	conn, err := ConnectReplication(t.Context(), ReplicationConfig(cfg, "test"))

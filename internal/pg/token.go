@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Why a token is not sent, and what to do about it.
@@ -61,7 +63,7 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 		return conn, err
 	}
 	if err != nil {
-		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), HintText: Hint(err, ""), Err: errNoToken}
+		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), HintText: problem.Hint(err), Err: errNoToken}
 		var kind interface{ Passing() bool }
 		e.permanent = !errors.As(err, &kind) || !kind.Passing()
 		return conn, e

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -197,7 +198,7 @@ func (r *Relay) checkAdvancedSlot(ctx context.Context, gap checkpoint.Gap, now f
 	case ctx.Err() != nil:
 		return false
 	case err != nil && noRight(err):
-		r.log.Warn("not known whether somebody has advanced the slot before this start", zap.Error(err), zap.String("hint", pg.Hint(err, `"walpost verify" compares the events with Kafka`)))
+		r.log.Warn("not known whether somebody has advanced the slot before this start", zap.Error(err), zap.String("hint", problem.HintOr(err, `"walpost verify" compares the events with Kafka`)))
 	case err != nil || missing > 0:
 		gap.Detail = fmt.Sprintf("%d events are not in Kafka, and do not come from the slot: an operator or a program has advanced it while no relay was running, it is newer than the data of a restored server, or Kafka has lost them", missing)
 		if err != nil {

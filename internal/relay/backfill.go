@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -255,7 +255,7 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 
 // cannotBackfill records why nothing could be published. The stream goes on.
 func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	hint := pg.Hint(err, "mend that")
+	hint := problem.HintOr(err, "mend that")
 	if !strings.Contains(hint, "walpost recover") { // the relay does not try again by itself
 		hint += `; then "walpost recover"`
 	}
@@ -266,7 +266,7 @@ func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err er
 // leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.
 func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
 	why := cause.Error()
-	if h := pg.Hint(cause, ""); h != "" {
+	if h := problem.Hint(cause); h != "" {
 		why += "; " + h
 	}
 	return t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.RefillFailed(ctx, gaps, why) })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/ctxlock"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -191,7 +192,7 @@ func (c *checkpointer) unread() error {
 func (c *checkpointer) disable(err error) {
 	c.mu.Lock()
 	first := c.off == ""
-	c.off, c.offHint = err.Error(), pg.Hint(err, "")
+	c.off, c.offHint = err.Error(), problem.Hint(err)
 	c.mu.Unlock()
 	if first {
 		c.log.Warn("no checkpoint: what is in flight when this process is killed comes again, a slot that was made anew or moved is not noticed, and a restart forgets a gap", zap.Error(err),

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
@@ -165,7 +166,7 @@ func (e *unsendableError) Unwrap() error { return e.err }
 // of the commit record. Behind a message it is exactly the message's end: a commit may begin there.
 func (e *unsendableError) Hint() string {
 	first := ""
-	if h := pg.Hint(e.err, ""); h != "" {
+	if h := problem.Hint(e.err); h != "" {
 		first = h + "; if that does not help: "
 	}
 	what, to := "transaction", e.commit+1
@@ -202,7 +203,7 @@ func (e *misfitError) Unwrap() error { return e.error }
 
 // Hint leads past these rows, too: no change of the table changes them.
 func (e *misfitError) Hint() string {
-	return pg.Hint(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
+	return problem.HintOr(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
 		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table. ` +
 		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, e.commit+1)
 }
@@ -221,7 +222,7 @@ type kafkaError struct{ err error }
 func (e *kafkaError) Error() string { return "look for what is in Kafka already: " + e.err.Error() }
 
 func (e *kafkaError) Hint() string {
-	if h := pg.Hint(e.err, ""); h != "" {
+	if h := problem.Hint(e.err); h != "" {
 		return h
 	}
 	return "check walpost's rights in Kafka: READ on the topics, WRITE on its TransactionalId"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // TestWrongClock: of three clocks the one is named that differs from the others.
@@ -22,7 +22,7 @@ func TestWrongClock(t *testing.T) {
 		{time.Hour, -time.Hour, "three clocks differ"},
 	} {
 		err := wrongClock(test.postgres, test.machine)
-		if (err == nil) != (test.want == "") || err != nil && (!strings.HasPrefix(err.Error(), test.want) || pg.Hint(err, "") == "") {
+		if (err == nil) != (test.want == "") || err != nil && (!strings.HasPrefix(err.Error(), test.want) || problem.Hint(err) == "") {
 			t.Errorf("PostgreSQL %s and this machine %s ahead: %v, want %q", test.postgres, test.machine, err, test.want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // migrateTimeout bounds one attempt to upgrade the relay's tables.
@@ -34,11 +34,11 @@ func (w *wiring) migrate(ctx context.Context, state int32) {
 	outdated := after.Check()
 	switch {
 	case outdated != nil && err != nil:
-		w.opt.Log.Warn("the upgrade of the tables failed, and is retried", zap.Error(err), zap.String("hint", pg.Hint(outdated, "")))
+		w.opt.Log.Warn("the upgrade of the tables failed, and is retried", zap.Error(err), zap.String("hint", problem.Hint(outdated)))
 		w.migration.Store(migrationFailed)
 		return
 	case outdated != nil:
-		w.opt.Log.Warn("the tables are not up to date", zap.Error(outdated), zap.String("hint", pg.Hint(outdated, "")))
+		w.opt.Log.Warn("the tables are not up to date", zap.Error(outdated), zap.String("hint", problem.Hint(outdated)))
 	case after.Version > before.Version:
 		w.opt.Log.Info("upgraded the tables", zap.Int("from", before.Version), zap.Int("to", after.Version))
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -31,9 +32,9 @@ func TestExitCode(t *testing.T) {
 		"none":      {nil, OK},
 		"plain":     {plain, Failure},
 		"usage":     {UsageError("no", "do"), Usage},
-		"exit":      {&Exit{Code: Decision, Err: plain}, Decision},
-		"wrapped":   {fmt.Errorf("run: %w", &Exit{Code: Findings, Err: plain}), Findings},
-		"outermost": {&Exit{Code: Decision, Err: &Exit{Code: Findings, Err: plain}}, Decision},
+		"exit":      {&problem.Error{Code: Decision, Err: plain}, Decision},
+		"wrapped":   {fmt.Errorf("run: %w", &problem.Error{Code: Findings, Err: plain}), Findings},
+		"outermost": {&problem.Error{Code: Decision, Err: &problem.Error{Code: Findings, Err: plain}}, Decision},
 		"joined":    {errors.Join(plain, UsageError("no", "")), Usage},
 		"list":      {list{plain}, Usage},
 	}
@@ -47,7 +48,7 @@ func TestExitCode(t *testing.T) {
 func TestExitUnwraps(t *testing.T) {
 	t.Parallel()
 	plain := errors.New("plain")
-	if err := (&Exit{Code: 1, Err: plain}); !errors.Is(err, plain) {
+	if err := (&problem.Error{Code: 1, Err: plain}); !errors.Is(err, plain) {
 		t.Errorf("%v does not wrap its error", err)
 	}
 }
@@ -63,8 +64,8 @@ func TestPrintError(t *testing.T) {
 		"plain":           {plain, "error: slot is lost\n"},
 		"hint":            {hinted{plain}, "error: slot is lost\nhint: do this\n"},
 		"wrapped hint":    {fmt.Errorf("run: %w", hinted{plain}), "error: run: slot is lost\nhint: do this\n"},
-		"hint through it": {&Exit{Code: 4, Err: hinted{plain}}, "error: slot is lost\nhint: do this\n"},
-		"hint over it":    {&Exit{Code: 4, Err: hinted{plain}, HintText: "or that"}, "error: slot is lost\nhint: or that\n"},
+		"hint through it": {&problem.Error{Code: 4, Err: hinted{plain}}, "error: slot is lost\nhint: do this\n"},
+		"hint over it":    {&problem.Error{Code: 4, Err: hinted{plain}, HintText: "or that"}, "error: slot is lost\nhint: or that\n"},
 		"list":            {fmt.Errorf("load: %w", list{hinted{plain}, plain}), "error: slot is lost\nhint: do this\nerror: slot is lost\n"},
 		"many lines":      {errors.New("failed to connect:\n\thost a: no\n\n\thost b: no\n"), "error: failed to connect: host a: no host b: no\n"},
 		"secret":          {errors.New("password=hunter2"), "error: password=********\n"},

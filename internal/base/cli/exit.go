@@ -1,6 +1,10 @@
 package cli
 
-import "errors"
+import (
+	"cmp"
+
+	"github.com/walpost/walpost/internal/base/problem"
+)
 
 // The exit codes of every command.
 const (
@@ -12,32 +16,9 @@ const (
 	Fenced   = 5 // another instance of the same slot has taken over
 )
 
-// Exit gives an error an exit code and a hint. Fill Err.
-type Exit struct {
-	Code     int
-	Err      error
-	HintText string // the hint; empty leaves that of Err
-}
-
-func (e *Exit) Error() string { return e.Err.Error() }
-
-// Unwrap gives the error.
-func (e *Exit) Unwrap() error { return e.Err }
-
-// ExitCode of the process.
-func (e *Exit) ExitCode() int { return e.Code }
-
-// Hint is the line printed below the error.
-func (e *Exit) Hint() string {
-	if e.HintText != "" {
-		return e.HintText
-	}
-	return Hint(e.Err)
-}
-
-// UsageError is an Exit for a command line that does not do.
+// UsageError returns the error for an invalid command line.
 func UsageError(text, hint string) error {
-	return &Exit{Code: Usage, Err: errors.New(text), HintText: hint}
+	return &problem.Error{Code: Usage, Text: text, HintText: hint}
 }
 
 // ExitCode is that of the outermost error that has one, and Failure where none
@@ -46,18 +27,5 @@ func ExitCode(err error) int {
 	if err == nil {
 		return OK
 	}
-	var coded interface{ ExitCode() int }
-	if errors.As(err, &coded) {
-		return coded.ExitCode()
-	}
-	return Failure
-}
-
-// Hint is what an error says to do; empty: it says nothing.
-func Hint(err error) string {
-	var hinted interface{ Hint() string }
-	if errors.As(err, &hinted) {
-		return hinted.Hint()
-	}
-	return ""
+	return cmp.Or(problem.Code(err), Failure)
 }

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // PrintError writes the two lines of an error, or of each one in a list. The
@@ -29,7 +30,7 @@ func PrintError(w io.Writer, err error, complete func(string) string) {
 		}
 		return
 	}
-	printLines(w, "error", err.Error(), complete(Hint(err)))
+	printLines(w, "error", err.Error(), complete(problem.Hint(err)))
 }
 
 // PrintWarning writes a warning like an error.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -70,9 +71,9 @@ func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []s
 		results, err := s.Sweep(ctx, tables)
 		switch {
 		case errors.Is(err, checkpoint.ErrNoStore):
-			return nil, &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`}
+			return nil, &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`}
 		case errors.Is(err, retention.ErrBusy):
-			return nil, &cli.Exit{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
+			return nil, &problem.Error{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
 		case err != nil:
 			return nil, Exit(err)
 		}
@@ -144,7 +145,7 @@ func (a *App) forgetTopic(ctx context.Context, cfg *config.Config, f CleanupOpti
 func blocked(results []*retention.Result) error {
 	for _, r := range results {
 		if r.Blocked != "" {
-			return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), HintText: r.HintText}
+			return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), HintText: r.HintText}
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -58,7 +59,7 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 	}
 	found, err := fetchConnector(ctx, d.Config)
 	if err != nil {
-		return opt, &cli.Exit{Code: cli.Usage, Err: err}
+		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	opt.ConfigData, a.ConnectorState = found.connector, found.state
 	if opt.Worker == "" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -82,12 +83,12 @@ func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			}
 			return r.published(ctx, end.String())
 		case time.Since(began) > wait:
-			late := &cli.Exit{
+			late := &problem.Error{
 				Code: cli.Failure, Err: fmt.Errorf("the slot is at %s after %s, and not at %s", at, wait, end),
 				HintText: `"walpost status" says what holds the relay; nothing is lost, and drain can be run again`,
 			}
 			for _, p := range r.holding(ctx) {
-				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), cli.Hint(p)+"; nothing is lost, and drain can be run again"
+				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), problem.Hint(p)+"; nothing is lost, and drain can be run again"
 			}
 			if r.app.Running != nil {
 				p.Note(fmt.Sprintf("%s have passed; the relay of this command stops, and waits up to %s for the events in flight (relay.drain_timeout)", wait, r.cfg.Relay.DrainTimeout))
@@ -98,7 +99,7 @@ func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 		case time.Since(asked) > 3*time.Second:
 			asked = time.Now()
 			if list := r.holding(ctx); len(list) > 0 {
-				p.Note(list[0].Error() + "; " + cli.Hint(list[0]))
+				p.Note(list[0].Error() + "; " + problem.Hint(list[0]))
 			} else if info.InRecovery && info.CurrentLSN < end {
 				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.conn).HintText)
 			}
@@ -126,7 +127,7 @@ func (r *SlotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 			return nil
 		}
 		if time.Since(began) > wait {
-			return &cli.Exit{
+			return &problem.Error{
 				Code: cli.Findings, Err: errors.New("the slot is drained, but " + NotKnownYet + notCompared),
 				HintText: `let "walpost run" run until its log says what it has found, which takes ten minutes if it may not read the tables or topics; then run this again`,
 			}
@@ -157,13 +158,13 @@ func (r *SlotRun) published(ctx context.Context, end string) (string, error) {
 		return "", Exit(err)
 	}
 	if denied != nil {
-		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: cli.Hint(denied)}
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: problem.Hint(denied)}
 	}
 	if r.cfg.Messages() {
 		checkpoint.OfMessages(gaps)
 	}
 	if len(gaps) > 0 {
-		return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, GapProblem(gaps[0])), HintText: gaps[0].Hint()}
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, GapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}
 	left, err := r.inQuarantine(ctx)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -31,7 +32,7 @@ func Exit(err error) error {
 	case strings.HasPrefix(state, "28"), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege: // role, password, pg_hba, database
 		code = cli.Usage
 	}
-	return &cli.Exit{Code: code, Err: err}
+	return &problem.Error{Code: code, Err: err}
 }
 
 // StoreExit is Exit for a read of walpost's own tables. It adds a hint where they are missing, outdated or not
@@ -50,7 +51,7 @@ func StoreExit(err error, conn *pgx.Conn) error {
 	if hint == "" {
 		return Exit(err)
 	}
-	return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
+	return &problem.Error{Code: cli.Usage, Err: err, HintText: hint}
 }
 
 // StartExit gives a fault of the start its exit code: what only a person can
@@ -67,5 +68,5 @@ func StartExit(err error) error {
 	case typed, refused, unheard, pg.SQLState(err) != "":
 		code = cli.Failure
 	}
-	return &cli.Exit{Code: code, Err: err}
+	return &problem.Error{Code: code, Err: err}
 }

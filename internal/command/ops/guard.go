@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -50,7 +51,7 @@ func (a *App) Guard(ctx context.Context, once bool, show func(*guard.Verdict, *s
 				err = &slot.Error{Text: health.WALText(r.info, &v), HintText: v.Hint(r.info)}
 			}
 			if err != nil {
-				return &cli.Exit{Code: cli.Findings, Err: err}
+				return &problem.Error{Code: cli.Findings, Err: err}
 			}
 			return nil
 		}
@@ -73,7 +74,7 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &cli.Exit{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
 		}
 		return Exit(err)
 	}
@@ -112,7 +113,7 @@ func (r *SlotRun) stillHeld(ctx context.Context) error {
 	if p := now.RestartPinner; p != nil {
 		text, hint = text+"; "+health.Pinner(p), p.End()+"; then "+hint
 	}
-	return &cli.Exit{Code: cli.Findings, Err: errors.New(text), HintText: hint}
+	return &problem.Error{Code: cli.Findings, Err: errors.New(text), HintText: hint}
 }
 
 // ReleaseForRelay releases the slot, unless another instance has just done that.

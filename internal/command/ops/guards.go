@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -56,7 +57,7 @@ func (a *App) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 	if last == "" || last == cfg.Topic {
 		return nil
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", cfg.Postgres.Slot, last, cfg.Topic),
 		HintText: "add --topic " + shell.Quote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
 	}
@@ -75,5 +76,5 @@ func NeedsTable(cfg *config.Config, why, hint string) error {
 	if !cfg.Messages() {
 		return nil
 	}
-	return &cli.Exit{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), HintText: hint}
+	return &problem.Error{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), HintText: hint}
 }

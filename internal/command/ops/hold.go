@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/replay"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
@@ -45,7 +46,7 @@ func (a *App) OnHolds(ctx context.Context, do func(ctx context.Context, conn *pg
 			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
 				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(conn.Config().User)
 		}
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: hint}
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: hint}
 	}
 	return err
 }
@@ -158,7 +159,7 @@ func (a *App) RemoveHold(ctx context.Context, f *HoldOptions, number string) err
 		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
 			if err == nil && !removed {
-				return "", &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}
+				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}
 			}
 			return fmt.Sprintf("hold %d has ended", id), err
 		})

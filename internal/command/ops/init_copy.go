@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -36,7 +37,7 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 		return nil, Exit(err)
 	}
 	if info.Database != "" && info.Database != conn.Config().Database { // a relay of that slot is the original's
-		return nil, &cli.Exit{
+		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q belongs to database %q, and all databases of a server share the names of slots", name, info.Database),
 			HintText: "leave that database's relay running; run this again with --slot and another name, and give the copy's relay the same",
 		}
@@ -52,7 +53,7 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 		time.Sleep(100 * time.Millisecond)
 	}
 	if len(users) > 0 {
-		return nil, &cli.Exit{
+		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("a relay of slot %q is connected: %s (PID %d). This may be the original, and not the copy", name, users[0].Application, users[0].PID),
 			HintText: "look whether --dsn names the copy; if it does, stop that relay, and run this again",
 		}
@@ -75,7 +76,7 @@ func (a *App) leaveToOriginal(ctx context.Context, cfg *config.Config, reason st
 	}
 	given := fmt.Sprintf("%s in quarantine and %s", health.Plural(q.Events, "event"), health.Plural(int64(len(gaps)), "open gap"))
 	if reason == "" {
-		return nil, &cli.Exit{
+		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),
 			HintText: `if it is the copy, say why: --reason "staging"; if it is the original: "walpost init --original"`,
 		}

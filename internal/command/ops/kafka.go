@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -43,7 +44,7 @@ func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 		cli.PrintNote(a.Stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
 	}
 	if f := health.OtherKafka(info, theirs, ours); f != nil {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
 	}
 	return nil
 }
@@ -62,7 +63,7 @@ func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 	if !continuity.AnotherKafka(left.KafkaCluster, ours) {
 		return nil
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", cfg.Postgres.Slot, left.KafkaCluster, ours),
 		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
 	}
@@ -86,7 +87,7 @@ func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
 func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
 	opt, err := wire.SinkOptions(cfg, a.ReadFile)
 	if err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	opt.ClientID += "-" + command
 	opt.Acked = acked

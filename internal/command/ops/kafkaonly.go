@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -39,7 +40,7 @@ func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	list, err := a.compareKafkaOnly(ctx, conn, cfg)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 	}
 	if err != nil {
 		return Exit(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -50,7 +51,7 @@ func (a *App) StopMaintenance(ctx context.Context) error {
 	return a.onMaintenance(ctx, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, conn, cfg.Postgres.Slot)
 		if err == nil && !stopped {
-			return "", &cli.Exit{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
+			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
 		}
 		if err == nil {
 			err = relayKnows(ctx, conn, cfg)
@@ -77,7 +78,7 @@ func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 		case live == nil && waited > relayReads && conn.Ping(ctx) == nil:
 			return nil
 		case live == nil && waited > relayReads, waited > relayWait:
-			return &cli.Exit{
+			return &problem.Error{
 				Code: cli.Failure, Err: errors.New("the maintenance has ended, and the relay may not know it: it does not reach PostgreSQL"),
 				HintText: "restart the relay: else it calls delays announced until the end that was planned",
 			}
@@ -105,9 +106,9 @@ func (a *App) onMaintenance(ctx context.Context, op Operation, do func(ctx conte
 	return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, err := do(ctx, conn, cfg)
 		if errors.Is(err, checkpoint.ErrNoStore) {
-			return "", &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
+			return "", &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 		}
-		if _, said := errors.AsType[*cli.Exit](err); err != nil && !said {
+		if _, said := errors.AsType[*problem.Error](err); err != nil && !said {
 			return "", Exit(pg.Describe(err))
 		}
 		return outcome, err

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -85,7 +86,7 @@ func (a *App) operate(ctx context.Context, conn *pgx.Conn, slot string, op Opera
 	case !errors.Is(err, checkpoint.ErrNoStore):
 		return Exit(pg.Describe(err))
 	case op.GivesUp:
-		return &cli.Exit{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), HintText: hint}
+		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), HintText: hint}
 	default:
 		a.Warn("this is not logged: "+err.Error(), hint)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/health"
 )
 
@@ -18,21 +19,13 @@ func (ps Problems) Errors() []error { return ps }
 // ProblemsOf turns findings into errors.
 func ProblemsOf(found []health.Finding) (list Problems) {
 	for _, f := range found {
-		list = append(list, &Problem{f.Text, f.Hint})
+		list = append(list, problem.New(f.Text, f.Hint))
 	}
 	return list
 }
 
-// Problem is a finding as an error.
-type Problem struct{ Text, HintText string }
-
-func (p *Problem) Error() string { return p.Text }
-
-// Hint says what to do.
-func (p *Problem) Hint() string { return p.HintText }
-
 // GapProblem describes an open gap.
-func GapProblem(g checkpoint.Gap) *Problem { return &Problem{g.String(), g.Hint()} }
+func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Hint()) }
 
 func orEmpty(s *string) string {
 	if s == nil {

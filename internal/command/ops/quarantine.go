@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg/setup"
@@ -83,7 +84,7 @@ func (a *App) Quarantine(ctx context.Context, f *QuarantineOptions, args []strin
 	defer func() { _ = r.conn.Close(context.WithoutCancel(ctx)) }()
 	a.warnOfUnknownSlot(ctx, r.conn, cfg)
 	if err = do(r, ctx); errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
 	}
 	return err
 }
@@ -204,7 +205,7 @@ func (r *QuarantineRun) List(ctx context.Context) (*quarantineList, error) {
 func (r *QuarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error) {
 	q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, r.sel.Numbers[0])
 	if err == nil && q == nil {
-		return nil, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
+		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
 	}
 	return q, err
 }

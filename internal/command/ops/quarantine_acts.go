@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/sink"
@@ -77,7 +78,7 @@ func (r *QuarantineRun) Retry(ctx context.Context) error {
 	if left > 0 {
 		why := fmt.Errorf("%d events are not tried, because %w", left, checkpoint.ErrNewerInKafka)
 		if left == refused {
-			return &cli.Exit{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
+			return &problem.Error{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
 		}
 		op.Plan = append(op.Plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
 		r.app.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
@@ -231,7 +232,7 @@ func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change fu
 
 // beingTried says why events cannot be changed now, and what ends that.
 func beingTried(before string, n int64) error {
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Findings, Err: fmt.Errorf("%s%d events are being tried, and may yet come into Kafka", before, n),
 		HintText: `the try ends when Kafka takes or refuses them, or after quarantine.topic_missing_after while the cluster answers; ` +
 			`"discard" and "replace" wait for that as long as --wait says, so run them again with a longer one; if no relay runs, start one: it finds out whether Kafka has them`,
@@ -250,11 +251,11 @@ func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
 	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
 		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
 			if hint, _ := r.hintFor(ctx, q); hint != "" {
-				return &cli.Exit{Code: cli.Findings, Err: ErrNothingSelected, HintText: hint}
+				return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: hint}
 			}
 		}
 	}
-	return &cli.Exit{Code: cli.Findings, Err: ErrNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
+	return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
 }
 
 // await waits until the relay has tried events again. With --offline it is one in this
@@ -286,26 +287,26 @@ func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 			return 0, err
 		}
 		if o.Waiting == 0 && o.Discarded > 0 {
-			return 0, &cli.Exit{
+			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d were discarded by another command meanwhile", o.Published, o.Discarded),
 				HintText: `"walpost quarantine show ID" says by whom, and why; "walpost quarantine retry ID" takes that back`,
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
 			why, hint, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
-			return 0, &cli.Exit{
+			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, cli.SingleSpaced(why)),
 				HintText: hint + "; the relay tries them again by itself",
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
-			return 0, &cli.Exit{
+			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are held behind another event of their key", o.Published, o.Refused),
 				HintText: `"walpost quarantine list" shows that event: they follow when it is published or discarded`,
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
-			return 0, &cli.Exit{
+			return 0, &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
 				HintText: `"walpost status" names each reason, and the command that mends it`,
 			}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -53,7 +54,7 @@ func (r *QuarantineRun) Replace(ctx context.Context) error {
 	case err != nil:
 		return err
 	case overtaken > 0 && len(r.sel.Numbers) == 0:
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("nothing is replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
 			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
 		}
@@ -79,12 +80,12 @@ func (r *QuarantineRun) Replace(ctx context.Context) error {
 		}
 		outcome, err := r.await(ctx, numbers)
 		if other, _ := checkpoint.ReplacedAgain(ctx, r.conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
-			return "", &cli.Exit{
+			return "", &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("another command has replaced event %d again meanwhile: the later form counts", other),
 				HintText: fmt.Sprintf(`"walpost quarantine show %d" tells that form, and whether it is published`, other),
 			}
 		}
-		if e, unpublished := errors.AsType[*cli.Exit](err); unpublished && len(numbers) > 0 && e.HintText != "" {
+		if e, unpublished := errors.AsType[*problem.Error](err); unpublished && len(numbers) > 0 && e.HintText != "" {
 			e.HintText += `. The events keep their new form, and each later try publishes that; another "replace" changes it again`
 		}
 		return outcome, err
@@ -166,7 +167,7 @@ func (r *QuarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead s
 	switch {
 	case r.flags.Overwrite || t.Empty:
 	case t.Compacted:
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
 			HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
@@ -88,7 +89,7 @@ func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryP
 	}
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
 		if two := slot.OnOlderPrimary(ctx, given, cfg.Postgres.Slot, name); two != nil {
-			return &cli.Exit{Code: cli.Decision, Err: two}
+			return &problem.Error{Code: cli.Decision, Err: two}
 		}
 		if err := a.refuseClone(ctx, r.books, cfg); err != nil {
 			return err
@@ -136,14 +137,14 @@ func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryP
 		return r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
 	}
 	if hint := r.grants(); hint != "" {
-		return &cli.Exit{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
+		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
 	}
 	before := r.quarantined(ctx)
 	if err := r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.steps(ctx)}, r.do); err != nil {
 		return err
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine meanwhile", health.Plural(more, "event")), HintText: toQuarantine}
+		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine meanwhile", health.Plural(more, "event")), HintText: toQuarantine}
 	}
 	return nil
 }
@@ -184,10 +185,10 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`}
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`}
 	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &cli.Exit{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
+		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
 	}
 	status.OfSource(r.cfg, r.gaps)
 	if err == nil {
@@ -245,11 +246,11 @@ func (r *recovering) ask() error {
 	if len(r.gaps) < 2 || r.flags.GiveUp == "" && (!r.gaps[0].Apart || r.cfg.Messages()) {
 		return nil
 	}
-	list := Problems{&Problem{Text: fmt.Sprintf("nothing is %s: %d gaps are open, and --gap does not say which one is meant", done, len(r.gaps))}}
+	list := Problems{&problem.Error{Text: fmt.Sprintf("nothing is %s: %d gaps are open, and --gap does not say which one is meant", done, len(r.gaps))}}
 	for _, g := range r.gaps {
-		list = append(list, &Problem{Text: fmt.Sprintf("gap %d: %s", g.ID, g), HintText: hint(g)})
+		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, g), HintText: hint(g)})
 	}
-	return &cli.Exit{Code: cli.Decision, Err: list}
+	return &problem.Error{Code: cli.Decision, Err: list}
 }
 
 func (r *recovering) givingUp() (plan []string) {
@@ -350,7 +351,7 @@ func (r *recovering) open(ctx context.Context) error {
 	for _, g := range checkpoint.OfMessages(gaps) {
 		list = append(list, GapProblem(g))
 	}
-	return &cli.Exit{Code: cli.Findings, Err: list}
+	return &problem.Error{Code: cli.Findings, Err: list}
 }
 
 // noteUnknown notes a gap also where no checkpoint tells that events were published
@@ -429,7 +430,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			held, asked = r.app.relayHeld(ctx, r.cfg, r.conn), time.Now()
 		}
 		if held != nil {
-			said = held.Error() + "; " + r.app.WithFlags(cli.Hint(held))
+			said = held.Error() + "; " + r.app.WithFlags(problem.Hint(held))
 		}
 		p.Note(said)
 		select {
@@ -495,7 +496,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if !g.Requested && g.Problem != "" {
 			text, _, _ := strings.Cut(g.Problem, "; ")
 			_, hint, _ := strings.Cut(g.Hint(), "; ") // names the gap
-			return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
+			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
 		}
 	}
 	if len(gaps) == 0 {
@@ -504,12 +505,12 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 			return "", false, Exit(pg.Describe(err))
 		}
 		if len(others) > 0 {
-			return "", false, &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, GapProblem(others[0])), HintText: others[0].Hint()}
+			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, GapProblem(others[0])), HintText: others[0].Hint()}
 		}
 		return how + r.inQuarantine(ctx), true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
-		return "", false, &cli.Exit{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
+		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
 	}
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
 		if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, gaps, r.wanted); err != nil {
@@ -592,7 +593,7 @@ func DeletesGivenUp(cfg *config.Config) (steps []string) {
 // NotDone ends a command whose request no relay has carried out in time. held is the answer of relayHeld, and more is a hint for where there is none.
 func NotDone(what string, held error, more string) error {
 	if held != nil {
-		return &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), HintText: cli.Hint(held) + "; the request stays"}
+		return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), HintText: problem.Hint(held) + "; the request stays"}
 	}
-	return &cli.Exit{Code: cli.Failure, Err: errors.New(what), HintText: "the request stays: a relay that runs or starts does it; " + more + `"walpost status" tells`}
+	return &problem.Error{Code: cli.Failure, Err: errors.New(what), HintText: "the request stays: a relay that runs or starts does it; " + more + `"walpost status" tells`}
 }

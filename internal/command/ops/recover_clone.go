@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
@@ -31,7 +32,7 @@ func (a *App) refuseClone(ctx context.Context, conn *pgx.Conn, cfg *config.Confi
 		clone = topology.RefuseCopy(ctx, kafka, conn, cfg.Postgres.Slot, stored)
 	}
 	if clone != nil {
-		return &cli.Exit{Code: cli.Decision, Err: clone}
+		return &problem.Error{Code: cli.Decision, Err: clone}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
@@ -140,7 +141,7 @@ func (r *recovering) lacking(ctx context.Context) string {
 	}
 	report, err := r.app.compared(ctx, cfg, conn, opt)
 	if sink.IsDenied(err) {
-		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + pg.Hint(err, `"walpost verify" names the right`)
+		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + problem.HintOr(err, `"walpost verify" names the right`)
 	}
 	if err != nil {
 		return ""

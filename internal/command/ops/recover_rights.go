@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
@@ -23,7 +24,7 @@ import (
 func (r *recovering) noGap(ctx context.Context) error {
 	if r.cfg.Source == config.SourcePoll {
 		if err := wire.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
-			return &cli.Exit{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: cli.Hint(err)}
+			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: problem.Hint(err)}
 		}
 		return r.app.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
 	}
@@ -36,10 +37,10 @@ func (r *recovering) noGap(ctx context.Context) error {
 	}
 	live := status.FetchLive(ctx, r.cfg.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(health.OrUnknown(orEmpty(live.Detail))), HintText: orEmpty(live.Hint)}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(orEmpty(live.Detail))), HintText: orEmpty(live.Hint)}
 	}
 	if live != nil && live.StillLooking() {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(orEmpty(live.Detail))),
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/slot"
@@ -38,13 +39,13 @@ func TestRecoverAsksWhichGap(t *testing.T) {
 		t.Errorf("all are wanted: %v", r.gaps)
 	}
 	err := open(true).choose()
-	exit, ok := errors.AsType[*cli.Exit](err)
+	exit, ok := errors.AsType[*problem.Error](err)
 	if !ok || exit.Code != cli.Decision || !strings.Contains(err.Error(), "gap 2: ") {
 		t.Fatalf("got %v", err)
 	}
 	for i, p := range exit.Err.(Problems)[1:] {
-		if want := []string{"--gap 1", "--gap 2", "--gap 3"}[i]; !strings.Contains(cli.Hint(p), `"walpost recover `+want+`"`) {
-			t.Errorf("%v: %s", p, cli.Hint(p))
+		if want := []string{"--gap 1", "--gap 2", "--gap 3"}[i]; !strings.Contains(problem.Hint(p), `"walpost recover `+want+`"`) {
+			t.Errorf("%v: %s", p, problem.Hint(p))
 		}
 	}
 	r := open(true)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -39,7 +40,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 		return nil
 	}
 	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.books, r.cfg.Postgres.Slot); len(deleted) > 0 {
-		return &cli.Exit{Code: cli.Findings, Err: ProblemsOf(health.DeletedTopics(deleted))}
+		return &problem.Error{Code: cli.Findings, Err: ProblemsOf(health.DeletedTopics(deleted))}
 	}
 	if len(r.cfg.Kafka.Brokers) == 0 {
 		cli.PrintNote(r.app.Stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
@@ -51,16 +52,16 @@ func (r *recovering) unseen(ctx context.Context) error {
 	}
 	lost, err := LostTopic(ctx, kafka, had, left.TopicIDs)
 	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
-		return &cli.Exit{Code: cli.Findings, Err: errors.New(NotKnownYet + e.Error()), HintText: e.Hint()}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(NotKnownYet + e.Error()), HintText: e.Hint()}
 	}
 	if err != nil {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Failure, Err: fmt.Errorf(NotKnownYet+"no gap is noted, and Kafka has not answered here: %w", err),
 			HintText: `check kafka.brokers and the login, and run this again; "walpost status" says how the relay is`,
 		}
 	}
 	if lost != "" {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet", lost),
 			HintText: `run this again in a minute; if it says the same, start or restart "walpost run" first, and check that kafka.brokers here names the relay's cluster`,
 		}
@@ -118,7 +119,7 @@ func (r *recovering) unavailable(ctx context.Context) error {
 	}
 	for _, reason := range q.Reasons {
 		if reason.Reason == sink.Unavailable {
-			return &cli.Exit{Code: cli.Findings, Err: errors.New(NotKnownYet + health.Meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(NotKnownYet + health.Meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
 		}
 	}
 	return nil

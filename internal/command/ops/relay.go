@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -32,7 +33,7 @@ func HasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool)
 func RefuseInDoubt(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*checkpoint.Checkpoint, error) {
 	left, _ := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err := relay.InDoubt(left); err != nil {
-		return nil, &cli.Exit{Code: cli.Decision, Err: err}
+		return nil, &problem.Error{Code: cli.Decision, Err: err}
 	}
 	return left, nil
 }
@@ -86,7 +87,7 @@ func (a *App) ownRelay(ctx context.Context, conn *pgx.Conn) (*config.Config, err
 		return nil, err
 	}
 	if next != "" {
-		return nil, &cli.Exit{
+		return nil, &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q took the place of slot %q: a relay of the old slot would publish again what the new one has published", next, info.Name),
 			HintText: fmt.Sprintf(`"walpost slot drop --slot %s --reason WHY" drops the old slot, and says what to do when it has events in quarantine`, shell.Quote(info.Name)),
 		}

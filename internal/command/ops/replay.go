@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/replay"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -66,7 +67,7 @@ func (f *ReplayOptions) selection(now time.Time) (*replay.Selection, error) {
 		s.Aggregates = append(s.Aggregates, a)
 	}
 	if _, err := route.NewAllow(f.Topics); err != nil {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if fault := route.TopicFault(f.ToTopic, ""); f.ToTopic != "" && fault != "" {
 		return nil, cli.UsageError("--to-topic: "+fault, route.TopicForm)
@@ -162,7 +163,7 @@ func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
 	if err := a.operate(ctx, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return err
 	}
-	return &cli.Exit{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
+	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
 }
 
 // connect opens two connections. The rows come on one of them, as slowly as they are
@@ -265,7 +266,7 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 	}
 	point, behind, err := PublishedBefore(ctx, r.conn, r.cfg, r.flags.Wait)
 	if err == nil && point == "" {
-		err = &cli.Exit{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
+		err = &problem.Error{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
 			HintText: `run this beside the relay ("walpost run"), which confirms them`}
 	}
 	r.sel.WrittenBefore, r.plan.Behind = point, behind
@@ -294,7 +295,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 		return err
 	}
 	if lost, _ := LostTopic(ctx, kafka, had, r.left.TopicIDs); lost != "" { // the replay itself says what does not answer
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", lost),
 			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,
 		}
@@ -313,7 +314,7 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 	}
 	defer kafka.CloseIdle()
 	if err := topology.RefuseCopy(ctx, kafka, r.conn, r.cfg.Postgres.Slot, r.left); err != nil {
-		return &cli.Exit{Code: cli.Decision, Err: err, HintText: "to publish from this database all the same, name the topic with --to-topic; " + cli.Hint(err)}
+		return &problem.Error{Code: cli.Decision, Err: err, HintText: "to publish from this database all the same, name the topic with --to-topic; " + problem.Hint(err)}
 	}
 	return nil
 }

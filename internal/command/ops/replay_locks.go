@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -45,7 +46,7 @@ func LockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 		return Exit(pg.Describe(err))
 	}
 	if !ours {
-		e := &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), HintText: "wait for it, or stop it"}
+		e := &problem.Error{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), HintText: "wait for it, or stop it"}
 		if who, hint := pg.Holder(ctx, conn, lock); who != "" {
 			e.Err, e.HintText = fmt.Errorf("%w: %s", e.Err, who), hint
 		}

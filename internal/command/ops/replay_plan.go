@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/replay"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -351,13 +352,13 @@ func (r *replaying) steps() []string {
 func (r *replaying) refused() error {
 	p := &r.plan
 	if n := len(p.quarantined); n > 0 && !r.flags.WithoutQuarantined && !r.sel.WithoutQuarantined {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s, or their whole topic has: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
 			HintText: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
 		}
 	}
 	if p.Events == 0 {
-		e := &cli.Exit{Code: cli.Findings, Err: errors.New("no event is selected that is published and still in the table")}
+		e := &problem.Error{Code: cli.Findings, Err: errors.New("no event is selected that is published and still in the table")}
 		if p.Cleaned != nil {
 			e.HintText = "cleanup has deleted rows of that time: " + withoutRows
 		}
@@ -375,7 +376,7 @@ func (r *replaying) refused() error {
 			r.sel.Fills = name
 		case i.Empty:
 		case i.Compacted:
-			return &cli.Exit{
+			return &problem.Error{
 				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key", name),
 				HintText: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
 			}
@@ -388,7 +389,7 @@ func (r *replaying) refused() error {
 
 // compactionUnknown refuses to publish an old event to a topic of which Kafka does not tell whether it is compacted.
 func compactionUnknown(topic string, why error) error {
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", topic, why),
 		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
 	}
@@ -422,12 +423,12 @@ func (r *replaying) alone(ctx context.Context, begun bool) error {
 		return err
 	}
 	if begun {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay has started that publishes to it: an old event may have taken the place of a new one", r.sel.Fills),
 			HintText: "stop the relay, begin the replay anew with --overwrite and without --to, and start the relay again: the newest event of each key comes last then",
 		}
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would take the place of one that comes during the replay", r.sel.Fills),
 		HintText: "stop the relay, replay, and start it again: new events wait meanwhile, and come last. Or say --overwrite if no event comes",
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command/replay"
 	"github.com/walpost/walpost/internal/pg"
@@ -60,7 +61,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	}
 	k, err := r.sink(run.Acked)
 	if err != nil {
-		return "", &cli.Exit{Code: cli.Usage, Err: err}
+		return "", &problem.Error{Code: cli.Usage, Err: err}
 	}
 	run.Sink = k
 	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -72,11 +73,11 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		err = failed
 	}
 	progress.End()
-	if e, ok := errors.AsType[*cli.Exit](err); ok && e.Code == cli.Decision {
+	if e, ok := errors.AsType[*problem.Error](err); ok && e.Code == cli.Decision {
 		return "", e // a relay has started: to resume would not help
 	}
 	if err == nil && state.Events < of {
-		return "", &cli.Exit{
+		return "", &problem.Error{
 			Code:     cli.Findings,
 			Err:      fmt.Errorf("only %d of %d events are published again: the rows of the others were deleted, updated or moved meanwhile, as by VACUUM FULL", state.Events, of),
 			HintText: "select the same events again, without --resume; those that are published come once more",
@@ -97,13 +98,13 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		hint = ""
 	}
 	if errors.Is(err, replay.ErrInterrupted) {
-		return "", &cli.Exit{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), HintText: hint}
+		return "", &problem.Error{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), HintText: hint}
 	}
-	if first := cli.Hint(err); first != "" {
+	if first := problem.Hint(err); first != "" {
 		hint = first + "; then " + hint
 		if resumable {
 			hint += "; what it has published in its last seconds comes once more"
 		}
 	}
-	return "", &cli.Exit{Code: cli.Failure, Err: err, HintText: hint}
+	return "", &problem.Error{Code: cli.Failure, Err: err, HintText: hint}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -34,7 +34,7 @@ func TestReplayIsNotComplete(t *testing.T) {
 	if plan := strings.Join(r.steps(), "\n"); !strings.Contains(plan, "leave out 3 rows that were written from 2026-01-02T03:03:05Z to 2026-01-02T03:05:05Z") || !strings.Contains(plan, want) {
 		t.Errorf("plan:\n%s", plan)
 	}
-	if err := r.refused(); err == nil || !strings.Contains(err.Error(), "3 rows") || !strings.Contains(cli.Hint(err), want) {
+	if err := r.refused(); err == nil || !strings.Contains(err.Error(), "3 rows") || !strings.Contains(problem.Hint(err), want) {
 		t.Errorf("none is published: %v", err)
 	}
 	r.plan = replayPlan{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -57,13 +58,13 @@ func (a *App) InShares(shares []string, do func() error) error {
 			list = Problems{err}
 		}
 		for _, p := range list {
-			all = append(all, &Problem{Text: InShare(a.Share) + p.Error(), HintText: cli.Hint(p)})
+			all = append(all, &problem.Error{Text: InShare(a.Share) + p.Error(), HintText: problem.Hint(p)})
 		}
 	}
 	if all == nil {
 		return nil
 	}
-	return &cli.Exit{Code: code, Err: all}
+	return &problem.Error{Code: code, Err: all}
 }
 
 func InShare(name string) string {

@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // TestShareWithNothingSelected: that is an error only where all shares have nothing.
 func TestShareWithNothingSelected(t *testing.T) {
 	t.Parallel()
-	nothing := error(&cli.Exit{Code: cli.Findings, Err: ErrNothingSelected})
+	nothing := error(&problem.Error{Code: cli.Findings, Err: ErrNothingSelected})
 	for _, c := range []struct {
 		results []error
 		errors  int

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
@@ -100,7 +101,7 @@ func (r *SlotRun) refuse(given string) error {
 	case r.successor != "":
 		hint = fmt.Sprintf("slot %q took the place of this one: run this again when its relay has published them; or give them up with --skip-undelivered --reason WHY", r.successor)
 	}
-	return &cli.Exit{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
+	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
 }
 
 func (r *SlotRun) Advance(ctx context.Context) error {
@@ -136,7 +137,7 @@ func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, 
 	if events = int(q.Events); events == 0 || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return events, nil
 	}
-	return events, &cli.Exit{
+	return events, &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
 		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them to the next slot of these tables with --leave-gap`,
 	}
@@ -257,7 +258,7 @@ func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop fu
 		return Exit(pg.Describe(err))
 	}
 	if other != "" && !r.flags.Skip {
-		return &cli.Exit{
+		return &problem.Error{
 			Code:     cli.Decision,
 			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
 			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
@@ -319,7 +320,7 @@ func (r *SlotRun) acceptLoss(ctx context.Context, op *Operation) error {
 	if r.flags.Plan || r.flags.Reason != "" {
 		return nil
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Decision, Err: errors.New(lost),
 		HintText: `nothing is lost while the slot stays where it is: mend what holds the relay, as its hint says; for a column that was renamed, give both names in the configuration. ` +
 			`If that cannot be done, pass as little as you can, with the --to of that hint, and accept the loss with --reason WHY`,

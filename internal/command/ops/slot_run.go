@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -134,7 +135,7 @@ func (r *SlotRun) idle(ctx context.Context) (err error) {
 		}
 		who = strings.Join(list, ", ")
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Failure, Err: fmt.Errorf("slot %q is in use: %s", r.info.Name, who),
 		HintText: "stop every relay of this slot, and run this again; a relay that runs moves the slot by itself",
 	}

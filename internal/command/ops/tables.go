@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
@@ -99,7 +100,7 @@ func (a *App) CheckTables(ctx context.Context, cfg *config.Config) error {
 	}
 	check, err := rows.CheckTable(cfg)
 	if err != nil {
-		return &cli.Exit{Code: cli.Usage, Err: err}
+		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
 	if a.Connector != nil {

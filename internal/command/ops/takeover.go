@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
@@ -61,7 +62,7 @@ func NoteTakeover(ctx context.Context, config *pgx.ConnConfig, name string, stor
 func (a *App) TakeSlot(ctx context.Context, cfg *config.Config, plan *takeover.Plan, release *takeover.Release) error {
 	for _, found := range plan.Findings {
 		if found.Level == takeover.LevelDecision {
-			return &cli.Exit{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
+			return &problem.Error{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
 		}
 		if found.Level == takeover.LevelFinding {
 			a.Warn(found.Text, found.HintText)

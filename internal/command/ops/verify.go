@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
@@ -72,7 +73,7 @@ func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	if !older {
 		return nil
 	}
-	return &cli.Exit{
+	return &problem.Error{
 		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
 		HintText: "run this again when it has ended; pg_stat_activity and pg_prepared_xacts show it",
 	}
@@ -234,7 +235,7 @@ func (a *App) CompareConsumer(ctx context.Context, cfg *config.Config, opt verif
 	report, err := verify.Consumer(ctx, opt)
 	progress.End()
 	if _, setup := errors.AsType[*verify.Error](err); setup {
-		return nil, &cli.Exit{Code: cli.Usage, Err: err}
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if err != nil {
 		return nil, Exit(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -122,7 +123,7 @@ func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptio
 	}
 	days := first.Format(time.DateOnly) + " to " + end.Add(-oneDay).Format(time.DateOnly)
 	if open > 0 {
-		return &cli.Exit{
+		return &problem.Error{
 			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, health.Plural(int64(open), "day")),
 			HintText: mend + ", and run this again; where nothing mends them, begin behind that day with --from",
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -76,7 +77,7 @@ func TestWritesKeepWorking(t *testing.T) {
 				testkit.ExecOn(t, conn, `drop publication p; create publication p with (publish = 'insert, delete')`)
 				if c.why != "" {
 					_, err = slot.CheckPublication(t.Context(), conn, "p", []slot.Table{{Schema: "public", Name: "out"}})
-					if hint := pg.Hint(err, ""); !strings.Contains(hint, c.why) {
+					if hint := problem.Hint(err); !strings.Contains(hint, c.why) {
 						t.Errorf("%s: the hint to add the table does not warn: %s", c.name, hint)
 					}
 				}

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
@@ -253,16 +253,16 @@ func StatusFrom(s relay.Snapshot, complete func(hint string) string) Status {
 	}
 	out.Maintenance = MaintenanceFrom(s.Maintenance)
 	if s.CleanupErr != nil {
-		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(complete(cli.Hint(s.CleanupErr)))}
+		out.Cleanup = &Trouble{Detail: text(s.CleanupErr.Error()), Hint: text(complete(problem.Hint(s.CleanupErr)))}
 	}
 	if err := s.Sink.Certificate; err != nil {
-		out.Certificate = &Trouble{Detail: text(err.Error()), Hint: text(complete(cli.Hint(err)))}
+		out.Certificate = &Trouble{Detail: text(err.Error()), Hint: text(complete(problem.Hint(err)))}
 	}
 	if s.ClockErr != nil {
-		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(complete(cli.Hint(s.ClockErr)))}
+		out.Clock = &Trouble{Detail: text(s.ClockErr.Error()), Hint: text(complete(problem.Hint(s.ClockErr)))}
 	}
 	if s.HeadersErr != nil {
-		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(complete(cli.Hint(s.HeadersErr)))}
+		out.Headers = &Trouble{Detail: text(s.HeadersErr.Error()), Hint: text(complete(problem.Hint(s.HeadersErr)))}
 	}
 	for i := range s.Sink.Holds {
 		out.Holds = append(out.Holds, hold(&s.Sink.Holds[i], complete))
@@ -331,7 +331,7 @@ func hold(h *sink.Hold, complete func(string) string) Hold {
 	}
 	if h.Err != nil {
 		out.Detail = text(h.Err.Error())
-		out.Hint = text(complete(cli.Hint(h.Err)))
+		out.Hint = text(complete(problem.Hint(h.Err)))
 	}
 	return out
 }

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -160,7 +160,7 @@ func finding(code, text, hint string) Finding {
 	return f
 }
 
-func findingOf(code string, err error) Finding { return finding(code, err.Error(), pg.Hint(err, "")) }
+func findingOf(code string, err error) Finding { return finding(code, err.Error(), problem.Hint(err)) }
 
 func (f *Finding) rate(impact Impact) {
 	if f.Impact, f.Severity = impact, Fail; impact == Attention {

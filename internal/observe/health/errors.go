@@ -4,13 +4,14 @@ import (
 	"errors"
 	"net"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
 // Hint returns the hint of an error, or general advice if it has none.
 func Hint(err error) string {
-	if h := pg.Hint(err, ""); h != "" {
+	if h := problem.Hint(err); h != "" {
 		return h
 	}
 	if slot.IsPassing(err) || FromPostgres(err) {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -42,7 +43,7 @@ func healthyFacts() *Facts {
 
 func (f *Facts) stalls(reason string, err error, holds ...Hold) {
 	r := f.Relay
-	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, &reason, new(err.Error()), new(pg.Hint(err, "")), holds
+	r.State, r.Since, r.Reason, r.Detail, r.Hint, r.Holds = "holding", earlier, &reason, new(err.Error()), new(problem.Hint(err)), holds
 }
 
 func (f *Facts) standsBy() {

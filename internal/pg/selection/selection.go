@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -59,11 +59,11 @@ func (s *Selector) Select(ctx context.Context, conn *pgx.Conn, active bool) (slo
 }
 
 // logChange logs a problem once, and again if it comes back.
-func (s *Selector) logChange(problem error) {
-	if problem == nil {
+func (s *Selector) logChange(err error) {
+	if err == nil {
 		s.logged.Store("")
-	} else if s.logged.Swap(problem.Error()) != problem.Error() {
-		s.Log.Error("a selected table is not published", zap.Error(problem), zap.String("hint", pg.Hint(problem, "")))
+	} else if s.logged.Swap(err.Error()) != err.Error() {
+		s.Log.Error("a selected table is not published", zap.Error(err), zap.String("hint", problem.Hint(err)))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -154,7 +155,7 @@ func TestRunFailsAfterAChange(t *testing.T) {
 		if !pg.IsLocked(err) || s.contents(t, "late") == before {
 			t.Fatalf("want a new publication, and then the end of a wait for a lock: %v", err)
 		}
-		if hint := pg.Hint(err, ""); hint == "" || strings.Contains(hint, "nothing was changed") {
+		if hint := problem.Hint(err); hint == "" || strings.Contains(hint, "nothing was changed") {
 			t.Errorf("hint %q", hint)
 		}
 	})

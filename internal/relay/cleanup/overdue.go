@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
@@ -42,7 +43,7 @@ func (j *Job) Overdue() error {
 		k    *kept
 	}{{"partitions for times to come have not been made", j.partitionsBlocked.Load()}, {"published rows have not been deleted", j.cleanupBlocked.Load()}} {
 		if of.k != nil && !j.bearable(of.k.since, of.k.err) {
-			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: pg.Hint(of.k.err, "it is tried again")}
+			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: problem.HintOr(of.k.err, "it is tried again")}
 		}
 	}
 	if stays := j.stays.Load(); stays != nil {
@@ -81,6 +82,6 @@ func (j *Job) keeps(blocked *atomic.Pointer[kept], warning string, began time.Ti
 	usual := errors.Is(err, retention.ErrBusy) && j.bearable(began, err)
 	blocked.Store(&kept{began, err, usual})
 	if !usual && (before == nil || before.usual || before.err.Error() != err.Error()) {
-		j.Log.Warn(warning, zap.Error(err), zap.String("hint", pg.Hint(err, "it is tried again")))
+		j.Log.Warn(warning, zap.Error(err), zap.String("hint", problem.HintOr(err, "it is tried again")))
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/testkit"
@@ -121,7 +121,7 @@ func TestDefaultOfTheMark(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	_, sql, _ := strings.Cut(pg.Hint(opened, ""), ": ")
+	_, sql, _ := strings.Cut(problem.Hint(opened), ": ")
 	sql, _, _ = strings.Cut(sql, ". TIME")
 	testkit.ExecOn(t, db, strings.Replace(sql, "TIME", "2000-01-01", 1))
 	read(open(t, opt)).expect(t, "1")

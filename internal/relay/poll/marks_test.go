@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/testkit"
@@ -36,8 +36,8 @@ func TestOneCursorForMarks(t *testing.T) {
 	db, opt := marked(t)
 	refused := func(err error) {
 		t.Helper()
-		if !errors.Is(err, slot.ErrUnfit) || !strings.Contains(err.Error(), `"walpost.poll"`) || !strings.Contains(pg.Hint(err, ""), "--source poll --slot walpost;") {
-			t.Errorf("a second cursor for the same marks: %v, hint %q", err, pg.Hint(err, ""))
+		if !errors.Is(err, slot.ErrUnfit) || !strings.Contains(err.Error(), `"walpost.poll"`) || !strings.Contains(problem.Hint(err), "--source poll --slot walpost;") {
+			t.Errorf("a second cursor for the same marks: %v, hint %q", err, problem.Hint(err))
 		}
 	}
 	second := setup.Options{Slot: "second.poll", Tables: []slot.Table{table}, Marks: "published_at"}
@@ -107,7 +107,7 @@ func TestRowsWithoutAMark(t *testing.T) {
 			r.Confirm(rows[2].position + 1)
 			testkit.Await(t, "the other marks", func() bool {
 				err := monitor.Unmarked()
-				return unmarked(t, db) == test.left && (test.says == "" || err != nil && strings.Contains(err.Error(), test.says) && strings.Contains(pg.Hint(err, ""), `where "id" = 1`))
+				return unmarked(t, db) == test.left && (test.says == "" || err != nil && strings.Contains(err.Error(), test.says) && strings.Contains(problem.Hint(err), `where "id" = 1`))
 			})
 			testkit.ExecOn(t, db, insertSQL, "a", 4)
 			if e := r.await(t); e.version != "4" || e.position != rows[2].position+1 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -221,7 +222,7 @@ func TestCursorOfAnotherServer(t *testing.T) {
 		if err == nil {
 			s.Abort()
 		}
-		if !errors.Is(err, slot.ErrForeign) || !strings.Contains(pg.Hint(err, ""), at.UTC().Format(time.RFC3339)) {
+		if !errors.Is(err, slot.ErrForeign) || !strings.Contains(problem.Hint(err), at.UTC().Format(time.RFC3339)) {
 			t.Fatalf("%s: got %v", when, err)
 		}
 		conn, err := pg.Connect(t.Context(), config(t, dsn), "status")
@@ -265,7 +266,7 @@ func TestRowsOfADump(t *testing.T) {
 		if !errors.Is(err, slot.ErrTable) {
 			t.Fatalf("got %v", err)
 		}
-		_, sql, _ := strings.Cut(strings.Split(pg.Hint(err, ""), "; ")[i], ": ")
+		_, sql, _ := strings.Cut(strings.Split(problem.Hint(err), "; ")[i], ": ")
 		return sql
 	}
 	load()

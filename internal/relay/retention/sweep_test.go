@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/testkit"
@@ -526,7 +527,7 @@ func TestOneSweeper(t *testing.T) {
 	if _, err := waits.Exec(t.Context(), "set statement_timeout = '1s'"); err != nil { // which ends no pause
 		t.Fatal(err)
 	}
-	if err := pause(t.Context(), waits, 2*time.Second); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), holder) || pg.Hint(err, "") == "" {
+	if err := pause(t.Context(), waits, 2*time.Second); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), holder) || problem.Hint(err) == "" {
 		t.Errorf("a pause beside another one: %v", err)
 	}
 	for _, statement := range []string{"select pg_advisory_unlock_all()", "begin", "select from outbox_events limit 1 for update"} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -32,7 +33,7 @@ func TestStrangeTrigger(t *testing.T) {
 	} {
 		p.exec(test.make)
 		_, err := p.sweeper(false).Sweep(t.Context(), p.tables())
-		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want) || !strings.Contains(pg.Hint(err, ""), hint)) {
+		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want) || !strings.Contains(problem.Hint(err), hint)) {
 			t.Errorf("%s: %v", test.make, err)
 		}
 		if test.drop != "" {
@@ -145,7 +146,7 @@ func TestOnlyPlainTables(t *testing.T) {
 				if others != "" {
 					t.Errorf("partitions that do not belong to the table's owner: %s", others)
 				}
-			case err == nil || strings.Contains(err.Error(), "the code has run") || !strings.Contains(err.Error(), "could run code") || !strings.Contains(pg.Hint(err, ""), "owner"):
+			case err == nil || strings.Contains(err.Error(), "the code has run") || !strings.Contains(err.Error(), "could run code") || !strings.Contains(problem.Hint(err), "owner"):
 				t.Errorf("not refused: %v", err)
 			}
 		})
