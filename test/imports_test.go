@@ -21,117 +21,151 @@ const modulePath = "github.com/walpost/walpost/"
 // mayImport says which of our packages a package may import. A package that is
 // not listed fails the test: what it may import has to be decided.
 var mayImport = map[string][]string{
-	"decoder":                      {},
-	"checkpoint":                   {"internal/relay/gapkind", "internal/base/logging", "internal/pg", "internal/base/failpoint", "internal/base/shell"},
-	"slot":                         {"internal/pg", "internal/base/retry", "internal/base/failpoint", "internal/base/overwrite", "internal/base/shell"},
-	"sink":                         {"internal/kafka/kafkafacts", "internal/kafka/kafkawire", "internal/base/retry", "internal/base/failpoint", "internal/base/overwrite", "internal/base/socket", "internal/kafka/responsecheck", "internal/base/shell"},
-	"sink/sinktest":                {"sink"},
-	"internal/record/event":        {"decoder"},
-	"internal/record/mapping":      {"slot", "internal/config", "internal/record/event", "internal/base/lazyregexp", "internal/pg"},
-	"internal/record/route":        {"decoder", "internal/record/event", "sink"},
-	"internal/relay/gapkind":       {},
-	"internal/base/ctxlock":        {},
-	"internal/relay/continuity":    {"slot", "checkpoint", "internal/base/ctxlock", "internal/relay/gapkind"},
-	"internal/relay/backfill":      {"slot", "sink", "checkpoint", "internal/relay/continuity", "internal/base/ctxlock", "internal/relay/gapkind", "internal/pg", "internal/base/retry", "internal/base/shell"},
-	"internal/relay":               {"internal/relay/quarantine", "checkpoint", "decoder", "internal/relay/backfill", "internal/relay/continuity", "internal/base/ctxlock", "internal/record/event", "internal/base/failpoint", "internal/observe/health", "internal/pg", "internal/base/retry", "internal/record/route", "sink", "slot"},
-	"internal/relay/quarantine":    {"checkpoint", "decoder", "internal/relay/continuity", "internal/record/event", "internal/base/failpoint", "internal/observe/health", "internal/base/retry", "internal/record/route", "sink", "slot"},
-	"internal/command/replay":      {"internal/relay/quarantine", "slot", "decoder", "sink", "checkpoint", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/base/retry"},
-	"internal/pg/selection":        {"slot", "internal/pg"},
-	"internal/relay/guard":         {"slot", "checkpoint", "internal/pg"},
-	"internal/relay/poll":          {"slot", "checkpoint", "internal/pg", "internal/base/shell"},
-	"internal/relay/retention":     {"slot", "checkpoint", "internal/pg", "internal/base/retry", "internal/base/shell"},
-	"internal/observe/verify":      {"internal/relay/quarantine", "slot", "sink", "checkpoint", "internal/record/event", "internal/relay/retention", "internal/record/route", "internal/record/rows", "internal/pg", "internal/base/socket", "outbox"},
-	"internal/observe/metrics":     {"slot", "sink", "internal/base/logging", "internal/base/singleflight"},
-	"internal/observe/admin":       {"checkpoint", "internal/base/cli", "internal/observe/health", "internal/base/logging", "internal/observe/metrics", "internal/relay", "internal/base/singleflight", "sink", "slot"},
-	"outbox":                       {},
-	"outbox/outboxkafka":           {"outbox"},
-	"outbox/outboxotel":            {"outbox"},
-	"outbox/outboxprom":            {"outbox"},
-	"outbox/outboxtest":            {"outbox"},
-	"internal/pg/setup":            {"outbox", "checkpoint", "slot", "internal/pg", "internal/relay/poll", "internal/base/shell"},
-	"internal/config":              {"internal/pg", "internal/base/keystore", "internal/base/lazyregexp", "internal/base/smallfile"},
-	"internal/config/cloudlogin":   {"internal/config", "internal/base/logging", "internal/base/retry"},
-	"internal/base/keystore":       {},
-	"internal/kafka/kafkafacts":    {},
-	"internal/kafka/kafkawire":     {},
-	"internal/kafka/responsecheck": {},
-	"internal/command/drill":       {"checkpoint", "outbox", "outbox/outboxkafka", "slot", "internal/pg", "internal/base/retry", "internal/pg/setup", "internal/command/drill/judge"},
+	"checkpoint": {"internal/pg", "internal/relay/gapkind"},
+
+	"decoder": {},
+
+	"internal/base/cli": {"internal/base/logging", "internal/base/problem"},
+
+	"internal/base/ctxlock": {},
+
+	"internal/base/failpoint": {},
+
+	"internal/base/keystore": {},
+
+	"internal/base/lazyregexp": {},
+
+	"internal/base/logging": {},
+
+	"internal/base/overwrite": {},
+
+	"internal/base/problem": {},
+
+	"internal/base/retry": {},
+
+	"internal/base/shell": {},
+
+	"internal/base/singleflight": {},
+
+	"internal/base/smallfile": {},
+
+	"internal/base/socket": {},
+
+	"internal/command/drill": {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/pg/setup", "outbox", "outbox/outboxkafka", "slot"},
+
 	"internal/command/drill/judge": {},
-	"internal/observe/health":      {"checkpoint", "internal/relay/guard", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/retention", "internal/base/shell", "sink", "slot"},
-	"internal/base/cli":            {"internal/base/logging"},
-	"internal/base/lazyregexp":     {},
-	"internal/base/logging":        {},
-	"internal/base/retry":          {},
-	"internal/base/singleflight":   {},
-	"internal/base/failpoint":      {},
-	"internal/pg":                  {"internal/base/keystore", "internal/base/smallfile", "internal/base/socket"},
-	"internal/base/smallfile":      {},
-	"internal/base/overwrite":      {},
-	"internal/base/shell":          {},
-	"internal/base/socket":         {},
-	"internal/record/rows": {
-		"internal/relay/quarantine", "checkpoint", "decoder", "internal/config", "internal/record/event", "internal/record/mapping", "internal/pg", "internal/relay", "internal/record/route", "internal/pg/selection", "sink", "slot",
-	},
-	"internal/relay/snapshot": {
-		"checkpoint", "internal/relay/backfill", "internal/config", "internal/pg", "internal/relay", "internal/record/rows", "internal/base/shell", "sink", "slot",
-	},
-	"internal/relay/topology": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/relay/poll", "internal/relay", "internal/record/rows", "sink", "slot",
-	},
-	"internal/relay/cleanup": {
-		"internal/observe/admin", "internal/config", "internal/record/mapping", "internal/observe/metrics", "internal/pg", "internal/relay", "internal/relay/retention", "internal/record/route", "internal/record/rows",
-		"internal/relay/topology", "sink", "slot",
-	},
-	"internal/record/tablecheck": {
-		"internal/config", "internal/record/event", "internal/record/mapping", "internal/pg", "internal/relay", "internal/record/route", "internal/record/rows", "slot",
-	},
-	"internal/relay/heartbeat": {
-		"internal/pg",
-	},
-	"internal/command/ops": {
-		"checkpoint", "decoder", "internal/observe/admin", "internal/relay/backfill", "internal/relay/cleanup", "internal/base/cli", "internal/config", "internal/relay/continuity",
-		"internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/record/event", "internal/relay/gapkind", "internal/relay/guard",
-		"internal/observe/health", "internal/base/logging", "internal/pg", "internal/relay/quarantine", "internal/relay", "internal/command/replay", "internal/relay/retention",
-		"internal/base/retry", "internal/record/route", "internal/record/rows", "internal/pg/selection", "internal/pg/setup", "internal/base/shell", "internal/relay/snapshot", "internal/observe/status",
-		"internal/record/tablecheck", "internal/relay/topology", "internal/observe/verify", "internal/wire", "sink", "slot",
-	},
-	"internal/observe/status": {"checkpoint", "decoder", "internal/observe/admin", "internal/base/cli", "internal/config", "internal/relay/guard", "internal/observe/health", "internal/base/logging", "internal/pg", "internal/relay/poll", "internal/relay", "internal/base/retry", "internal/record/rows", "internal/pg/setup", "internal/relay/topology", "internal/observe/verify", "internal/wire", "sink", "slot"},
-	"internal/observe/page":   {"checkpoint", "internal/observe/admin", "internal/base/cli", "internal/relay/guard", "internal/observe/health", "internal/base/logging", "internal/pg", "internal/base/singleflight", "internal/observe/status", "internal/wire"},
-	"internal/wire": {
-		"internal/pg/setup", "checkpoint", "internal/observe/admin", "internal/relay/cleanup", "internal/config/cloudlogin", "internal/config", "internal/record/event", "internal/relay/guard",
-		"internal/relay/heartbeat", "internal/observe/metrics", "internal/pg", "internal/relay/poll", "internal/relay/quarantine", "internal/relay", "internal/relay/retention", "internal/record/route", "internal/record/rows",
-		"internal/base/shell", "internal/base/smallfile", "internal/relay/snapshot", "internal/base/socket", "internal/record/tablecheck", "internal/relay/topology", "internal/observe/verify", "sink", "slot",
-	},
-	"internal/observe/check": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/health", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/poll", "internal/relay", "internal/record/route",
-		"internal/record/rows", "internal/pg/selection", "internal/pg/setup", "internal/record/tablecheck", "internal/relay/topology", "internal/wire", "sink", "slot", "internal/debezium",
-		"internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform",
-	},
-	"internal/debezium": {
-		"decoder", "slot", "sink", "internal/record/route", "internal/pg", "internal/base/retry", "internal/pg/selection",
-		"internal/debezium/catalog", "internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/connectorconfig",
-		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform",
-	},
-	"internal/debezium/catalog":      {"internal/debezium/column"},
-	"internal/debezium/column":       {"internal/debezium/kafkaconnect"},
-	"internal/debezium/kafkaconnect": {},
-	"internal/debezium/connectorconfig": {
-		"internal/base/lazyregexp", "internal/base/smallfile", "internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
-	},
-	"internal/debezium/expand":    {"internal/debezium/kafkaconnect"},
+
+	"internal/command/ops": {"checkpoint", "decoder", "internal/command/replay", "internal/config", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/backfill", "internal/relay/cleanup", "internal/relay/continuity", "internal/relay/gapkind", "internal/relay/guard", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "internal/wire", "sink", "slot"},
+
+	"internal/command/replay": {"checkpoint", "decoder", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine", "sink", "slot"},
+
+	"internal/config": {"internal/pg"},
+
+	"internal/config/cloudlogin": {"internal/config"},
+
+	"internal/debezium": {"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg", "internal/pg/selection", "internal/record/route", "sink", "slot"},
+
+	"internal/debezium/catalog": {"internal/debezium/column"},
+
+	"internal/debezium/column": {"internal/debezium/kafkaconnect"},
+
+	"internal/debezium/connectorconfig": {"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
+
+	"internal/debezium/expand": {"internal/debezium/kafkaconnect"},
+
 	"internal/debezium/javaregex": {},
-	"internal/debezium/offsets":   {},
-	"internal/debezium/registry":  {"internal/debezium/kafkaconnect", "internal/base/keystore", "internal/base/smallfile"},
-	"internal/debezium/router": {
-		"decoder", "sink", "internal/record/event", "internal/record/route",
-		"internal/debezium/column", "internal/debezium/kafkaconnect", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
-	},
-	"internal/debezium/start":     {"slot", "internal/pg", "internal/pg/selection", "internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
-	"internal/debezium/transform": {"internal/debezium/kafkaconnect", "internal/debezium/javaregex"},
-	"internal/debezium/takeover": {
-		"slot", "checkpoint", "internal/pg", "internal/base/retry", "internal/base/shell",
-		"internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start",
-	},
+
+	"internal/debezium/kafkaconnect": {},
+
+	"internal/debezium/offsets": {},
+
+	"internal/debezium/registry": {"internal/debezium/kafkaconnect"},
+
+	"internal/debezium/router": {"decoder", "internal/debezium/column", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/kafkaconnect", "internal/debezium/transform", "internal/record/event", "internal/record/route", "sink"},
+
+	"internal/debezium/start": {"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg", "internal/pg/selection", "slot"},
+
+	"internal/debezium/takeover": {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
+
+	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
+
+	"internal/kafka/kafkafacts": {},
+
+	"internal/kafka/kafkawire": {},
+
+	"internal/kafka/responsecheck": {},
+
+	"internal/observe/admin": {"checkpoint", "internal/observe/health", "internal/observe/metrics", "internal/relay", "sink", "slot"},
+
+	"internal/observe/check": {"checkpoint", "decoder", "internal/config", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/kafkafacts", "internal/observe/health", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/poll", "internal/relay/topology", "internal/wire", "sink", "slot"},
+
+	"internal/observe/health": {"checkpoint", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/guard", "internal/relay/retention", "sink", "slot"},
+
+	"internal/observe/metrics": {"sink", "slot"},
+
+	"internal/observe/page": {"checkpoint", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/relay/guard", "internal/wire"},
+
+	"internal/observe/status": {"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/rows", "internal/relay", "internal/relay/guard", "internal/relay/poll", "internal/relay/topology", "internal/wire", "sink", "slot"},
+
+	"internal/observe/verify": {"checkpoint", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot"},
+
+	"internal/pg": {},
+
+	"internal/pg/selection": {"internal/pg", "slot"},
+
+	"internal/pg/setup": {"checkpoint", "internal/pg", "internal/relay/poll", "outbox", "slot"},
+
+	"internal/record/event": {"decoder"},
+
+	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "slot"},
+
+	"internal/record/route": {"decoder", "internal/record/event", "sink"},
+
+	"internal/record/rows": {"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/selection", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/relay", "internal/relay/quarantine", "sink", "slot"},
+
+	"internal/record/tablecheck": {"internal/config", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/record/rows", "internal/relay", "slot"},
+
+	"internal/relay": {"checkpoint", "decoder", "internal/observe/health", "internal/pg", "internal/record/event", "internal/record/route", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/quarantine", "sink", "slot"},
+
+	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/gapkind", "sink", "slot"},
+
+	"internal/relay/cleanup": {"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/retention", "internal/relay/topology", "sink", "slot"},
+
+	"internal/relay/continuity": {"checkpoint", "internal/relay/gapkind", "slot"},
+
+	"internal/relay/gapkind": {},
+
+	"internal/relay/guard": {"checkpoint", "internal/pg", "slot"},
+
+	"internal/relay/heartbeat": {"internal/pg"},
+
+	"internal/relay/poll": {"checkpoint", "internal/pg", "slot"},
+
+	"internal/relay/quarantine": {"checkpoint", "decoder", "internal/observe/health", "internal/record/event", "internal/record/route", "internal/relay/continuity", "sink", "slot"},
+
+	"internal/relay/retention": {"checkpoint", "internal/pg", "slot"},
+
+	"internal/relay/snapshot": {"checkpoint", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/backfill", "sink", "slot"},
+
+	"internal/relay/topology": {"checkpoint", "decoder", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/poll", "sink", "slot"},
+
+	"internal/wire": {"checkpoint", "internal/config", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/heartbeat", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "sink", "slot"},
+
+	"outbox": {},
+
+	"outbox/outboxkafka": {"outbox"},
+
+	"outbox/outboxotel": {"outbox"},
+
+	"outbox/outboxprom": {"outbox"},
+
+	"outbox/outboxtest": {"outbox"},
+
+	"sink": {"internal/kafka/kafkafacts", "internal/kafka/kafkawire", "internal/kafka/responsecheck"},
+
+	"sink/sinktest": {"sink"},
+
+	"slot": {"internal/pg"},
 }
 
 // onlyIn says which packages may use a library (by import path prefix).
@@ -209,6 +243,13 @@ func free(name string) bool {
 		strings.HasPrefix(name, "internal/command/demo") || strings.HasPrefix(name, "docs/examples")
 }
 
+// freeBase reports whether an import needs no entry in the table: any package may use internal/base,
+// except the library, the decoder, and the packages of base themselves.
+func freeBase(importer, imported string) bool {
+	return strings.HasPrefix(imported, "internal/base/") &&
+		!strings.HasPrefix(importer, "internal/base/") && !strings.HasPrefix(importer, "outbox") && importer != "decoder"
+}
+
 func TestImports(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
@@ -225,7 +266,7 @@ func TestImports(t *testing.T) {
 			}
 		}
 		for _, imported := range p.Imports {
-			if ours, ok := strings.CutPrefix(imported, modulePath); ok && listed && !slices.Contains(allowed, ours) {
+			if ours, ok := strings.CutPrefix(imported, modulePath); ok && listed && !slices.Contains(allowed, ours) && !freeBase(name, ours) {
 				t.Errorf("%s imports %s; it may import %v", name, ours, allowed)
 			}
 			for _, rule := range onlyIn {
