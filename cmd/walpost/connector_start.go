@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/wire"
@@ -23,7 +24,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 	if a.Connector == nil {
 		return nil, nil
 	}
-	conn, err := wire.Postgres(cfg)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}

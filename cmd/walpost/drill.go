@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/command/drill"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -108,10 +109,10 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 		return opt, cli.UsageError("a drill needs Kafka, and no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
 	opt.Brokers, opt.Polls = cfg.Kafka.Brokers, cfg.Source == config.SourcePoll
-	if opt.Conn, err = wire.Postgres(cfg); err != nil {
+	if opt.Conn, err = connection.Postgres(cfg); err != nil {
 		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
-	security, err := wire.Security(cfg, a.ReadFile)
+	security, err := connection.Security(cfg, a.ReadFile)
 	if err != nil {
 		return opt, &problem.Error{Code: cli.Usage, Err: err}
 	}
@@ -196,7 +197,7 @@ func (a *app) drillList(cmd *cobra.Command) error {
 		return err
 	}
 	if cfg.Postgres.DSN != "" {
-		conn, err := wire.Postgres(cfg)
+		conn, err := connection.Postgres(cfg)
 		if err != nil {
 			return &problem.Error{Code: cli.Usage, Err: err}
 		}
@@ -273,7 +274,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	}
 	switch role {
 	case drill.RoleService:
-		conn, err := wire.Postgres(&cfg)
+		conn, err := connection.Postgres(&cfg)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func TestCommandsConnectThroughWire(t *testing.T) {
 		source, err := os.ReadFile(name)
 		must.OK(t, err)
 		if !strings.HasSuffix(name, "_test.go") && bytes.Contains(source, []byte("pg.ParseDSN(")) {
-			t.Errorf("%s calls pg.ParseDSN: use wire.Postgres", name)
+			t.Errorf("%s calls pg.ParseDSN: use connection.Postgres", name)
 		}
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -84,7 +84,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return cli.UsageError(file+": snapshot.mode=initial_only: this connector does not stream, so there is nothing to take over",
 			`"walpost run --debezium FILE" publishes the rows of the table and ends`)
 	}
-	conn, err := wire.Postgres(cfg)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}

@@ -14,7 +14,7 @@ var errNoCertificate = errors.New("no certificate in it")
 
 // ClientConfig is what connections to the brokers use; nil when TLS is not
 // enabled. The client certificate is read again at every connection, so that
-// one which is replaced in time never expires in use; so are the authorities, by wire.
+// one which is replaced in time never expires in use; so are the authorities, by package connection.
 func (t *TLS) ClientConfig(readFile func(string) ([]byte, error)) (*tls.Config, error) {
 	if !t.Enabled {
 		return nil, nil

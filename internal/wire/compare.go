@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -56,7 +57,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 
 // KafkaToCompare gives a client that only reads, once Kafka has answered. The caller calls its CloseIdle.
 func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error)) (*sink.Kafka, error) {
-	options, err := SinkOptions(cfg, readFile)
+	options, err := connection.SinkOptions(cfg, readFile)
 	if err != nil {
 		return nil, err
 	}

@@ -2,9 +2,7 @@ package wire
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -19,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
@@ -67,8 +66,8 @@ type Instance struct {
 // configuration.
 func New(opt Options) (*Instance, error) {
 	cfg, log := opt.Config, opt.Log
-	tokenLog.Store(log)
-	conn, err := Postgres(cfg)
+	connection.LogRenewalsTo(log)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -355,7 +354,7 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 	if cfg.Sink == config.SinkStdout {
 		return sink.NewStdout(w.opt.Stdout, acked), nil
 	}
-	opt, err := SinkOptions(cfg, w.opt.ReadFile)
+	opt, err := connection.SinkOptions(cfg, w.opt.ReadFile)
 	if err != nil {
 		return nil, err
 	}
@@ -374,50 +373,6 @@ func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
 
 // lateAfter limits how old a record's time is. An event that is sent later than this after its commit gets the time of sending.
 const lateAfter = 10 * time.Second
-
-// SinkOptions are those of the configuration.
-func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error)) (sink.Options, error) {
-	security, err := Security(cfg, readFile)
-	if err != nil {
-		return sink.Options{}, err
-	}
-	security.Reread = cfg.Reread("kafka.sasl.password")
-	return sink.Options{
-		Brokers:         cfg.Kafka.Brokers,
-		ClientID:        cfg.Kafka.ClientID,
-		Security:        security,
-		Compression:     cfg.Kafka.Compression,
-		LimitBytes:      int64(cfg.Relay.InFlightBytes),
-		MaxBatchBytes:   int(cfg.Kafka.MaxBatchBytes),
-		MaxRequestBytes: int(cfg.Kafka.MaxRequestBytes),
-		RefuseOversize:  cfg.IsSet("kafka.max_request_bytes"),
-		RequestTimeout:  cfg.Kafka.RequestTimeout,
-		Topics: sink.TopicPolicy{
-			Create: cfg.Topics.Create, Most: cfg.Topics.CreateLimit, Partitions: cfg.Topics.Partitions,
-			ReplicationFactor: cfg.Topics.ReplicationFactor, Configs: cfg.Topics.Configs,
-		},
-	}, nil
-}
-
-// Security of the connections to the brokers, with the files that are named.
-func Security(all *config.Config, readFile func(path string) ([]byte, error)) (sink.Security, error) {
-	cfg := &all.Kafka
-	tlsConfig, err := cfg.TLS.ClientConfig(readFile)
-	if err != nil {
-		return sink.Security{}, fmt.Errorf("kafka.tls: %w", err)
-	}
-	reread := func() *tls.Config {
-		now, err := cfg.TLS.ClientConfig(readFile)
-		if err != nil {
-			return nil // it is being replaced
-		}
-		return now
-	}
-	return sink.Security{
-		TLS: tlsConfig, RereadTLS: reread, OAuth: kafkaOAuth(all, readFile),
-		Mechanism: cfg.SASL.Mechanism, Username: cfg.SASL.Username, Password: cfg.SASL.Password,
-	}, nil
-}
 
 // ErrStopped is the cause with which intake ends: after a signal, or when a worker stops the relay of a share.
 var ErrStopped = errors.New("asked to stop")

@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // Lead chooses among the hosts of a DSN: pg.Writable for a command that writes, pg.Newest for one that reads the slot.
@@ -29,7 +29,7 @@ func Connect(ctx context.Context, cfg *config.Config, purpose string, lead Lead)
 // Server returns the settings and the application name that Connect uses, for a command that opens further
 // connections to the same server.
 func Server(ctx context.Context, cfg *config.Config, purpose string, lead Lead) (at *pgx.ConnConfig, application string, err error) {
-	if at, err = wire.Postgres(cfg); err != nil {
+	if at, err = connection.Postgres(cfg); err != nil {
 		return nil, "", Exit(err)
 	}
 	switch purpose {

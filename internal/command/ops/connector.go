@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
@@ -107,7 +108,7 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 // connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication.
 func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
-	conn, err := wire.Postgres(cfg)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/selection"
@@ -26,7 +27,7 @@ import (
 
 // Init creates what opt names, and grants the privileges. reason is that of --copy.
 func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
-	conn, err := wire.Postgres(cfg)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return nil, nil, Exit(err)
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -85,7 +85,7 @@ func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
 
 // commandSink makes a sink whose client id names the command. acked may be nil.
 func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
-	opt, err := wire.SinkOptions(cfg, a.ReadFile)
+	opt, err := connection.SinkOptions(cfg, a.ReadFile)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
@@ -103,7 +103,7 @@ func (a *App) ReadTopic(cfg *config.Config) func(context.Context, string, func([
 		if len(cfg.Kafka.Brokers) == 0 {
 			return nil, errors.New("no brokers are named")
 		}
-		security, err := wire.Security(cfg, a.ReadFile)
+		security, err := connection.Security(cfg, a.ReadFile)
 		if err != nil {
 			return nil, err
 		}

@@ -18,13 +18,13 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/gapkind"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -56,7 +56,7 @@ func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryP
 	if cfg.Postgres.Shares > 1 {
 		return a.recoverShares(ctx, cfg, f, show)
 	}
-	config, err := wire.Postgres(cfg)
+	config, err := connection.Postgres(cfg)
 	if err != nil {
 		return Exit(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
@@ -108,7 +109,7 @@ func (a *App) CheckTables(ctx context.Context, cfg *config.Config) error {
 			return Exit(err)
 		}
 	}
-	at, err := wire.Postgres(cfg)
+	at, err := connection.Postgres(cfg)
 	if err != nil {
 		return Exit(err)
 	}

@@ -16,11 +16,11 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -141,7 +141,7 @@ func (a *App) DropOnStop(ctx context.Context, cfg *config.Config, log *zap.Logge
 	if a.Connector == nil || !a.Connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
 		return
 	}
-	conn, err := wire.Postgres(cfg)
+	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return // it was right when the relay began
 	}

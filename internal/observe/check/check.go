@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -38,7 +38,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 	var kafka *sink.Kafka
 	brokerCreates := opt.Connector != nil && !cfg.Topics.Create
 	if cfg.Sink == config.SinkKafka {
-		options, err := wire.SinkOptions(cfg, opt.ReadFile)
+		options, err := connection.SinkOptions(cfg, opt.ReadFile)
 		if err != nil {
 			return health.CheckReport{}, err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
@@ -23,7 +24,6 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/topology"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -56,7 +56,7 @@ type database struct {
 
 func newDatabase(opt Options) (*database, error) {
 	cfg := opt.Config
-	at, err := wire.Postgres(cfg)
+	at, err := connection.Postgres(cfg)
 	if err != nil {
 		return nil, err
 	}

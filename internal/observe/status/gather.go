@@ -13,12 +13,12 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -41,7 +41,7 @@ type Gatherer struct {
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
 func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
-	at, err := wire.Postgres(g.Config)
+	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (g *Gatherer) connect(ctx context.Context, at *pgx.ConnConfig) (*pgx.Conn, 
 
 // withConn runs f on a connection of its own.
 func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
-	at, err := wire.Postgres(g.Config)
+	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return err
 	}

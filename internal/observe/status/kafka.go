@@ -8,9 +8,9 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/topology"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -22,7 +22,7 @@ const (
 
 // KafkaToAsk is a sink that publishes nothing.
 func KafkaToAsk(cfg *config.Config, readFile func(path string) ([]byte, error)) (*sink.Kafka, error) {
-	opt, err := wire.SinkOptions(cfg, readFile)
+	opt, err := connection.SinkOptions(cfg, readFile)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package wire
+package connection
 
 import (
 	"context"
@@ -21,6 +21,9 @@ var (
 	tokenSources sync.Map                   // *cloudlogin.Source, by the settings that made it
 	tokenLog     atomic.Pointer[zap.Logger] // the relay's; nil in other commands
 )
+
+// LogRenewalsTo sets the logger that is warned when a login token cannot be renewed.
+func LogRenewalsTo(log *zap.Logger) { tokenLog.Store(log) }
 
 // sharedSource keeps source unless there is one for these settings already. An unused source does nothing.
 func sharedSource(source *cloudlogin.Source, settings ...any) *cloudlogin.Source {
