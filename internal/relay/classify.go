@@ -112,7 +112,7 @@ func classify(err error) kind {
 		return kind{reconnect, Holding, Misnamed, false}
 	case errors.As(err, &decodeErr):
 		return kind{hold, Holding, "decode", false}
-	case IsRegistryAway(err):
+	case event.IsRegistryAway(err):
 		return kind{reconnect, Holding, "registry_unreachable", false}
 	case errors.As(err, &reject), errors.As(err, &unknown), errors.As(err, &unconfigured):
 		return kind{hold, Holding, "mapping", false}
@@ -206,12 +206,6 @@ func (e *misfitError) Hint() string {
 	return problem.HintOr(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
 		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table. ` +
 		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, e.commit+1)
-}
-
-// IsRegistryAway says that an event waits for something outside, such as a schema registry.
-func IsRegistryAway(err error) bool {
-	reject, ok := errors.AsType[*event.Reject](err)
-	return ok && reject.Passing
 }
 
 // kafkaError is what the sink could not do before the stream is read. The sink

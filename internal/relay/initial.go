@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/backfill"
-	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -107,7 +107,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 		if !selected.HasTable(table) {
 			continue
 		}
-		change.Relation = RelationOf(table)
+		change.Relation = rowchange.RelationOf(table)
 		plan, err := p.findPlan(waiting, &change)
 		if err != nil {
 			return result, err
@@ -123,8 +123,8 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 		err = rows.Rows(waiting, table, func(row [][]byte, long *slot.Long) error {
 			p.turns.Add(1)
 			change.Ordinal++
-			Fill(&change, row, long)
-			if quarantine.IsLarge(&change) {
+			rowchange.Fill(&change, row, long)
+			if rowchange.IsLarge(&change) {
 				defer p.forget(&change, plan)
 			}
 			var publish bool
@@ -133,7 +133,7 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 			if long == nil {
 				publish, err = record(&change, &p.record)
 			} else {
-				err = TooLarge(&change, plan)
+				err = rowchange.TooLarge(&change, plan)
 			}
 			give, aside := p.send, err != nil
 			placed, _ := plan.(route.PlacedPlan)
@@ -183,35 +183,6 @@ func (p *pump) forget(c *decoder.Change, plan route.Plan) {
 	route.Forget(plan)
 	clear(c.New)
 	p.record = sink.Record{Tag: p.record.Tag}
-}
-
-// Fill gives a change the values of a row of its table.
-func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {
-	c.Long = 0
-	for i, v := range row {
-		to := &c.New[i]
-		switch to.Data = v; {
-		case long != nil && long.LeftOut[i]:
-			to.Kind = decoder.Unchanged
-		case v == nil:
-			to.Kind = decoder.Null
-		default:
-			to.Kind = decoder.Text
-		}
-	}
-	if long != nil {
-		c.Long = long.Bytes
-	}
-}
-
-// RelationOf describes a table as the stream would.
-func RelationOf(table *slot.Definition) *decoder.Relation {
-	name := table.PublishedAs()
-	rel := &decoder.Relation{OID: table.OID, Namespace: name.Schema, Name: name.Name}
-	for _, c := range table.Columns {
-		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod, BaseOID: c.BaseOID})
-	}
-	return rel
 }
 
 // hasEventID says whether the refusal of a row names its event. By that id a retry finds the row, and cleanup spares it.

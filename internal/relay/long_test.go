@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -135,11 +136,11 @@ func TestRowTooLargeIsKept(t *testing.T) {
 		if !bytes.Equal(all, data) {
 			t.Errorf("%s: %d parts with %d bytes are not the row of %d", name, len(store.parts), len(all), len(data))
 		}
-		text, ok := quarantine.EncodeRow(c)
+		text, ok := rowchange.EncodeRow(c)
 		if !ok || len(text) > 10_000 {
 			t.Fatalf("%s: the row in quarantine: %v, %d bytes", name, ok, len(text))
 		}
-		again, err := quarantine.ChangeOf(text)
+		again, err := rowchange.ChangeOf(text)
 		if err != nil || again.Long != c.Long || again.Ordinal != 1 || again.Transaction.CommitLSN != 500 {
 			t.Fatalf("%s: out of quarantine: %+v, %v", name, again, err)
 		}

@@ -3,10 +3,9 @@ package relay
 import (
 	"context"
 
-	"github.com/jackc/pglogrepl"
-
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -16,7 +15,7 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	t, ordinal := c.Transaction, c.Ordinal
 	alone := t == nil
 	if alone {
-		t, ordinal = &decoder.Transaction{CommitLSN: AlonePosition(c), CommitTime: p.now()}, 1
+		t, ordinal = &decoder.Transaction{CommitLSN: rowchange.AlonePosition(c), CommitTime: p.now()}, 1
 	}
 	at := eventAt(ordinal)
 	if p.submitted(t.CommitLSN, at) {
@@ -28,7 +27,7 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	}
 	publish, err := p.opt.Translator.Message(c, &p.record)
 	if c.Long > 0 && (publish || err != nil) {
-		err = TooLarge(c, nil)
+		err = rowchange.TooLarge(c, nil)
 	}
 	if p.unasked() {
 		if publish, err = p.leaveOut(publish, err); publish {
@@ -59,8 +58,3 @@ func (p *pump) message(waiting, delivery context.Context, c *decoder.Change) err
 	p.last.tx = 0
 	return nil
 }
-
-// AlonePosition stands for the commit LSN of a message outside a transaction. PostgreSQL names such a message by the end of
-// its WAL record, and a transaction by the start of its commit record. Where a commit follows the message, both have one LSN, and
-// the transaction's first event would count as submitted. The last byte of the message's record is its own.
-func AlonePosition(c *decoder.Change) pglogrepl.LSN { return c.Message.LSN - 1 }

@@ -141,7 +141,7 @@ type Options struct {
 	// Store keeps the checkpoint; nil is a relay without one.
 	Store Store
 	// Heartbeat makes a record now and then; nil: none.
-	Heartbeat *Heartbeat
+	Heartbeat *route.Heartbeat
 	// Translator makes the records.
 	Translator route.Translator
 	// Selects says that the monitor finds new outbox tables while the relay runs.
@@ -153,13 +153,4 @@ type Options struct {
 	DrainTimeout time.Duration
 	Log          *zap.Logger
 	Now          func() time.Time // default time.Now
-}
-
-// Heartbeat is a record that says that the relay is there. It stands for no
-// change, and nothing waits for its delivery. It is sent with the next message
-// of the server after it is due, which asks for one every few seconds.
-type Heartbeat struct {
-	Every time.Duration
-	// Record makes it; false: there is none. Nil: only something else is done as often.
-	Record func(now time.Time, rec *sink.Record) (bool, error)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
@@ -377,7 +378,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 	}
 	var publish bool
 	if c.Long > 0 {
-		publish, err = LongRow(c, plan, &p.record)
+		publish, err = rowchange.LongRow(c, plan, &p.record)
 	} else {
 		publish, err = plan.Record(c, &p.record)
 	}
@@ -405,7 +406,7 @@ func (p *pump) row(waiting, delivery context.Context, c *decoder.Change) error {
 // reject sets a row aside that makes no record, with the later events of its aggregate.
 // Where that cannot be, it holds.
 func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *decoder.Transaction, at place, placed route.PlacedPlan, cause error) error {
-	if p.quarantine.On() && !IsRegistryAway(cause) && quarantine.IsLarge(c) {
+	if p.quarantine.On() && !event.IsRegistryAway(cause) && rowchange.IsLarge(c) {
 		if err := p.keepLarge(waiting, c); err != nil {
 			return err
 		}
@@ -431,12 +432,12 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 // setAside makes the record that stands for a change, and gives what takes it; or why the relay has to hold. placed
 // tells where it belongs, and may be nil.
 func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error) (give submitFunc, why error) {
-	if !p.quarantine.On() || IsRegistryAway(cause) {
+	if !p.quarantine.On() || event.IsRegistryAway(cause) {
 		return nil, cause
 	}
-	describe := quarantine.EncodeRow
-	if p.rowKept && quarantine.IsLarge(c) {
-		describe = quarantine.EncodeShortRow
+	describe := rowchange.EncodeRow
+	if p.rowKept && rowchange.IsLarge(c) {
+		describe = rowchange.EncodeShortRow
 	}
 	value, ok := describe(c)
 	if !ok || c.Long > 0 && !p.rowKept {
@@ -449,7 +450,7 @@ func (p *pump) setAside(c *decoder.Change, placed route.PlacedPlan, cause error)
 			p.record.Topic, p.record.Key = topic, key
 		} else if u, ok := placed.(route.UnsurePlan); ok {
 			switch why := u.Unsure(); { // later events of its aggregate would pass it
-			case IsRegistryAway(why):
+			case event.IsRegistryAway(why):
 				return nil, why
 			case why != nil:
 				return nil, cause
@@ -531,7 +532,7 @@ func (p *pump) handOver(ctx context.Context, tx uint32, commit pglogrepl.LSN, or
 // to stop, and the next start sees the row again. A fault that passes ends the
 // session, and the next one brings the row again.
 func (p *pump) hold(ctx context.Context, c *decoder.Change, cause error) error {
-	if IsRegistryAway(cause) {
+	if event.IsRegistryAway(cause) {
 		return cause
 	}
 	poison := Poison{

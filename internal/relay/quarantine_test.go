@@ -205,7 +205,7 @@ func TestI2RowWithoutAPlaceIsNotSetAside(t *testing.T) {
 		"a key that nobody knows":   {unsure{errors.New("no value")}, refused},
 		"a registry that is away":   {unsure{&event.Reject{Passing: true}}, &event.Reject{Passing: true}},
 	} {
-		if _, why := b.relay.current().pump.setAside(c, test.placed, refused); IsRegistryAway(why) != IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
+		if _, why := b.relay.current().pump.setAside(c, test.placed, refused); event.IsRegistryAway(why) != event.IsRegistryAway(test.want) || (why == nil) != (test.want == nil) {
 			t.Errorf("%s: the relay holds for %v, want %v", name, why, test.want)
 		}
 	}

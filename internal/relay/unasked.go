@@ -3,6 +3,7 @@ package relay
 import (
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 )
 
@@ -14,7 +15,7 @@ func (p *pump) unasked() bool {
 
 // leaveOut passes over a message that cannot be published, and for which the configuration does not ask.
 func (p *pump) leaveOut(publish bool, err error) (bool, error) {
-	if err == nil || IsRegistryAway(err) {
+	if err == nil || event.IsRegistryAway(err) {
 		return publish, err
 	}
 	if !p.saidUnasked {

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -131,7 +132,7 @@ func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
 	if err != nil {
 		return "", ""
 	}
-	plan, err := mapper.Compile(relay.RelationOf(def), 0)
+	plan, err := mapper.Compile(rowchange.RelationOf(def), 0)
 	if err != nil {
 		return "", ""
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/wire"
 )
 
@@ -88,7 +87,7 @@ func (a *App) RelayTranslation(t *debezium.Translator, cfg *config.Config, conn 
 		return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: a.storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
 	}
 	if spec.HeartbeatInterval > 0 {
-		translation.Heartbeat = &relay.Heartbeat{Every: spec.HeartbeatInterval}
+		translation.Heartbeat = &route.Heartbeat{Every: spec.HeartbeatInterval}
 		if t.Heartbeats() {
 			translation.Heartbeat.Record = t.Heartbeat
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/snapshot"
@@ -167,7 +167,7 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 		var record sink.Record
 		if err := tables.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
 			publish, err := maker.Record(row, long, &record)
-			if relay.IsRegistryAway(err) {
+			if event.IsRegistryAway(err) {
 				return err
 			}
 			if err != nil || !publish {

@@ -16,8 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -101,7 +101,7 @@ func (d *database) sampleTable(ctx context.Context, translator route.Translator,
 	if err != nil || def == nil || !selected {
 		return err
 	}
-	rel, name := relay.RelationOf(def), pg.QuoteQualified(t.Schema, t.Name)
+	rel, name := rowchange.RelationOf(def), pg.QuoteQualified(t.Schema, t.Name)
 	plan, err := translator.Compile(ctx, rel, index)
 	if err != nil {
 		return err

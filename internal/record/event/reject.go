@@ -1,6 +1,7 @@
 package event
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -61,4 +62,10 @@ func printable(id string) string {
 		return quoted
 	}
 	return id
+}
+
+// IsRegistryAway says that an event waits for something outside, such as a schema registry.
+func IsRegistryAway(err error) bool {
+	reject, ok := errors.AsType[*Reject](err)
+	return ok && reject.Passing
 }

@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"time"
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/event"
@@ -215,4 +216,13 @@ func (p *rowPlan) Place(c *decoder.Change) (topic string, key []byte, ok bool) {
 	p.plan.Aggregate(c, ev)
 	topic, _ = p.rows.router.topic(ev)
 	return topic, ev.AggregateID, topic != "" && len(ev.AggregateID) > 0
+}
+
+// Heartbeat is a record that says that the relay is there. It stands for no
+// change, and nothing waits for its delivery. It is sent with the next message
+// of the server after it is due, which asks for one every few seconds.
+type Heartbeat struct {
+	Every time.Duration
+	// Record makes it; false: there is none. Nil: only something else is done as often.
+	Record func(now time.Time, rec *sink.Record) (bool, error)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -145,7 +145,7 @@ func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, p
 	with := func(generated []slot.Column) error {
 		table := *def
 		table.Columns = slices.Concat(def.Columns, generated)
-		return fits(relay.RelationOf(&table))
+		return fits(rowchange.RelationOf(&table))
 	}
 	err := with(nil)
 	if err == nil {
@@ -168,7 +168,7 @@ func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
 	}
 	all := *def
 	all.Columns = slices.Concat(def.Columns, def.Generated)
-	plan, err := mapper.Compile(relay.RelationOf(&all), 0)
+	plan, err := mapper.Compile(rowchange.RelationOf(&all), 0)
 	if err != nil {
 		return nil
 	}

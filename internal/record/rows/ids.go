@@ -14,7 +14,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -75,7 +75,7 @@ func (o Outbox) digests(ctx context.Context, conn *pgx.Conn, translation *Transl
 
 // idColumnIn returns a table's event id column, or nil.
 func idColumnIn(def *slot.Definition, idColumn func(*decoder.Relation) string) *slot.Column {
-	name := idColumn(relay.RelationOf(def))
+	name := idColumn(rowchange.RelationOf(def))
 	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
 	if at < 0 {
 		return nil

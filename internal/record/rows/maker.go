@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -51,14 +51,14 @@ func ConfiguredMaker(ctx context.Context, translator route.Translator, def *slot
 }
 
 func insertInto(def *slot.Definition) decoder.Change {
-	return decoder.Change{Kind: decoder.KindInsert, Relation: relay.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
+	return decoder.Change{Kind: decoder.KindInsert, Relation: rowchange.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
 }
 
 // Record fills rec from a row as slot's readers return it, and reports whether the row is to be published. For a row
 // that makes no valid event, including one that is too large, the error is an *event.Reject.
 func (m *Maker) Record(row [][]byte, long *slot.Long, rec *sink.Record) (publish bool, err error) {
-	if relay.Fill(&m.Change, row, long); long != nil {
-		return false, relay.TooLarge(&m.Change, m.Plan)
+	if rowchange.Fill(&m.Change, row, long); long != nil {
+		return false, rowchange.TooLarge(&m.Change, m.Plan)
 	}
 	if m.Snapshot {
 		if plan, ok := m.Plan.(route.SnapshotPlan); ok {

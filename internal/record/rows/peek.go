@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -108,11 +108,11 @@ func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error)
 	switch {
 	case c.Kind == decoder.KindMessage:
 		if c.Transaction == nil {
-			n.Commit = relay.AlonePosition(c)
+			n.Commit = rowchange.AlonePosition(c)
 		}
 		publish, n.Err = p.translator.Message(c, &n.Record)
 		if c.Long > 0 && (publish || n.Err != nil) {
-			n.Err = relay.TooLarge(c, nil)
+			n.Err = rowchange.TooLarge(c, nil)
 		}
 		by = p.translator
 	case c.Kind == decoder.KindInsert, c.Kind == decoder.KindUpdate && p.translator.Updates():
@@ -130,7 +130,7 @@ func (p *peeking) event(ctx context.Context, c *decoder.Change) (*Coming, error)
 			break
 		}
 		if c.Long > 0 {
-			publish, n.Err = relay.LongRow(c, made.plan, &n.Record)
+			publish, n.Err = rowchange.LongRow(c, made.plan, &n.Record)
 		} else {
 			publish, n.Err = made.plan.Record(c, &n.Record)
 		}

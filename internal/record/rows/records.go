@@ -12,8 +12,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -56,7 +56,7 @@ func (o Outbox) eachRecord(ctx context.Context, conn *pgx.Conn, translator route
 		var rec sink.Record
 		if publish, err := maker.Record(row[:len(def.Columns)], long, &rec); err == nil && publish {
 			each(string(row[len(def.Columns)]), &rec)
-		} else if relay.IsRegistryAway(err) {
+		} else if event.IsRegistryAway(err) {
 			away = err
 		}
 		return nil
@@ -70,7 +70,7 @@ func Values(slotName string, t *Translation) checkpoint.Values {
 	var translator route.Translator // the relay's own belongs to the stream
 	return func(ctx context.Context, conn *pgx.Conn, ids []string, each func(string, []byte)) (err error) {
 		defer func() {
-			if relay.IsRegistryAway(err) {
+			if event.IsRegistryAway(err) {
 				err = fmt.Errorf("%w: %w", checkpoint.ErrValuesLater, err)
 			}
 		}()

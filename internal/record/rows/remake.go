@@ -14,8 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/quarantine"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -38,7 +37,7 @@ type Remaking struct {
 
 // Record makes the record of a quarantined row. It returns false if the row makes none.
 func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
-	c, err := quarantine.ChangeOf(was.Value)
+	c, err := rowchange.ChangeOf(was.Value)
 	if err != nil {
 		return nil, false, err
 	}
@@ -50,7 +49,7 @@ func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*si
 			}
 		}
 	case c.Long > r.Limit:
-		return nil, false, relay.TooLarge(c, nil)
+		return nil, false, rowchange.TooLarge(c, nil)
 	case c.Long > 0 && c.Transaction != nil && c.Transaction.XID == 0:
 		if err := r.fromTable(ctx, c); err != nil {
 			return nil, false, err

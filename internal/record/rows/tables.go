@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -118,7 +118,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, slotName string, tables []*slo
 			if were[before.OID] != name {
 				continue
 			}
-			if err := def.PassCopies(ctx, conn, before, idColumn(relay.RelationOf(def))); err != nil {
+			if err := def.PassCopies(ctx, conn, before, idColumn(rowchange.RelationOf(def))); err != nil {
 				return nil, nil, err
 			}
 		}

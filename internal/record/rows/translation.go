@@ -6,7 +6,6 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -49,7 +48,7 @@ type Translation struct {
 	Published func(context.Context) (published, known bool, why string)
 	// Heartbeat is a record that is sent now and then, with a query beside it; may
 	// be nil, and empty.
-	Heartbeat      *relay.Heartbeat
+	Heartbeat      *route.Heartbeat
 	HeartbeatQuery string
 	AskTopics      bool // let a broker make missing topics, if it is set to
 	// Again makes another Translator like this one.

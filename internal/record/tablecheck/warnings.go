@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -188,7 +188,7 @@ func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (colum
 		}
 		first := len(def.Columns)
 		def.Columns = append(def.Columns, def.Generated...)
-		plan, err := mapper.Compile(relay.RelationOf(def), index)
+		plan, err := mapper.Compile(rowchange.RelationOf(def), index)
 		if err != nil {
 			continue // the log has said why
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -27,7 +27,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, t *rows.Translation, cfg *confi
 	}
 	tables := make([]retention.Table, len(defs))
 	for i, def := range defs {
-		plan, err := rows.Compile(ctx, t.Translator, relay.RelationOf(def))
+		plan, err := rows.Compile(ctx, t.Translator, rowchange.RelationOf(def))
 		if err != nil {
 			return nil, err
 		}

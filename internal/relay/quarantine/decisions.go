@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"slices"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -188,7 +188,7 @@ func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	if !was.Row {
 		return uuid.Validate(was.EventID) == nil, nil
 	}
-	old, err := ChangeOf(was.Value)
+	old, err := rowchange.ChangeOf(was.Value)
 	if err != nil || old.Relation == nil || c.Relation == nil {
 		return false, nil
 	}
@@ -198,7 +198,7 @@ func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 		if at < 0 {
 			continue
 		}
-		if !sameValue(old.New[i], c.New[at]) {
+		if !rowchange.SameValue(old.New[i], c.New[at]) {
 			return false, nil
 		}
 		leftOut = leftOut || old.New[i].Kind != c.New[at].Kind
@@ -206,21 +206,12 @@ func sameEvent(was *checkpoint.Quarantined, c *decoder.Change) (bool, error) {
 	if !leftOut {
 		return true, nil
 	}
-	var kept keptRow
-	if json.Unmarshal(was.Value, &kept) == nil && kept.Sum != nil && c.Long == 0 {
-		return bytes.Equal(kept.Sum, longValuesSum(c.New)), nil
+	if same, known := rowchange.LeftOutMatches(was.Value, c); known {
+		return same, nil
 	}
 	return false, &event.Reject{
 		EventID: was.EventID, Table: was.Table, LSN: c.LSN,
 		Text:     "an operator has discarded a large row with this id, and nothing tells whether this is that row or a corrected one",
 		HintText: `look at the row in the outbox; "walpost quarantine retry" publishes it, "walpost quarantine discard" leaves it out from now on`,
 	}
-}
-
-// sameValue takes a value that was left out for its size as the same as any other long one.
-func sameValue(a, b decoder.Value) bool {
-	if a.Kind != decoder.Unchanged && b.Kind != decoder.Unchanged {
-		return a.Kind == b.Kind && bytes.Equal(a.Data, b.Data)
-	}
-	return a.Kind == b.Kind || max(len(a.Data), len(b.Data)) > longValue
 }

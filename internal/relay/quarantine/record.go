@@ -1,8 +1,11 @@
 package quarantine
 
 import (
+	"slices"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -29,7 +32,7 @@ func late(r *sink.Record, was *checkpoint.Quarantined) *sink.Record {
 func digest(r *sink.Record, row bool) [16]byte {
 	if row {
 		of := *r
-		of.Value = WithoutPosition(r.Value)
+		of.Value = rowchange.WithoutPosition(r.Value)
 		r = &of
 	}
 	return sink.Digest(r)
@@ -57,4 +60,15 @@ func (q *Keeper) Allowed(topic string) error {
 		return nil
 	}
 	return q.opt.Refused(topic)
+}
+
+// RecordOf gives an event as it is sent from quarantine.
+func RecordOf(q *checkpoint.Quarantined) *sink.Record {
+	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
+	r.Dated = !q.Time.Equal(q.Committed)
+	r.Headers = slices.Grow(r.Headers, len(q.Headers))
+	for _, h := range q.Headers {
+		r.Headers = append(r.Headers, sink.Header(h))
+	}
+	return r
 }

@@ -1,6 +1,7 @@
-package quarantine
+package rowchange
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -10,9 +11,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/sink"
 )
 
 // PartSize is the size of the pieces in which a large row is stored.
@@ -191,13 +190,20 @@ func ChangeOf(text []byte) (*decoder.Change, error) {
 	return c, nil
 }
 
-// RecordOf gives an event as it is sent from quarantine.
-func RecordOf(q *checkpoint.Quarantined) *sink.Record {
-	r := &sink.Record{Topic: q.Topic, Partition: q.Partition, Key: q.Key, Value: q.Value, Time: q.Time}
-	r.Dated = !q.Time.Equal(q.Committed)
-	r.Headers = slices.Grow(r.Headers, len(q.Headers))
-	for _, h := range q.Headers {
-		r.Headers = append(r.Headers, sink.Header(h))
+// SameValue takes a value that was left out for its size as the same as any other long one.
+func SameValue(a, b decoder.Value) bool {
+	if a.Kind != decoder.Unchanged && b.Kind != decoder.Unchanged {
+		return a.Kind == b.Kind && bytes.Equal(a.Data, b.Data)
 	}
-	return r
+	return a.Kind == b.Kind || max(len(a.Data), len(b.Data)) > longValue
+}
+
+// LeftOutMatches compares the values that EncodeShortRow left out of an encoded row with those of c.
+// known is false if the row has no checksum, or c lacks the values too.
+func LeftOutMatches(encoded []byte, c *decoder.Change) (same, known bool) {
+	var kept keptRow
+	if json.Unmarshal(encoded, &kept) != nil || kept.Sum == nil || c.Long != 0 {
+		return false, false
+	}
+	return bytes.Equal(kept.Sum, longValuesSum(c.New)), true
 }

@@ -1,0 +1,62 @@
+package rowchange
+
+import (
+	"fmt"
+
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// LongRow says of a row that came without its long values what is wrong with it. An update
+// may make no event, and then nothing is. What is in record then is of no use.
+func LongRow(c *decoder.Change, plan route.Plan, record *sink.Record) (publish bool, err error) {
+	if c.Kind == decoder.KindUpdate {
+		if publish, err = plan.Record(c, record); err == nil && !publish {
+			return false, nil
+		}
+	}
+	return false, TooLarge(c, plan)
+}
+
+// mostEver is as much as relay.max_event_bytes can be.
+const mostEver = 95 << 20
+
+// memoryFor is how many MiB of memory the relay needs for rows of so many. docs/configuration.md says the same.
+func memoryFor(row int64) int64 { return 96 + 5*max(row-12, 0) }
+
+// TooLarge refuses a change that is larger than an event may be. plan tells the event's id, and may
+// be nil.
+func TooLarge(c *decoder.Change, plan route.Plan) error {
+	size := (c.Long + 1<<20 - 1) >> 20
+	r := &event.Reject{
+		TooLarge: true, LSN: c.LSN,
+		Text: fmt.Sprintf("%d bytes are more than an event may have (relay.max_event_bytes)", c.Long),
+		HintText: fmt.Sprintf(`set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and then "walpost quarantine retry"; or replace or discard the event`,
+			size, memoryFor(size)),
+	}
+	if c.Long > mostEver {
+		r.Text, r.HintText = fmt.Sprintf("%d bytes are more than any event may have", c.Long), `replace or discard the event with "walpost quarantine"`
+	}
+	if c.Long >= slot.UnprintedSize {
+		r.Text = "PostgreSQL cannot send the row: as text it has more than 1 GB, or it has a character that UTF-8 lacks"
+		r.HintText = `discard the event with "walpost quarantine", and write it again; or replace its payload, if the fault is there`
+	}
+	if found, ok := plan.(route.LookupPlan); ok {
+		column := found.Columns().ID
+		for i := range c.Relation.Columns {
+			if c.Relation.Columns[i].Name == column && i < len(c.New) {
+				r.EventID = string(c.New[i].Data)
+			}
+		}
+	}
+	if c.Transaction != nil {
+		r.LSN = c.Transaction.CommitLSN
+	}
+	if c.Relation != nil {
+		r.Table = c.Relation.Namespace + "." + c.Relation.Name
+	}
+	return r
+}
