@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -476,4 +477,11 @@ func (t *timing) backoff(c Class, attempts int) time.Duration {
 		return t.poison
 	}
 	return retry.Jittered(retry.Doubled(from, to, attempts-1))
+}
+
+// leaderless says what to do about a partition that has no leader.
+func (l *lane) leaderless() verdict {
+	v := noLeader
+	v.hint = cmp.Or(l.toLeader, v.hint)
+	return v
 }

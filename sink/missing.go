@@ -14,6 +14,9 @@ const (
 	keptMissing = 250
 )
 
+// shortly is how long a topic may be unknown that was made a moment ago.
+const shortly = time.Second
+
 // forgetMissing frees the memory of a held topic that has never had a partition, and for which no record waits: when there are
 // too many, or the relay does not ask for it any more. What is held stays held. The next record looks its topic up again, as after
 // a start. waited says that its records were set aside just now. The mutex is held.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -341,61 +340,6 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	return nil
 }
 
-// setAside takes out what a topic has, unless a batch of it is under way. The mutex is held.
-func (k *Kafka) setAside(t *topic, hold *Hold) {
-	for _, l := range t.lanes {
-		if l.state == sending {
-			return
-		}
-	}
-	h := newHasher()
-	for _, l := range t.lanes {
-		frozen := l.maybeStored
-		k.takeTopic(&l.queue, t, hold, func(r *Record) {
-			if frozen > 0 { // the last answer was lost: it may be there
-				frozen--
-				k.doubted(l, r, h)
-			}
-		})
-	}
-	k.takeTopic(&t.waiting, t, hold, func(*Record) {})
-	k.quarantine.why[t.name] = hold.Reason
-	for _, l := range t.lanes {
-		if l.state == ready || l.state == delayed {
-			l.state = idle
-		}
-		if l.maybeStored > 0 {
-			k.bumpEpoch(l)
-		}
-		l.limit, l.attempts, l.headRefused = 0, 0, false
-		k.endHold(l)
-	}
-	if name := k.quarantine.name(t.name, nil, true); !k.quarantine.heldTopic(t.name) || k.quarantine.groups[name] != nil {
-		k.groupHeld(name, Topic)
-		k.log.Log(k.limitedLevel("aside", zapcore.WarnLevel), "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
-	}
-}
-
-// takeTopic sets what a queue has aside, because its topic takes nothing. The mutex is held.
-func (k *Kafka) takeTopic(q *queue, t *topic, hold *Hold, each func(*Record)) {
-	if q.count == 0 {
-		return
-	}
-	k.lanes--
-	e, _ := errors.AsType[*DeliveryError](hold.Err)
-	k.takeOut(q, t.name, func([]byte) bool { return true }, func(r *Record) {
-		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
-		if e != nil {
-			set.Detail = explained(e)
-		}
-		if _, behind := k.quarantine.groups[k.quarantine.name(t.name, r.Key, false)]; behind {
-			set.Scope = Behind
-		}
-		each(r)
-		k.keep(set)
-	})
-}
-
 // Delivered says which records are in Kafka since before the start. It must be asked
 // before the first Submit after Recover.
 func (k *Kafka) Delivered(list []*Record) []bool {
@@ -430,133 +374,6 @@ func (k *Kafka) there(c content) bool {
 	return k.replay.there.take(c)
 }
 
-// Release sends records out of quarantine, all of one topic. They are acked, or come
-// into quarantine again. Its error says why none is sent now. Until it is noted what became of them, no
-// offset after them is given to a successor, which would not find them.
-func (k *Kafka) Release(list []*Record) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	defer k.unreserve() // the pool counts the records now
-	t := k.topics[list[0].Topic]
-	if t == nil {
-		t = &topic{name: list[0].Topic}
-		k.topics[t.name] = t
-		k.askMetadata()
-	}
-	each := list
-	if k.quarantine.heldTopic(t.name) {
-		each = nil // the records of a partition that takes nothing are set aside for that, and the others flow
-	}
-	if err := k.refusal(t, each); err != nil {
-		return err
-	}
-	k.releasing, k.quarantine.tx = t.name, list[0].Tag.Tx
-	refused := make(map[string]bool) // keys with a record whose partition does not exist; the later ones may be for another partition
-	for _, r := range list {
-		k.records++
-		if refused[string(r.Key)] {
-			k.pool.used += r.Cost()
-			k.keep(Quarantined{Record: r.clone(), Scope: Behind})
-			continue
-		}
-		l := t.lane(r.Partition, r.Key)
-		k.enqueue(&l.queue, l, r, bodySize(r))
-		if l.noPartition && l.queue.count == 0 {
-			refused[string(r.Key)] = true
-		}
-	}
-	return nil
-}
-
-// Released ends what Release began. noted says that it is durable what became of the records. Else the next
-// Recover has to find them.
-func (k *Kafka) Released(noted bool) {
-	k.mu.Lock()
-	if k.quarantine.tx = 0; noted {
-		k.releasing = ""
-	}
-	k.mu.Unlock()
-	signal(k.quarantine.room)
-}
-
-// HoldBack makes new records of a group wait in memory, because the last ones that are
-// in quarantine are about to be released. It is false while some are not kept yet.
-func (k *Kafka) HoldBack(g Group) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	name := k.quarantine.name(g.Topic, g.Key, g.All)
-	if k.quarantine.groups[name] == nil {
-		k.quarantine.groups[name] = &release{}
-	}
-	return !k.unkeptOf(g)
-}
-
-// Hold puts a group back whose release did not come to its end.
-func (k *Kafka) Hold(g Group) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	scope := Behind
-	if g.All {
-		scope = Topic
-	}
-	k.groupHeld(k.quarantine.name(g.Topic, g.Key, g.All), scope)
-}
-
-// Free lets a group go on: nothing of it is in quarantine any more. It is false when
-// something was refused since HoldBack. Of a topic, some keys may have records there still: those stay held.
-func (k *Kafka) Free(g Group, held ...Group) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	name := k.quarantine.name(g.Topic, g.Key, g.All)
-	rel := k.quarantine.groups[name]
-	if rel == nil {
-		return false
-	}
-	delete(k.quarantine.groups, name)
-	for _, h := range held {
-		name := k.quarantine.name(h.Topic, h.Key, h.All)
-		if _, known := k.quarantine.groups[name]; !known {
-			k.quarantine.groups[name] = nil
-		}
-	}
-	t := k.topics[g.Topic]
-	k.undoubted(t)
-	var newer queue // what has waited for a place since then
-	if t != nil && len(rel.waiting) > 0 && t.waiting.count > 0 {
-		newer, t.waiting = t.waiting, queue{}
-		k.lanes--
-	}
-	for _, r := range rel.waiting {
-		k.pool.used -= r.Cost()
-		if k.divert(r) {
-			continue
-		}
-		q, l := k.queueFor(r)
-		k.enqueue(q, l, r, bodySize(r))
-	}
-	if newer.count > 0 && t.waiting.count == 0 {
-		k.lanes++
-	}
-	for newer.count > 0 {
-		c := newer.first()
-		m, body := c.next()
-		t.waiting.appendRaw(&k.pool, m, body)
-		newer.free(&k.pool, c, 1, len(body))
-	}
-	k.freed()
-	return true
-}
-
-// Settled says that nothing of a group waits to be kept.
-func (k *Kafka) Settled(g Group) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if t := k.topics[g.Topic]; t != nil && t.waiting.count > 0 && t.hold == nil && k.outage == nil {
-		return false // its partitions are not known yet
-	}
-	return !k.unkeptOf(g)
-}
-
 // unkeptOf says whether records of a group still wait to be stored in quarantine. The caller will wait for them. The mutex is held.
 func (k *Kafka) unkeptOf(g Group) bool {
 	waits := slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {
@@ -566,28 +383,4 @@ func (k *Kafka) unkeptOf(g Group) bool {
 		signal(k.quarantine.hurry)
 	}
 	return waits
-}
-
-// KnowsTopic says whether Release can tell what becomes of records for a topic: one that is new
-// here is looked up first.
-func (k *Kafka) KnowsTopic(name string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	t := k.topics[name]
-	return t != nil && (len(t.lanes) > 0 && !t.repartitioning || t.hold != nil) || k.outage != nil
-}
-
-// TopicUsable says whether a topic that was set aside takes records again, at least in one partition, as far
-// as the cluster tells.
-func (k *Kafka) TopicUsable(name string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	t := k.topics[name]
-	if t == nil { // nothing has come for it since the start
-		k.topics[name] = &topic{name: name}
-		k.askMetadata()
-		return false
-	}
-	t.asked = time.Now()
-	return t.hold == nil && slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.leader >= 0 })
 }

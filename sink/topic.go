@@ -65,6 +65,11 @@ func (t *topic) lane(partition int32, key []byte) *lane {
 	return l
 }
 
+// waits says whether there are records for a topic.
+func (t *topic) waits() bool {
+	return t.waiting.count > 0 || slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.queue.count > 0 })
+}
+
 // A learned limit holds for so long at first, and for twice as long each time that it is
 // found out again. The topic's own may have been raised since, and finding it out costs
 // some refused requests.

@@ -1,0 +1,30 @@
+package sink
+
+import (
+	"github.com/segmentio/kafka-go"
+)
+
+// Unavailable is the Reason of records that were set aside because their partition took
+// nothing, while others did. Their Detail has Kafka's own.
+const Unavailable = "partition_unavailable"
+
+// TopicMissing is the Reason of a hold whose topic Kafka does not know.
+const TopicMissing = "UNKNOWN_TOPIC_OR_PARTITION"
+
+// NoLeader is the Reason of a hold whose partition no broker leads, while the cluster answers.
+const NoLeader = "LEADER_NOT_AVAILABLE"
+
+// NoEnd is the Reason of a hold whose partition does not tell where it ends, or ends too early.
+const NoEnd = "OFFSET_NOT_AVAILABLE"
+
+// CannotBeMade stands before the refusal of Kafka in the detail of a missing topic that the sink has tried to make.
+const CannotBeMade = "cannot be made:"
+
+// topicAtFault says whether a reason to hold a partition is one of the whole topic.
+func topicAtFault(reason string) bool {
+	switch reason {
+	case verdictOf(kafka.InvalidTopic).reason, verdictOf(kafka.TopicAuthorizationFailed).reason, verdictOf(kafka.UnsupportedCompressionType).reason:
+		return true
+	}
+	return false
+}
