@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/shell"
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // HasRange says that From and To tell people where the events are. The positions of a cursor do not, nor do those of two servers.
 func (g Gap) HasRange() bool {
-	kind := gapkind.Of(g.Reason)
+	kind := stored.Of(g.Reason)
 	return !g.Polled && !kind.OtherServer && !kind.FromDump && (g.To == 0 || g.From < g.To)
 }
 
@@ -51,7 +51,7 @@ func (g Gap) Hint() string {
 // be published again.
 func apart(gaps []Gap) bool {
 	fillable := slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return g.OutOfReach() })
-	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return gapkind.Of(g.Reason).WasPublished })
+	return len(fillable) > 1 && slices.ContainsFunc(fillable, func(g Gap) bool { return stored.Of(g.Reason).WasPublished })
 }
 
 func (g Gap) hint() string {

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // NoteGap makes a gap durable. One that is known already is not noted twice.
@@ -115,7 +115,7 @@ type GivenUp struct {
 // GivenUpSince gives the gaps that were given up at a time, or later.
 func GivenUpSince(ctx context.Context, db Executor, slot string, since time.Time) ([]GivenUp, error) {
 	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), substr(closed_because, length($3::text) + 1) from walpost.gap
-    where slot = $1 and closed_at >= $2 and starts_with(closed_because, $3) order by id`, slot, since, gapkind.GivenUp)
+    where slot = $1 and closed_at >= $2 and starts_with(closed_because, $3) order by id`, slot, since, stored.GivenUp)
 	if err != nil {
 		return nil, noStore(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // namesakesSQL finds, for a gap g of a swap, the tables with the columns of one of its tables that got their name since it began: a row
@@ -30,7 +30,7 @@ func columnsOf(oid string) string {
 // polledHint is how an operator fills a gap of a relay that polls.
 func (g Gap) polledHint() string {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
-	anyAge := gapkind.Of(g.Reason).WasPublished
+	anyAge := stored.Of(g.Reason).WasPublished
 	var hint string
 	switch {
 	case g.Marks.Column != "":

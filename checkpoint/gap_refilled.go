@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // refilled leaves a gap open to which a loss was added since the refill read it. That an operator has
@@ -44,7 +44,7 @@ func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error 
 }
 
 // NoRows begins the part of Problem that names lost topics to which no row belongs any more.
-const NoRows = gapkind.NoRows
+const NoRows = stored.NoRows
 
 // NeedsReplay says that another refill would publish nothing: the events belong to other topics now.
-func (g Gap) NeedsReplay() bool { return gapkind.DecodeProblem(g.Problem).NoRows }
+func (g Gap) NeedsReplay() bool { return stored.DecodeProblem(g.Problem).NoRows }

@@ -5,13 +5,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their
 // records, and no backfill has published for the gap. One that has ended in a doubt has done what it can.
 func (g Gap) HoldsTopics() bool {
-	return gapkind.Of(g.Reason).WasPublished && !gapkind.DecodeProblem(g.Problem).Published
+	return stored.Of(g.Reason).WasPublished && !stored.DecodeProblem(g.Problem).Published
 }
 
 // waitHint is what a gap's hint says of the wait.

@@ -23,8 +23,8 @@ import (
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/gapkind"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -289,7 +289,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 		}
 	}
 	for _, g := range r.gaps {
-		if _, err := checkpoint.CloseGap(ctx, r.books, r.cfg.Postgres.Slot, g.ID, gapkind.GivenUp+r.flags.GiveUp); err != nil {
+		if _, err := checkpoint.CloseGap(ctx, r.books, r.cfg.Postgres.Slot, g.ID, stored.GivenUp+r.flags.GiveUp); err != nil {
 			return "", Exit(pg.Describe(err))
 		}
 	}

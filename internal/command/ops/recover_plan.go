@@ -18,8 +18,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/gapkind"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -77,7 +77,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 // refuseFrom refuses a time where it would give up rows that are known as never published.
 func (r *recovering) refuseFrom() error {
 	tells := func(g checkpoint.Gap) bool {
-		asked := g.Wanted != checkpoint.Wanted{} || gapkind.DecodeProblem(g.Problem).NeedsFrom
+		asked := g.Wanted != checkpoint.Wanted{} || stored.DecodeProblem(g.Problem).NeedsFrom
 		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 	}
 	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {

@@ -17,8 +17,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/relay/gapkind"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -164,7 +164,7 @@ func (r *SlotRun) look(ctx context.Context) (err error) {
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = SentBefore(r.info, left, end)
-	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: gapkind.GivenUp + r.flags.Reason}
+	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: stored.GivenUp + r.flags.Reason}
 	if err := r.lookBehind(ctx, left); err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/relay/gapkind"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -198,7 +198,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
 	return nil
 }
 
-const chooseRows = `"walpost recover --plan" counts what Kafka lacks; "walpost recover ` + gapkind.FromTime + `" publishes what of it was written since, and "--from all" all of it`
+const chooseRows = `"walpost recover --plan" counts what Kafka lacks; "walpost recover ` + stored.FromTime + `" publishes what of it was written since, and "--from all" all of it`
 
 // refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
 // knowledge lags unless the relay stopped cleanly, so only Kafka shows whether they were published, and only
@@ -245,7 +245,7 @@ type Result struct {
 
 // Verdict ends a backfill. Either Proof or Doubt is set.
 type Verdict struct {
-	// Summary says what was published. It begins with gapkind.Summary, a stored format.
+	// Summary says what was published. It begins with stored.Summary, a stored format.
 	Summary string
 	Proof   string
 	Doubt   *slot.Error
@@ -253,7 +253,7 @@ type Verdict struct {
 
 // Conclude decides whether the published rows were all that the gaps can have had.
 func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error) {
-	v.Summary = gapkind.Summary(result.Published, result.Rows)
+	v.Summary = stored.Summary(result.Published, result.Rows)
 	if from := j.Wanted.From; !from.IsZero() {
 		v.Summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
 	}
@@ -282,7 +282,7 @@ func (j *Job) topicsWithoutRows(result Result) *slot.Error {
 		return nil
 	}
 	return &slot.Error{
-		Text:     gapkind.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
+		Text:     stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
 		HintText: `"walpost verify --settle 0s" names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: "walpost recover --give-up REASON"`,
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -71,7 +71,7 @@ func (j *Job) droppedTables() *slot.Error {
 		switch {
 		case gap.Reason != checkpoint.PublicationChanged:
 			waited = append(waited, gap.Dropped...)
-		case gapkind.OfPublication(gap.Detail): // more than the table has changed
+		case stored.OfPublication(gap.Detail): // more than the table has changed
 			unpublished = append(unpublished, gap.Dropped...)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/internal/relay/gapkind"
 )
 
 // ErrDue ends a session so that a backfill can run.
@@ -218,7 +218,7 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 
 // waitsLong reports whether untilEndedAtStart applies. The caller holds turn.
 func (s *Scheduler) waitsLong() bool {
-	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return gapkind.Of(g.Reason).SlotGone })
+	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return stored.Of(g.Reason).SlotGone })
 }
 
 // AwaitOlder waits until a snapshot of the tables can be taken. After ErrOlder the stream goes on, and

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/relay/gapkind"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -38,7 +38,7 @@ func AnotherKafka(before, now string) bool { return before != "" && now != "" &&
 // KafkaMoved returns the gap for everything published to an earlier cluster. An operator decides on it:
 // after a planned move, consumers must not get years of rows again.
 func KafkaMoved(before, now string, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {
-	detail := gapkind.KafkaMoved(before, now)
+	detail := stored.KafkaMoved(before, now)
 	return checkpoint.Gap{
 		To: to, Reason: checkpoint.AnotherKafka, Detail: detail,
 		// A gap between two other clusters may have been closed meanwhile, so only this one is extended.

@@ -1,4 +1,4 @@
-package gapkind
+package stored
 
 import (
 	"go/ast"

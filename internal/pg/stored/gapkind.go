@@ -1,5 +1,4 @@
-// Package gapkind says what a stored gap means for recovery: one table for its reasons, and one codec for its sentences.
-package gapkind
+package stored
 
 // Kind is what follows from a gap's reason.
 type Kind struct {
