@@ -138,14 +138,14 @@ func OfMessages(gaps []Gap) []Gap {
 }
 
 // FromDump says that the tables are not those of the time when the gap began, and have other OIDs.
-func (g Gap) FromDump() bool { return g.Copied || stored.Of(g.Reason).FromDump }
+func (g Gap) FromDump() bool { return g.Copied || stored.KindOf(g.Reason).FromDump }
 
 // Unconfigured says that rows of a table are skipped, because it is not configured.
 // The gap has no end as long as that is so.
 func (g *Gap) Unconfigured() bool { return g.Reason == TableUnknown && g.To == 0 }
 
 // OutOfReach says that the events are in no table that the relay reads. So it cannot fill the gap.
-func (g Gap) OutOfReach() bool { return g.Unconfigured() || stored.Of(g.Reason).OtherServer }
+func (g Gap) OutOfReach() bool { return g.Unconfigured() || stored.KindOf(g.Reason).OtherServer }
 
 // The reasons of gaps.
 const (
@@ -172,7 +172,7 @@ const (
 // of old_primary are on another server, and can only be given up.
 func (g *Gap) Refillable() bool {
 	rowsKnown := g.To > 0 && g.PublishedBefore != ""
-	return stored.Of(g.Reason).Automatic && rowsKnown && !g.Requested && g.Problem == ""
+	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Requested && g.Problem == ""
 }
 
 // OfAnyAge says that rows of any age may never have been published, as where a table is new in the configuration.

@@ -114,8 +114,8 @@ type GivenUp struct {
 
 // GivenUpSince gives the gaps that were given up at a time, or later.
 func GivenUpSince(ctx context.Context, db Executor, slot string, since time.Time) ([]GivenUp, error) {
-	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), substr(closed_because, length($3::text) + 1) from walpost.gap
-    where slot = $1 and closed_at >= $2 and starts_with(closed_because, $3) order by id`, slot, since, stored.GivenUp)
+	rows, err := db.Query(ctx, `select id, noted_at, coalesce(closed_by, ''), `+stored.GivenUpReasonSQL("closed_because")+` from walpost.gap
+    where slot = $1 and closed_at >= $2 and `+stored.GivenUpSQL("closed_because")+` order by id`, slot, since)
 	if err != nil {
 		return nil, noStore(err)
 	}

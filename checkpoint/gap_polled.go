@@ -30,7 +30,7 @@ func columnsOf(oid string) string {
 // polledHint is how an operator fills a gap of a relay that polls.
 func (g Gap) polledHint() string {
 	// What Kafka lacks was published at any time before. The time at which that was noticed says nothing about it.
-	anyAge := stored.Of(g.Reason).WasPublished
+	anyAge := stored.KindOf(g.Reason).WasPublished
 	var hint string
 	switch {
 	case g.Marks.Column != "":
@@ -52,7 +52,7 @@ func (g Gap) polledHint() string {
 		hint = "if this is not the cluster that you mean, correct kafka.brokers and restart the relay; if it is, " + hint
 	}
 	hint += ". These events come behind newer ones of their aggregates"
-	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON"`
+	return hint + ". " + g.check() + `. Then close the gap: "walpost recover --source poll --give-up REASON` + g.gapFlag() + `"`
 }
 
 // check says how an operator finds out that nothing is missing any more. "walpost verify" is no proof for rows that it cannot read.

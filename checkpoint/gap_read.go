@@ -89,12 +89,12 @@ func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
 type Filled struct{ Noted, From, To time.Time }
 
 // filled says of a gap that it is closed, and that the relay has published what was missing.
-const filled = `coalesce(g.closed_because ~ ` + stored.SummarySQL + `, false)`
+var filled = `coalesce(` + stored.BackfilledSQL("g.closed_because") + `, false)`
 
 // FilledGaps reads that. It knows the gaps by what the relay writes when it has published.
 func FilledGaps(ctx context.Context, db Executor, slot string) ([]Filled, error) {
 	rows, err := db.Query(ctx, `select noted_at, coalesce(requested_at, noted_at), coalesce(closed_at, now()) from walpost.gap
-    where slot = $1 and (closed_because ~ `+stored.SummarySQL+` or problem ~ `+stored.SummarySQL+`) order by id`, slot)
+    where slot = $1 and (`+stored.BackfilledSQL("closed_because")+` or `+stored.BackfilledSQL("problem")+`) order by id`, slot)
 	if err != nil {
 		return nil, noStore(err)
 	}

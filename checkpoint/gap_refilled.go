@@ -47,4 +47,4 @@ func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error 
 const NoRows = stored.NoRows
 
 // NeedsReplay says that another refill would publish nothing: the events belong to other topics now.
-func (g Gap) NeedsReplay() bool { return stored.DecodeProblem(g.Problem).NoRows }
+func (g Gap) NeedsReplay() bool { return stored.GapProblem(g.Problem).HasTopicsWithoutRows() }

@@ -11,7 +11,7 @@ import (
 // HoldsTopics reports whether the gap's topics wait, if the relay is configured so: Kafka has lost their
 // records, and no backfill has published for the gap. One that has ended in a doubt has done what it can.
 func (g Gap) HoldsTopics() bool {
-	return stored.Of(g.Reason).WasPublished && !stored.DecodeProblem(g.Problem).Published
+	return stored.KindOf(g.Reason).WasPublished && !stored.GapProblem(g.Problem).Published()
 }
 
 // waitHint is what a gap's hint says of the wait.

@@ -258,7 +258,7 @@ func OthersSince(ctx context.Context, db Executor, slot string, oids []uint32, n
 
 // successor finds the slot that went on where another one had ended. Init has noted a gap then,
 // and the relay has filled it. Nothing else may be missing from there on, not even what was given up.
-const successor = `
+var successor = `
 select c.slot, c.lsn::text, c.tables from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = $1
  where c.slot <> $1 and c.in_doubt = '' and c.system_identifier = ours.system_identifier and c.installation = ours.installation
    and c.kafka_cluster = ours.kafka_cluster and c.kafka_cluster <> '' and ` + sharesTables + `

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // NewerInKafka is the reason of an event that Kafka lacks, though it has newer events of the same key. An operator may have
@@ -62,7 +64,7 @@ func (s *Store) NoteOvertaken(ctx context.Context, list []Overtaken) (events int
 	err = s.doJoins(ctx, "note that Kafka has newer events than the quarantine", func(conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, overtakenSQL, s.slot, s.epoch,
 			column(list, func(o *Overtaken) int64 { return o.ID }), column(list, func(o *Overtaken) *time.Time { return known(o.By) }),
-			ErrNewerInKafka.Error()+"; "+ErrNewerInKafka.Hint()).Scan(&events)
+			string(stored.Explain(ErrNewerInKafka.Error(), ErrNewerInKafka.Hint()))).Scan(&events)
 	})
 	return events, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The lists of a summary are bounded: the writers of events choose the topics.
@@ -59,12 +60,12 @@ const ofNoTable = `source_table = '' and not is_row`
 const eventBytes = valueBytes + ` + coalesce(length(key), 0) + length(headers::text)`
 
 // summarySQL has a line for each reason and topic. All that are not among the first $2 are one line, and so is what is held behind others.
-const summarySQL = `
+var summarySQL = `
 with listed as materialized (select reason as listed_reason, topic as listed_topic from walpost.quarantine where slot = $1 and state in ('refused', 'topic') and reason <> ''
                  group by 1, 2 order by count(*) desc, min(id) limit $2)
 select state = 'behind' or reason = '', coalesce(listed_reason, ''), coalesce(listed_topic, ''), count(*), min(noted_at),
        coalesce(max(` + eventBytes + `) filter (where state = 'refused'), 0), max(partition), bool_or(record_time > noted_at - interval '1 minute'), 
-       coalesce(min(detail) filter (where strpos(detail, '` + notTried + `') > 0), min(nullif(detail, '')), ''), coalesce(sum(` + valueBytes + `), 0), min(record_time),
+       coalesce(min(detail) filter (where ` + stored.NotTriedSQL("detail") + `), min(nullif(detail, '')), ''), coalesce(sum(` + valueBytes + `), 0), min(record_time),
        count(*) filter (where ` + ofNoTable + `), coalesce(sum(length(value)) filter (where ` + ofNoTable + `), 0),
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00'), bool_or(state = 'topic')
   from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
@@ -425,12 +426,12 @@ type Outcome struct {
 	Detail                      string // of one that is refused still
 }
 
-const outcomeSQL = `
+var outcomeSQL = `
 select count(*) filter (where ` + releasing + ` or retry_at <= now()), count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now())),
-       count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now()) and strpos(detail, '` + notTried + `') > 0),
+       count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now()) and ` + stored.NotTriedSQL("detail") + `),
        count(*) filter (where not ` + releasing + ` and (retry_at is null or retry_at > now()) and detail = ''),
        (select count(*) from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and state = 'discarded'),
-       coalesce(min(detail) filter (where not ` + releasing + ` and strpos(detail, '` + notTried + `') > 0), min(detail) filter (where not ` + releasing + ` and detail <> ''), '')
+       coalesce(min(detail) filter (where not ` + releasing + ` and ` + stored.NotTriedSQL("detail") + `), min(detail) filter (where not ` + releasing + ` and detail <> ''), '')
   from walpost.quarantine where slot = $1 and coalesce(number, id) = any ($2) and ` + openStates
 
 // ReplacedAgain gives one of these events that was replaced with another reason since; zero: there is none.

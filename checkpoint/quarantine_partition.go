@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // A partition that takes nothing holds the events of its keys. Their order is kept by key,
@@ -34,16 +35,13 @@ func (s *Store) TryAgain(ctx context.Context, topic string, most int) error {
 	})
 }
 
-// notTried stands in the detail of an event that was to be published, and was not sent.
-const notTried = "; not tried: "
-
 // What is asked for by an operator is tried again by itself. What waits for a partition is
 // when that is back.
-const notTriedSQL = `
+var notTriedSQL = `
 with mine as (update walpost.checkpoint set releasing = ` + without3 + `, ` + setWrittenBy + ` where slot = $1 and epoch = $2 returning slot)
 update walpost.quarantine q set
-       state = case when id = $6 then 'refused' else state end, reason = case when id = $6 then '` + unavailable + `' else reason end,
-       detail = case when id = $6 then $5 when state = 'behind' then detail else split_part(detail, $4, 1) || $4 || $5 end,
+       state = case when id = $5 then 'refused' else state end, reason = case when id = $5 then '` + unavailable + `' else reason end,
+       detail = case when id = $5 then $4 when state = 'behind' then detail else ` + stored.WithNotTriedSQL("detail", "$4") + ` end,
        retry_at = case when state <> 'behind' and reason <> '` + unavailable + `' then now() + 5 * ` + grown + ` end, attempts = attempts + 1
   from mine where q.slot = mine.slot and id = any ($3) and q.` + releasing + ` and q.` + openStates
 
@@ -51,22 +49,18 @@ update walpost.quarantine q set
 // for another one that is dealt with, they wait for the head from now on; else it is zero.
 func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why string) error {
 	return s.doJoins(ctx, "note what was not released from quarantine", func(conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, notTriedSQL, s.slot, s.epoch, ids, notTried, storable(conn, why), head)
+		_, err := conn.Exec(ctx, notTriedSQL, s.slot, s.epoch, ids, storable(conn, why), head)
 		return err
 	})
 }
 
 // NotTriedReason is why an event was not even sent when it was to be published last; empty: it was sent.
-func NotTriedReason(detail string) string {
-	_, why, _ := strings.Cut(detail, notTried)
-	return why
-}
+func NotTriedReason(detail string) string { return string(stored.QuarantineDetail(detail).NotTried()) }
 
 // Words are why one of the events was refused, and what to do about it, as it was said then.
 func (r *QuarantineReason) Words() (why, hint string) {
-	detail, _, _ := strings.Cut(r.Detail, notTried)
-	why, hint, _ = strings.Cut(detail, "; ")
-	return why, hint
+	refusal := stored.QuarantineDetail(r.Detail).Refusal()
+	return refusal.Cause(), refusal.Hint()
 }
 
 // String is one line for all reasons.
@@ -76,11 +70,7 @@ func (q *QuarantineSummary) String() string {
 	}
 	text := fmt.Sprintf("%d events wait in quarantine", q.Events)
 	for _, r := range q.Reasons[:min(len(q.Reasons), 3)] {
-		why, _ := r.Words()
-		if now := NotTriedReason(r.Detail); now != "" {
-			why, _, _ = strings.Cut(now, "; ")
-		}
-		text += "; " + cmp.Or(why, r.Reason)
+		text += "; " + cmp.Or(stored.QuarantineDetail(r.Detail).Latest().Cause(), r.Reason)
 	}
 	return text
 }

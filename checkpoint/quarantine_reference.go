@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // An event that only waits can be kept by reference: its value stays in the outbox table. The quarantine has the length and
@@ -195,5 +196,5 @@ func (s *Store) refuseMissing(ctx context.Context, conn *pgx.Conn, list []Quaran
 	if len(ids) == 0 {
 		return false, nil
 	}
-	return true, s.guarded(ctx, conn, rowsMissingSQL, ids, ErrRowMissing.Error()+"; "+ErrRowMissing.Hint())
+	return true, s.guarded(ctx, conn, rowsMissingSQL, ids, string(stored.Explain(ErrRowMissing.Error(), ErrRowMissing.Hint())))
 }

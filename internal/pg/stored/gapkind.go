@@ -1,7 +1,7 @@
 package stored
 
-// Kind is what follows from a gap's reason.
-type Kind struct {
+// GapKind is what follows from a gap's reason.
+type GapKind struct {
 	// Automatic gaps are backfilled without an operator: nobody can have caused them on purpose, and
 	// transaction ids show which rows are affected.
 	Automatic bool
@@ -22,7 +22,7 @@ type Kind struct {
 }
 
 // The keys are stored in walpost.gap.reason. Package checkpoint has a constant for each.
-var kinds = map[string]Kind{
+var gapKinds = map[string]GapKind{
 	"slot_missing":        {Automatic: true, SlotGone: true},
 	"slot_lost":           {Automatic: true, SlotGone: true},
 	"released":            {Automatic: true, SlotGone: true},
@@ -37,5 +37,5 @@ var kinds = map[string]Kind{
 	"old_primary":         {OtherServer: true},
 }
 
-// Of returns the kind of a reason. A reason written by a newer release waits for an operator.
-func Of(reason string) Kind { return kinds[reason] }
+// KindOf returns the kind of a reason. A reason written by a newer release waits for an operator.
+func KindOf(reason string) GapKind { return gapKinds[reason] }

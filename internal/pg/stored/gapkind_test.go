@@ -30,7 +30,7 @@ func TestEveryReasonHasAKind(t *testing.T) {
 		}
 	}
 	slices.Sort(reasons)
-	if known := slices.Sorted(maps.Keys(kinds)); !slices.Equal(known, reasons) {
+	if known := slices.Sorted(maps.Keys(gapKinds)); !slices.Equal(known, reasons) {
 		t.Errorf("kinds exist for %q, want %q", known, reasons)
 	}
 }

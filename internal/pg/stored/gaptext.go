@@ -2,56 +2,83 @@ package stored
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
-// walpost.gap keeps some facts only inside the sentences of detail, problem and closed_because. The wording below is
-// therefore a stored format that must not change. No other file matches it.
+// walpost.gap keeps some facts only inside the sentences of detail, problem and closed_because. The wording in
+// this file is therefore a stored format.
+
+// GapDetail is a gap's detail: a sentence on its cause, optionally followed by "; " and its consequences.
+type GapDetail string
+
+// KafkaMoved returns the detail of an another_kafka gap. It identifies the pair of clusters, and is compared as a whole.
+func KafkaMoved(before, now string) string {
+	return fmt.Sprintf("what was published until then is in the Kafka cluster %s, and this one is %s", before, now)
+}
+
+// BlamesPublication reports, for a publication_changed gap, whether the publication itself changed rather than
+// one of its tables. The errors of package slot begin with their subject.
+func (d GapDetail) BlamesPublication() bool { return strings.HasPrefix(string(d), "publication ") }
+
+// WithCause returns the detail with another first part.
+func (d GapDetail) WithCause(cause string) string {
+	return string(Explain(cause, Explanation(d).Hint()))
+}
 
 const published = " events are published from the table"
 
-// Summary begins problem or closed_because after a backfill that has published what it could.
-func Summary(events uint64, rows int) string {
+// BackfillSummary begins problem or closed_because after a backfill that has published what it could.
+func BackfillSummary(events uint64, rows int) string {
 	return fmt.Sprintf("%d%s, of %d that it has", events, published, rows)
 }
 
-// SummarySQL is a regular expression, as an SQL literal, for a column that begins with a Summary.
-const SummarySQL = `'^[0-9]+` + published + `'`
+// BackfilledSQL is the condition that a column begins with a BackfillSummary.
+func BackfilledSQL(column string) string { return column + ` ~ '^[0-9]+` + published + `'` }
 
-// GivenUp begins closed_because when an operator closes a gap. The operator's reason follows, so it cannot pass for a Summary.
+// GivenUp begins closed_because when an operator closes a gap. The operator's reason follows, so it cannot pass
+// for a BackfillSummary.
 const GivenUp = "given up: "
 
-// Phrases that a backfill's doubt must contain for DecodeProblem to recognize it.
+// GivenUpSQL is the condition that closed_because begins with GivenUp.
+func GivenUpSQL(column string) string { return `starts_with(` + column + `, '` + GivenUp + `')` }
+
+// GivenUpReasonSQL is the operator's reason in a column for which GivenUpSQL holds.
+func GivenUpReasonSQL(column string) string {
+	return `substr(` + column + `, ` + strconv.Itoa(len(GivenUp)+1) + `)`
+}
+
+// GapProblem is a gap's problem: the Explanation of why a backfill left the gap open.
+type GapProblem string
+
+// Phrases that a backfill's doubt must contain for GapProblem to recognize it.
 const (
 	NoRows   = "no row belongs to "
 	FromTime = "--from TIME"
 )
 
-// Problem is the outcome of a backfill that left its gap open.
-type Problem struct {
-	// Published says that the backfill published what it could and ended in a doubt, rather than failing.
-	Published bool
-	// NoRows says that no row belongs to some lost topics, so another backfill would publish nothing there.
-	NoRows bool
-	// NeedsFrom says that the operator was asked to choose the rows with --from.
-	NeedsFrom bool
+// Published reports whether the backfill published what it could and ended in a doubt, rather than failing.
+func (p GapProblem) Published() bool {
+	afterCount := strings.TrimLeft(string(p), "0123456789")
+	return len(afterCount) < len(p) && strings.HasPrefix(afterCount, published)
 }
 
-// DecodeProblem decodes a gap's problem column.
-func DecodeProblem(problem string) Problem {
-	afterCount := strings.TrimLeft(problem, "0123456789")
-	return Problem{
-		Published: afterCount != problem && strings.HasPrefix(afterCount, published),
-		NoRows:    strings.Contains(problem, NoRows),
-		NeedsFrom: strings.Contains(problem, FromTime),
+// HasTopicsWithoutRows reports whether no row belongs to some lost topics, so that another backfill would publish
+// nothing there.
+func (p GapProblem) HasTopicsWithoutRows() bool { return strings.Contains(string(p), NoRows) }
+
+// NeedsFrom reports whether the operator was asked to choose the rows with --from.
+func (p GapProblem) NeedsFrom() bool { return strings.Contains(string(p), FromTime) }
+
+// ForGap returns the problem with --gap in the commands that it suggests. One backfill stores the same problem with
+// all its gaps, so the stored commands name none. --give-up and --from always get the flag, because other gaps may be
+// open and have older rows. A plain "walpost recover" gets it if the gaps are decided separately.
+func (p GapProblem) ForGap(id int64, separately bool) Explanation {
+	gap := " --gap " + strconv.FormatInt(id, 10)
+	text := strings.ReplaceAll(string(p), " --give-up REASON", " --give-up REASON"+gap)
+	text = strings.ReplaceAll(text, "walpost recover --from", "walpost recover"+gap+" --from")
+	if separately {
+		text = strings.ReplaceAll(text, `"walpost recover"`, `"walpost recover`+gap+`"`)
 	}
-}
-
-// OfPublication decodes the detail of a publication_changed gap. It reports whether the publication itself changed,
-// rather than one of its tables: the errors of package slot begin with their subject.
-func OfPublication(detail string) bool { return strings.HasPrefix(detail, "publication ") }
-
-// KafkaMoved is the detail of an another_kafka gap. It identifies the pair of clusters, and is compared as a whole.
-func KafkaMoved(before, now string) string {
-	return fmt.Sprintf("what was published until then is in the Kafka cluster %s, and this one is %s", before, now)
+	return Explanation(text)
 }

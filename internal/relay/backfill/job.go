@@ -245,7 +245,7 @@ type Result struct {
 
 // Verdict ends a backfill. Either Proof or Doubt is set.
 type Verdict struct {
-	// Summary says what was published. It begins with stored.Summary, a stored format.
+	// Summary says what was published. It begins with stored.BackfillSummary, a stored format.
 	Summary string
 	Proof   string
 	Doubt   *slot.Error
@@ -253,7 +253,7 @@ type Verdict struct {
 
 // Conclude decides whether the published rows were all that the gaps can have had.
 func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error) {
-	v.Summary = stored.Summary(result.Published, result.Rows)
+	v.Summary = stored.BackfillSummary(result.Published, result.Rows)
 	if from := j.Wanted.From; !from.IsZero() {
 		v.Summary += " from " + from.UTC().Format(time.RFC3339) + " on (older rows are left out, as --from has said)"
 	}

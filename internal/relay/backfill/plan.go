@@ -78,17 +78,19 @@ func (p Plan) Complete() bool { return !p.Partial() && p.Wanted.From.IsZero() }
 
 // SlotIntact reports whether the stream can resume where it was: no gap is a failure of the slot.
 func (p Plan) SlotIntact() bool {
-	return !p.any(func(k stored.Kind) bool { return !k.SlotIntact })
+	return !p.any(func(k stored.GapKind) bool { return !k.SlotIntact })
 }
 
-func (p Plan) any(match func(stored.Kind) bool) bool {
-	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return match(stored.Of(g.Reason)) })
+func (p Plan) any(match func(stored.GapKind) bool) bool {
+	return slices.ContainsFunc(p.Gaps, func(g checkpoint.Gap) bool { return match(stored.KindOf(g.Reason)) })
 }
 
 // WasPublished reports whether Kafka has lost events of the plan.
-func (p Plan) WasPublished() bool { return p.any(func(k stored.Kind) bool { return k.WasPublished }) }
+func (p Plan) WasPublished() bool {
+	return p.any(func(k stored.GapKind) bool { return k.WasPublished })
+}
 
-func (p Plan) historyLost() bool { return p.any(func(k stored.Kind) bool { return k.HistoryLost }) }
+func (p Plan) historyLost() bool { return p.any(func(k stored.GapKind) bool { return k.HistoryLost }) }
 func (p Plan) fromDump() bool    { return slices.ContainsFunc(p.Gaps, checkpoint.Gap.FromDump) }
 
 // oldest returns the gap that begins first. Only the rows published before it precede all the gaps.

@@ -71,7 +71,7 @@ func (j *Job) droppedTables() *slot.Error {
 		switch {
 		case gap.Reason != checkpoint.PublicationChanged:
 			waited = append(waited, gap.Dropped...)
-		case stored.OfPublication(gap.Detail): // more than the table has changed
+		case stored.GapDetail(gap.Detail).BlamesPublication(): // more than the table has changed
 			unpublished = append(unpublished, gap.Dropped...)
 		}
 	}

@@ -218,7 +218,7 @@ func (s *Scheduler) requestIfSmall(ctx context.Context) error {
 
 // waitsLong reports whether untilEndedAtStart applies. The caller holds turn.
 func (s *Scheduler) waitsLong() bool {
-	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return stored.Of(g.Reason).SlotGone })
+	return !s.waitedLong && s.opt.Relay.Starting() && s.opt.Gaps.Any(func(g checkpoint.Gap) bool { return stored.KindOf(g.Reason).SlotGone })
 }
 
 // AwaitOlder waits until a snapshot of the tables can be taken. After ErrOlder the stream goes on, and

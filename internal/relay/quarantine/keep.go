@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 )
@@ -221,9 +222,4 @@ func reasonOf(cause error) string {
 }
 
 // explained returns an error's text with its hint.
-func explained(err error) string {
-	if h := health.Hint(err); h != "" {
-		return err.Error() + "; " + h
-	}
-	return err.Error()
-}
+func explained(err error) string { return string(stored.Explain(err.Error(), health.Hint(err))) }

@@ -3,11 +3,11 @@ package quarantine
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -70,8 +70,7 @@ var errUnasked = errors.New("a row that was too large is tried only when an oper
 
 // endedWith returns a large event as it waits for an operator again, after a relay exited while publishing it.
 func endedWith(was *checkpoint.Quarantined) checkpoint.Quarantined {
-	const ended = "a relay ended while it published this event, perhaps for want of memory. Before that: "
 	kept := *was
-	kept.Detail, kept.RetryAt = ended+strings.TrimPrefix(was.Detail, ended), time.Time{}
+	kept.Detail, kept.RetryAt = string(stored.QuarantineDetail(was.Detail).AfterCrash()), time.Time{}
 	return kept
 }

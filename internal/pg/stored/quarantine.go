@@ -1,0 +1,58 @@
+package stored
+
+import (
+	"cmp"
+	"strings"
+)
+
+// QuarantineDetail is a quarantine entry's detail: the Explanation of the event's refusal, followed by
+// "; not tried: " and another Explanation if the latest release could not even send the event.
+type QuarantineDetail string
+
+const (
+	notTried    = "; not tried: "
+	crashPrefix = "a relay ended while it published this event, perhaps for want of memory. Before that: "
+)
+
+// TopicNotCreated precedes Kafka's error in the cause if the sink failed to create a missing topic.
+const TopicNotCreated = "cannot be made:"
+
+// Refusal returns why the event was refused.
+func (d QuarantineDetail) Refusal() Explanation {
+	refusal, _, _ := strings.Cut(string(d), notTried)
+	return Explanation(refusal)
+}
+
+// NotTried returns why the latest release did not send the event. It is empty if the event was sent.
+func (d QuarantineDetail) NotTried() Explanation {
+	_, why, _ := strings.Cut(string(d), notTried)
+	return Explanation(why)
+}
+
+// Latest returns what blocked the event last: NotTried, or else Refusal.
+func (d QuarantineDetail) Latest() Explanation { return cmp.Or(d.NotTried(), d.Refusal()) }
+
+// TopicCreationFailed reports whether the event was last blocked by a topic that the sink failed to create.
+func (d QuarantineDetail) TopicCreationFailed() bool {
+	return strings.Contains(string(d.Latest()), TopicNotCreated)
+}
+
+// SuggestsMinISRWithoutRestart reports whether the refusal's hint names min.insync.replicas and does not
+// mention the restart that may be needed after lowering it.
+func (d QuarantineDetail) SuggestsMinISRWithoutRestart() bool {
+	hint := d.Refusal().Hint()
+	return strings.Contains(hint, "min.insync.replicas") && !strings.Contains(hint, "restart")
+}
+
+// AfterCrash returns the detail with a note that a relay exited while publishing the event. The note is not repeated.
+func (d QuarantineDetail) AfterCrash() QuarantineDetail {
+	return QuarantineDetail(crashPrefix + strings.TrimPrefix(string(d), crashPrefix))
+}
+
+// NotTriedSQL is the condition that a detail has a NotTried part.
+func NotTriedSQL(detail string) string { return `strpos(` + detail + `, '` + notTried + `') > 0` }
+
+// WithNotTriedSQL is a detail with its NotTried part set to why.
+func WithNotTriedSQL(detail, why string) string {
+	return `split_part(` + detail + `, '` + notTried + `', 1) || '` + notTried + `' || ` + why
+}
