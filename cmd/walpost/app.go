@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/route"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // app adds the command line and the relay's process to what the commands share.
@@ -59,7 +58,7 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}
 	if a.Share != "" {
-		cfg = wire.OfShare(cfg, a.Share)
+		cfg = cfg.ForShare(a.Share)
 	}
 	return cfg, nil
 }

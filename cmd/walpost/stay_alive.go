@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 // decisionInterval is how often a process that stays alive checks whether the operator has acted.
@@ -47,7 +46,7 @@ func (a *app) stayAlive(ctx context.Context, cfg *config.Config, log *zap.Logger
 
 // awaitDecision returns when a new instance may succeed. Where only an instance can find the cause, that is after pause.
 func (a *app) awaitDecision(ctx context.Context, cfg *config.Config, w *waiting, pause time.Duration) {
-	g := a.Gatherer(wire.OfShare(cfg, w.name))
+	g := a.Gatherer(cfg.ForShare(w.name))
 	for notBefore := time.Now().Add(pause); ; {
 		if d, err := g.Decision(ctx); err == nil {
 			if w.saw(d); d.Pending {

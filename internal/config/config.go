@@ -199,3 +199,10 @@ type Warning struct {
 	Text     string
 	HintText string
 }
+
+// ForShare returns the configuration of one share's relay. The name is one of checkpoint.Shares.
+func (c *Config) ForShare(name string) *Config {
+	one := *c
+	one.Postgres.Slot, one.Postgres.Shares = name, 1
+	return &one
+}

@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/heartbeat"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -273,7 +274,7 @@ func (w *wiring) buildServices() {
 	cfg, log := w.opt.Config, w.opt.Log
 	w.servers = topology.NewFollower(topology.Options{
 		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
-		ReadOnly: w.confirmsNothing(), Key: KeyOf(cfg), Log: log,
+		ReadOnly: w.confirmsNothing(), Key: source.KeyOf(cfg), Log: log,
 		NoteGap: func(gap checkpoint.Gap) { w.relay.NoteGap(gap) },
 		Moved: func(to *pgx.ConnConfig) {
 			if w.slotMonitor != nil {
@@ -301,7 +302,7 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 		Begin: begin, Tables: w.translation.Tables, Select: w.selector, Expected: expected, Fits: w.fits,
 		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
-			return CheckOwner(ctx, conn, w.opt.Config, w.translation.Current())
+			return source.CheckOwner(ctx, conn, w.opt.Config, w.translation.Current())
 		},
 		LongMessage:    int(w.opt.Config.Relay.MaxEventBytes),
 		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,
@@ -316,18 +317,6 @@ func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Publ
 	}
 	w.servers.Streams(at, s)
 	return s, nil
-}
-
-// CheckOwner refuses a slot that is for another outbox.
-func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
-	mark, err := checkpoint.Publication(ctx, conn, cfg.Postgres.Slot)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
-	}
-	if err != nil {
-		return pg.Describe(err)
-	}
-	return slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
 }
 
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.

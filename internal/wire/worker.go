@@ -14,7 +14,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
@@ -35,13 +34,6 @@ const (
 	// troubleAfter is how long a relay may be unready before its worker tells why. Each one is unready when it starts.
 	troubleAfter = 5 * time.Second
 )
-
-// OfShare is the configuration of the relay of one share, whose name is one of checkpoint.Shares.
-func OfShare(cfg *config.Config, name string) *config.Config {
-	one := *cfg
-	one.Postgres.Slot, one.Postgres.Shares = name, 1
-	return &one
-}
 
 // worker runs the relays of an instance with several shares.
 type worker struct {
@@ -107,7 +99,7 @@ func newWorker(opt Options, at *pgx.ConnConfig) (*Instance, error) {
 // relayOf makes a new relay: each one runs once.
 func (w *worker) relayOf(s *share) (*wiring, error) {
 	opt := w.opt
-	opt.Config, opt.Log = OfShare(opt.Config, s.name), opt.Log.With(zap.String("share", s.name))
+	opt.Config, opt.Log = opt.Config.ForShare(s.name), opt.Log.With(zap.String("share", s.name))
 	return newWiring(opt, w.at, w.instance, s.metrics)
 }
 

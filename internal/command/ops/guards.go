@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -36,7 +36,7 @@ func (a *App) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config
 func (a *App) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	tables, err := a.tables(ctx, conn, cfg)
 	if err == nil {
-		err = wire.CheckOwner(ctx, conn, cfg, tables)
+		err = source.CheckOwner(ctx, conn, cfg, tables)
 	}
 	if err != nil {
 		return Exit(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -55,7 +55,7 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 	}
 	if opt.Copy {
 		for _, share := range SharesOf(cfg) {
-			end, err := a.leaveToOriginal(ctx, wire.OfShare(cfg, share), reason)
+			end, err := a.leaveToOriginal(ctx, cfg.ForShare(share), reason)
 			if err != nil {
 				ended(err)
 				return nil, nil, err
@@ -139,7 +139,7 @@ func (a *App) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.
 // warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
 func (a *App) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
 	for _, share := range SharesOf(cfg) {
-		err := wire.CheckCursor(ctx, conn, wire.OfShare(cfg, share))
+		err := source.CheckCursor(ctx, conn, cfg.ForShare(share))
 		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
 			a.Warn("a relay will not start: "+refused.Error(), refused.Hint())
 		}

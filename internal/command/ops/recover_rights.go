@@ -16,14 +16,14 @@ import (
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
 // noGap is the answer where no gap is known, and the slot is there or the relay polls.
 func (r *recovering) noGap(ctx context.Context) error {
 	if r.cfg.Source == config.SourcePoll {
-		if err := wire.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
+		if err := source.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
 			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: problem.Hint(err)}
 		}
 		return r.app.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)

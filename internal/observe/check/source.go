@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -66,7 +66,7 @@ func (d *database) checkSource(ctx context.Context) {
 			c.NeverCreated = true
 		case f.Mapping.OK():
 			c.Seen = "the cursor belongs to this database and to " + d.tables[0].String()
-			c.CheckOutcome = d.unlessDenied(wire.CheckCursor(ctx, d.conn, wire.OfShare(d.cfg, c.Name)))
+			c.CheckOutcome = d.unlessDenied(source.CheckCursor(ctx, d.conn, d.cfg.ForShare(c.Name)))
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (d *database) checkSlot(ctx context.Context) {
 	case !info.Exists && d.stored.Known() && !d.facts.Messages:
 		err = &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), HintText: "walpost recover"}
 	case err == nil && d.facts.Tables.OK():
-		err = wire.CheckOwner(ctx, d.conn, d.cfg, d.tables)
+		err = source.CheckOwner(ctx, d.conn, d.cfg, d.tables)
 	}
 	if err == nil {
 		err = relay.InDoubt(d.stored)

@@ -19,7 +19,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/wire"
 )
 
 var (
@@ -90,7 +89,7 @@ func digest(source string) string {
 
 func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
 	g := p.gatherer
-	g.Config, g.Instance = wire.OfShare(g.Config, s.Slot.Name), func(context.Context) *admin.Status { return s }
+	g.Config, g.Instance = g.Config.ForShare(s.Slot.Name), func(context.Context) *admin.Status { return s }
 	return &g
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -33,10 +33,10 @@ func (g *Gatherer) queryCursor(ctx context.Context, conn *pgx.Conn, f *health.Fa
 		return nil
 	}
 	if !f.Cursor.Held { // else a relay has accepted table and cursor, and its configuration may differ
-		err = wire.CheckCursor(ctx, conn, g.Config)
+		err = source.CheckCursor(ctx, conn, g.Config)
 	}
 	if err == nil {
-		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], wire.KeyOf(g.Config), health.MostWaiting)
+		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], source.KeyOf(g.Config), health.MostWaiting)
 	}
 	if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
 		f.CursorErr, err = err, nil

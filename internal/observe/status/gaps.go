@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -53,7 +53,7 @@ func OfSource(cfg *config.Config, gaps []checkpoint.Gap) []checkpoint.Gap {
 	if cfg.Messages() {
 		return checkpoint.OfMessages(gaps)
 	}
-	return checkpoint.OfMarks(gaps, wire.MarksOf(cfg))
+	return checkpoint.OfMarks(gaps, source.MarksOf(cfg))
 }
 
 // countTime bounds the counting for all gaps together. "walpost recover --plan" is more patient.

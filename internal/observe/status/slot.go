@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/guard"
-	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -101,7 +101,7 @@ func (g *Gatherer) queryPublication(ctx context.Context, conn *pgx.Conn, f *heal
 		return nil
 	}
 	if f.SlotErr == nil {
-		if f.SlotErr = wire.CheckOwner(ctx, conn, g.Config, f.Tables); unanswered(f.SlotErr) {
+		if f.SlotErr = source.CheckOwner(ctx, conn, g.Config, f.Tables); unanswered(f.SlotErr) {
 			return f.SlotErr
 		}
 	}
