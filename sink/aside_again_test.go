@@ -12,13 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // keyIn is a key of a partition.
 func keyIn(partition int32, of int) string {
 	key := "k"
-	for partitionOf([]byte(key), of) != partition {
+	for codec.PartitionOf([]byte(key), of) != partition {
 		key += "k"
 	}
 	return key

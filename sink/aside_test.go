@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -601,7 +602,7 @@ func TestStoredBeforePartitionsWereAdded(t *testing.T) {
 	const before, now = 2, 5
 	key := ""
 	for i := 0; key == ""; i++ {
-		if k := strconv.Itoa(i); partitionOf([]byte(k), before) == 1 && partitionOf([]byte(k), now) != 1 {
+		if k := strconv.Itoa(i); codec.PartitionOf([]byte(k), before) == 1 && codec.PartitionOf([]byte(k), now) != 1 {
 			key = k
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/segmentio/kafka-go/compress"
 
 	"github.com/walpost/walpost/internal/base/overwrite"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -83,7 +84,7 @@ type batch struct {
 func (e *encoder) reset(size int) {
 	if cap(e.buf) < size {
 		const step = 64 << 10
-		e.buf = allocate((size + step - 1) / step * step)
+		e.buf = codec.Allocate((size + step - 1) / step * step)
 	}
 	overwrite.Freed(e.buf[:cap(e.buf)])
 	e.buf = e.buf[:0]
@@ -125,8 +126,8 @@ func (e *encoder) encode(c cursor, count, limit int, topic string, p producer, s
 			base, newest = m.millis, m.millis
 		}
 		delta := m.millis - base
-		length := 1 + varintSize(delta) + varintSize(int64(b.n)) + len(body)
-		need := varintSize(int64(length)) + length
+		length := 1 + codec.VarintSize(delta) + codec.VarintSize(int64(b.n)) + len(body)
+		need := codec.VarintSize(int64(length)) + length
 		if b.n > 0 && size+need > limit {
 			break
 		}

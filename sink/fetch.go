@@ -14,7 +14,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/fetch"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
@@ -198,7 +198,7 @@ func (r *fetchRequest) RawExchange(rw io.ReadWriter) (protocol.Message, error) {
 			if r.awaitTurn != nil {
 				r.awaitTurn()
 			}
-			r.room = allocate(n)
+			r.room = codec.Allocate(n)
 		}
 		answer.bytes = slices.Grow(r.room[:0], n)[:n]
 		_, err = io.ReadFull(rw, answer.bytes)
@@ -241,14 +241,14 @@ func (k *kafkaClient) askFetch(ctx context.Context, request *fetchRequest) (*fet
 		return nil, fmt.Errorf("unexpected answer %T", answer)
 	}
 	if !a.read() {
-		return nil, a.named(kafkawire.WrongLength)
+		return nil, a.named(codec.WrongLength)
 	}
 	return a, nil
 }
 
 // named says which broker has given a malformed answer.
 func (a *fetchAnswer) named(err error) error {
-	if m, ok := errors.AsType[kafkawire.Malformed](err); ok {
+	if m, ok := errors.AsType[codec.Malformed](err); ok {
 		return &responsecheck.Error{Broker: a.broker, Text: string(m) + " (answer to Fetch)"}
 	}
 	return err
@@ -256,7 +256,7 @@ func (a *fetchAnswer) named(err error) error {
 
 // read goes through the answer up to the records. It is false where the answer ends early.
 func (a *fetchAnswer) read() bool {
-	in := kafkawire.Input{Rest: a.bytes}
+	in := codec.Input{Rest: a.bytes}
 	since := func(version int16, size int) int64 { // a field of later versions
 		if a.version < version {
 			return 0

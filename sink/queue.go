@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/overwrite"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Whose the memory is: Submit copies a record into a block of its lane's queue,
@@ -55,18 +55,6 @@ func (b *block) left() int { return len(b.buf) - b.used }
 // maxKept is the largest block that is kept for reuse: one huge record should not
 // hold memory for ever.
 const maxKept = 1 << 20
-
-// collectAbove is the size from which allocate runs the garbage collector.
-const collectAbove = 8 << 20
-
-// allocate makes room for a copy of records. A huge record is copied several times, faster than the collector
-// frees the copies before. So these go first. That takes some milliseconds, as the copy does.
-func allocate(size int) []byte {
-	if size > collectAbove {
-		debug.FreeOSMemory()
-	}
-	return make([]byte, size)
-}
 
 // pool hands out blocks and counts the bytes that are out. The sink's mutex
 // guards it.
@@ -119,7 +107,7 @@ func (p *pool) get(size int) *block {
 	b := p.reuse(size)
 	if b == nil {
 		p.drop(size)
-		b = &block{buf: allocate(size)}
+		b = &block{buf: codec.Allocate(size)}
 	}
 	p.used += b.cost()
 	if len(b.buf) > maxKept {
@@ -365,10 +353,10 @@ func readMeta(b []byte) meta {
 
 // bodySize is the length of what appendBody appends.
 func bodySize(r *Record) int {
-	n := bytesSize(r.Key) + bytesSize(r.Value) + varintSize(int64(len(r.Headers)))
+	n := codec.FieldSize(r.Key) + codec.FieldSize(r.Value) + codec.VarintSize(int64(len(r.Headers)))
 	for i := range r.Headers {
 		h := &r.Headers[i]
-		n += varintSize(int64(len(h.Name))) + len(h.Name) + bytesSize(h.Value)
+		n += codec.VarintSize(int64(len(h.Name))) + len(h.Name) + codec.FieldSize(h.Value)
 	}
 	return n
 }
@@ -376,14 +364,14 @@ func bodySize(r *Record) int {
 // appendBody encodes key, value and headers as a record of a version 2 batch
 // has them (Kafka documentation, "Message Format", "Record").
 func appendBody(b []byte, r *Record) []byte {
-	b = appendBytes(b, r.Key)
-	b = appendBytes(b, r.Value)
+	b = codec.AppendField(b, r.Key)
+	b = codec.AppendField(b, r.Value)
 	b = binary.AppendVarint(b, int64(len(r.Headers)))
 	for i := range r.Headers {
 		h := &r.Headers[i]
 		b = binary.AppendVarint(b, int64(len(h.Name)))
 		b = append(b, h.Name...)
-		b = appendBytes(b, h.Value)
+		b = codec.AppendField(b, h.Value)
 	}
 	return b
 }
@@ -391,7 +379,7 @@ func appendBody(b []byte, r *Record) []byte {
 // parse turns a queued record back into a Record that owns its bytes.
 func parse(topic string, m meta, body []byte) *Record {
 	r := &Record{Topic: topic, Partition: m.partition, Time: time.UnixMilli(m.millis), Dated: m.dated, Tag: m.tag}
-	r.setBody(append(allocate(len(body))[:0], body...))
+	r.setBody(append(codec.Allocate(len(body))[:0], body...))
 	return r
 }
 
@@ -424,29 +412,4 @@ func bodyKey(body []byte) []byte {
 		return nil
 	}
 	return body[w : w+int(n)]
-}
-
-func appendBytes(b, v []byte) []byte {
-	if v == nil {
-		return append(b, 1) // zigzag varint of -1
-	}
-	return append(binary.AppendVarint(b, int64(len(v))), v...)
-}
-
-func bytesSize(v []byte) int {
-	if v == nil {
-		return 1
-	}
-	return varintSize(int64(len(v))) + len(v)
-}
-
-// varintSize is the length of binary.AppendVarint's result.
-func varintSize(v int64) int {
-	u := uint64(v)<<1 ^ uint64(v>>63)
-	n := 1
-	for u >= 0x80 {
-		u >>= 7
-		n++
-	}
-	return n
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/segmentio/kafka-go/compress"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 const (
@@ -55,7 +55,7 @@ func (r *recordReader) forget() { r.record, r.headers = Scanned{}, nil }
 
 func (r *recordReader) take(n int) error {
 	if r.takes += n; r.takes > mostOfAnswer {
-		return kafkawire.Malformed(fmt.Sprintf("its records take more than %d bytes of memory", mostOfAnswer))
+		return codec.Malformed(fmt.Sprintf("its records take more than %d bytes of memory", mostOfAnswer))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (r *recordReader) read(set []byte, from int64, each func(writer, *Scanned) 
 // checkBatch returns the length of the first batch.
 func checkBatch(set []byte) (end int, err error) {
 	if len(set) <= batchMagic {
-		return 0, kafkawire.Malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
+		return 0, codec.Malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
 	}
 	length := int(int32(binary.BigEndian.Uint32(set[batchLength:])))
 	end = batchLength + 4 + length
@@ -99,13 +99,13 @@ func checkBatch(set []byte) (end int, err error) {
 	case version == 2:
 		head, crc, of, table = batchHeader, batchCRC, batchAttrs, castagnoli
 	case version > 2:
-		return 0, kafkawire.Malformed(fmt.Sprintf("a batch has the unknown version %d", version))
+		return 0, codec.Malformed(fmt.Sprintf("a batch has the unknown version %d", version))
 	}
 	if end < head || end > len(set) {
-		return 0, kafkawire.Malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
+		return 0, codec.Malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
 	}
 	if sum := crc32.Checksum(set[of:end], table); sum != binary.BigEndian.Uint32(set[crc:]) {
-		return 0, kafkawire.Malformed("the checksum of a batch is wrong")
+		return 0, codec.Malformed("the checksum of a batch is wrong")
 	}
 	return end, nil
 }
@@ -123,20 +123,20 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 	if r.wants != nil && !r.wants(w.Producer) {
 		return last, nil
 	}
-	count, codec := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&7)
-	plain, done, err := kafkawire.Decompress(codec, b[batchHeader:])
+	count, compression := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&7)
+	plain, done, err := codec.Decompress(compression, b[batchHeader:])
 	defer done()
-	if errors.Is(err, kafkawire.ErrTooLarge) || err == nil && r.bounded && takesTooMuch(plain, int(count), codec) {
+	if errors.Is(err, codec.ErrTooLarge) || err == nil && r.bounded && takesTooMuch(plain, int(count), compression) {
 		r.larger += int64(count)
 		return last, nil
 	}
-	if err == nil && codec != compress.None {
+	if err == nil && compression != compress.None {
 		err = r.take(len(plain))
 	}
 	if err != nil {
 		return 0, err
 	}
-	in := kafkawire.Input{Rest: plain}
+	in := codec.Input{Rest: plain}
 	for range count {
 		s := &r.record
 		in.Varint() // its length, which the rest says as well
@@ -160,21 +160,21 @@ func (r *recordReader) batch(b []byte, from int64, each func(writer, *Scanned) e
 		}
 	}
 	if len(in.Rest) > 0 {
-		return 0, kafkawire.WrongLength
+		return 0, codec.WrongLength
 	}
 	return last, nil
 }
 
-// takesTooMuch says whether the records of a batch take more than kafkawire.MaxDecompressed beside the answer. An empty header has two bytes there.
-func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
-	room := int64(kafkawire.MaxDecompressed)
-	if codec != compress.None {
+// takesTooMuch says whether the records of a batch take more than codec.MaxDecompressed beside the answer. An empty header has two bytes there.
+func takesTooMuch(plain []byte, count int, compression compress.Compression) bool {
+	room := int64(codec.MaxDecompressed)
+	if compression != compress.None {
 		room -= int64(len(plain))
 	}
 	if int64(count)*recordTakes+int64(len(plain)/2)*headerTakes <= room {
 		return false // as nearly always
 	}
-	in := kafkawire.Input{Rest: plain}
+	in := codec.Input{Rest: plain}
 	for range count {
 		in.Varint() // its length
 		in.Bytes(1) // its attributes
@@ -196,10 +196,10 @@ func takesTooMuch(plain []byte, count int, codec compress.Compression) bool {
 	return false
 }
 
-func (r *recordReader) readHeaders(in *kafkawire.Input) error {
+func (r *recordReader) readHeaders(in *codec.Input) error {
 	n := in.Varint()
 	if in.Short || n > int64(len(in.Rest)) {
-		return kafkawire.WrongLength
+		return codec.WrongLength
 	}
 	if err := r.take(recordTakes + int(max(n, 0))*headerTakes); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (r *recordReader) readHeaders(in *kafkawire.Input) error {
 		h.Name, h.Value = r.names[i], in.Field()
 	}
 	if in.Short {
-		return kafkawire.WrongLength
+		return codec.WrongLength
 	}
 	r.record.Headers = r.headers[at:len(r.headers):len(r.headers)]
 	return nil
@@ -226,7 +226,7 @@ func (r *recordReader) readHeaders(in *kafkawire.Input) error {
 // endOf reads the end of a transaction.
 func endOf(w writer, key []byte, each func(writer, *Scanned) error) error {
 	if len(key) != 4 {
-		return kafkawire.Malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(key)))
+		return codec.Malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(key)))
 	}
 	w.transactional = true
 	switch binary.BigEndian.Uint16(key[2:]) {
@@ -243,7 +243,7 @@ func endOf(w writer, key []byte, each func(writer, *Scanned) error) error {
 // message reads one of the form before Kafka 0.11. The value of a compressed one is a row of
 // messages.
 func (r *recordReader) message(b []byte, from int64, each func(writer, *Scanned) error) (last int64, err error) {
-	outer, codec, err := r.old(b)
+	outer, compression, err := r.old(b)
 	if err != nil {
 		return 0, err
 	}
@@ -252,10 +252,10 @@ func (r *recordReader) message(b []byte, from int64, each func(writer, *Scanned)
 		return outer.Offset, nil
 	}
 	list := []Scanned{outer}
-	if codec != compress.None {
-		plain, done, err := kafkawire.Decompress(codec, outer.Value)
+	if compression != compress.None {
+		plain, done, err := codec.Decompress(compression, outer.Value)
 		defer done()
-		if errors.Is(err, kafkawire.ErrTooLarge) {
+		if errors.Is(err, codec.ErrTooLarge) {
 			r.larger++ // there may be more records in it
 			return outer.Offset, nil
 		}
@@ -297,7 +297,7 @@ func (r *recordReader) message(b []byte, from int64, each func(writer, *Scanned)
 }
 
 func (r *recordReader) old(b []byte) (Scanned, compress.Compression, error) {
-	in := kafkawire.Input{Rest: b}
+	in := codec.Input{Rest: b}
 	s := Scanned{Record: Record{Topic: r.record.Topic, Partition: r.record.Partition}, Offset: in.Number(8)}
 	in.Bytes(8) // its length and its checksum
 	version, attributes := in.Number(1), in.Number(1)
@@ -308,7 +308,7 @@ func (r *recordReader) old(b []byte) (Scanned, compress.Compression, error) {
 	s.Time = time.UnixMilli(millis)
 	s.Key, s.Value = in.Bytes(in.Number(4)), in.Bytes(in.Number(4))
 	if in.Short || len(in.Rest) > 0 {
-		return s, 0, kafkawire.WrongLength
+		return s, 0, codec.WrongLength
 	}
 	return s, compress.Compression(attributes & 7), r.take(recordTakes)
 }

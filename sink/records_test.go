@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 )
 
@@ -111,8 +111,8 @@ func inWords(set []byte, r Record, offset int64) string {
 func sets(t testing.TB) [][]byte {
 	var all [][]byte
 	for version := range int8(2) {
-		for codec := range protocol.Attributes(5) {
-			set := recordSet(t, version+1, codec, someRecords()...)
+		for compression := range protocol.Attributes(5) {
+			set := recordSet(t, version+1, compression, someRecords()...)
 			all = append(all, append(set, set...))
 		}
 	}
@@ -202,28 +202,28 @@ func TestBatchWithoutItsLastRecords(t *testing.T) {
 func TestTooMuchUnpacked(t *testing.T) {
 	small := recordSet(t, 2, 0, someRecords()...)
 	binary.BigEndian.PutUint64(small, 1)
-	for codec := range protocol.Attributes(5) {
-		if codec == 0 {
+	for compression := range protocol.Attributes(5) {
+		if compression == 0 {
 			continue
 		}
-		for _, size := range []int{kafkawire.MaxDecompressed / 2, kafkawire.MaxDecompressed} {
-			set := append(recordSet(t, 2, codec, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
+		for _, size := range []int{codec.MaxDecompressed / 2, codec.MaxDecompressed} {
+			set := append(recordSet(t, 2, compression, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
 			var r recordReader
 			read := 0
 			next, err := r.read(set, 0, func(writer, *Scanned) error { read++; return nil })
 			passed := int64(0)
-			if size == kafkawire.MaxDecompressed {
+			if size == codec.MaxDecompressed {
 				passed = 1
 			}
 			if err != nil || r.larger != passed {
-				t.Errorf("compression %d, %d bytes from %d: %d passed over, %v", codec, size, len(set), r.larger, err)
+				t.Errorf("compression %d, %d bytes from %d: %d passed over, %v", compression, size, len(set), r.larger, err)
 			}
 			if passed == 1 && (read != 3 || next != 4) { // else the next answer begins there
-				t.Errorf("compression %d: %d records read, next %d", codec, read, next)
+				t.Errorf("compression %d: %d records read, next %d", compression, read, next)
 			}
 		}
 	}
-	set := recordSet(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, kafkawire.MaxDecompressed/4)})
+	set := recordSet(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, codec.MaxDecompressed/4)})
 	var r recordReader
 	if _, err := r.read(set, 0, func(writer, *Scanned) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
 		t.Errorf("headers, %d bytes: %v", len(set), err)

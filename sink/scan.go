@@ -11,6 +11,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Scanned is a record as it lies in Kafka.
@@ -347,7 +349,7 @@ func (r *scanner) see(w writer, rec *Scanned, partitions int) {
 		r.list = append(r.list, Scanned{})
 		return
 	}
-	rec.Home = partitionOf(rec.Key, partitions) == r.Number
+	rec.Home = codec.PartitionOf(rec.Key, partitions) == r.Number
 	r.list = append(r.list, *rec)
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -42,10 +42,10 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 // TestHeadersThatBecomeLarge: an empty header has two bytes, and takes forty. A scan skips such a batch, and counts it.
 func TestHeadersThatBecomeLarge(t *testing.T) { virtual(t, testHeadersThatBecomeLarge) }
 func testHeadersThatBecomeLarge(t *testing.T) {
-	with := func(codec protocol.Attributes, headers int) []byte {
-		return recordSet(t, 2, codec, protocol.Record{Headers: make([]protocol.Header, headers)})
+	with := func(compression protocol.Attributes, headers int) []byte {
+		return recordSet(t, 2, compression, protocol.Record{Headers: make([]protocol.Header, headers)})
 	}
-	many := kafkawire.MaxDecompressed/headerTakes + 1
+	many := codec.MaxDecompressed/headerTakes + 1
 	large := recordSet(t, 2, protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, 4<<20)), Headers: make([]protocol.Header, 8192)})
 	offsets, span := scanBatches(t, [][]byte{with(protocol.Zstd, many), large, with(0, many), with(0, 1)}, 4)
 	if !slices.Equal(offsets, []int64{1, 3}) || span.Larger != 2 {

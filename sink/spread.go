@@ -1,11 +1,13 @@
 package sink
 
+import "github.com/walpost/walpost/internal/kafka/codec"
+
 // Spread returns the Partition for a record that has no key and no order. Such records are distributed over the
 // topic's partitions by a hash of the event's id, so an event goes to the same partition at every publish. If Kafka
 // refuses one of them, it is quarantined alone.
 //
 // The result is below ByKey and carries the hash, so it survives in queues and in the quarantine like any partition.
-func Spread(id []byte) int32 { return ByKey - 1 - int32(murmur2(id)&0x3fffffff) }
+func Spread(id []byte) int32 { return ByKey - 1 - int32(codec.Murmur2(id)&0x3fffffff) }
 
 // isSpread reports whether a record's Partition came from Spread.
 func isSpread(partition int32) bool { return partition < ByKey }
@@ -14,9 +16,12 @@ func isSpread(partition int32) bool { return partition < ByKey }
 func Resolve(partition int32, key []byte, partitions int) int32 {
 	switch {
 	case partition == ByKey:
-		return partitionOf(key, partitions)
+		return codec.PartitionOf(key, partitions)
 	case isSpread(partition):
 		return (ByKey - 1 - partition) % int32(partitions)
 	}
 	return partition
 }
+
+// PartitionOf is the partition that ByKey means, of a topic with so many.
+func PartitionOf(key []byte, partitions int) int32 { return codec.PartitionOf(key, partitions) }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // tail is what lies in the partitions after the checkpoint's offsets: events
@@ -46,7 +46,7 @@ type tail struct {
 	replaced replacedRecords
 }
 
-const tailParallel = kafkawire.ParallelReads
+const tailParallel = codec.ParallelReads
 
 func newTail(k *Kafka, r *Recovery) *tail {
 	t := &tail{

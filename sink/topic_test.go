@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -94,7 +95,7 @@ func testI2PartitionsAdded(t *testing.T) {
 	for key, parts := range perKey(t, c, "t") {
 		was, is := 1, 1
 		if key != "fixed" {
-			was, is = int(partitionOf([]byte(key), 3)), int(partitionOf([]byte(key), 7))
+			was, is = int(codec.PartitionOf([]byte(key), 3)), int(codec.PartitionOf([]byte(key), 7))
 		}
 		for p, list := range parts {
 			count += len(list)
@@ -327,7 +328,7 @@ func testI2MadeAnewWithFewerPartitions(t *testing.T) {
 	n, last := 0, make(map[string]int)
 	for p, records := range readTopic(t, c, "t") {
 		for _, rec := range records {
-			if want := partitionOf(rec.Key, 2); string(rec.Key) != "k" && int(want) != p {
+			if want := codec.PartitionOf(rec.Key, 2); string(rec.Key) != "k" && int(want) != p {
 				t.Fatalf("key %s is in partition %d, want %d", rec.Key, p, want)
 			}
 			if number(t, rec) <= last[string(rec.Key)] {

@@ -7,6 +7,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
@@ -32,7 +33,7 @@ func (k *kafkaClient) TopicIDs(ctx context.Context, names []string) (map[string]
 			return nil, err
 		}
 		if a, ok := answer.(kafkawire.TopicIDsResponse); !ok || !a.Read(piece, ids) {
-			return nil, kafkawire.WrongLength
+			return nil, codec.WrongLength
 		}
 	}
 	return ids, nil

@@ -1,6 +1,10 @@
 package sink
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
 
 // What a record takes in memory beside its bytes. An empty header has four bytes in a queue.
 const (
@@ -18,7 +22,7 @@ func (r *Record) clone() *Record {
 	c := *r
 	c.Key = slices.Clone(r.Key)
 	if r.Value != nil {
-		c.Value = append(allocate(len(r.Value))[:0], r.Value...)
+		c.Value = append(codec.Allocate(len(r.Value))[:0], r.Value...)
 	}
 	c.Headers = slices.Clone(r.Headers)
 	for i := range c.Headers {

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/segmentio/kafka-go/protocol"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // MetadataWithIDs is the first version of Metadata that returns topic ids (KIP-516). kafka-go does not support it.
@@ -61,7 +63,7 @@ func (TopicIDsResponse) ApiKey() protocol.ApiKey { return protocol.Metadata }
 
 // Read adds the ids of the requested topics to ids. It returns false if the response is truncated.
 func (a TopicIDsResponse) Read(asked []string, ids map[string]string) bool {
-	in := Input{Rest: a}
+	in := codec.Input{Rest: a}
 	unsigned := func() int64 {
 		n, size := binary.Uvarint(in.Rest)
 		if size <= 0 || n > math.MaxInt32 {

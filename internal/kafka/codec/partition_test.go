@@ -1,4 +1,4 @@
-package sink
+package codec
 
 import (
 	"math/rand/v2"
@@ -18,8 +18,8 @@ func TestMurmur2(t *testing.T) {
 		"lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8": -58897971,
 		"abc": 479470107,
 	} {
-		if got := int32(murmur2([]byte(data))); got != want {
-			t.Errorf("murmur2(%q) = %d, want %d", data, got, want)
+		if got := int32(Murmur2([]byte(data))); got != want {
+			t.Errorf("Murmur2(%q) = %d, want %d", data, got, want)
 		}
 	}
 }
@@ -42,9 +42,9 @@ func TestPartitionOfAgreesWithJavaCompatibleBalancer(t *testing.T) {
 			keys = append(keys, key)
 		}
 		for _, key := range keys {
-			got, want := partitionOf(key, partitions), balancer.Balance(kafka.Message{Key: key}, ids...)
+			got, want := PartitionOf(key, partitions), balancer.Balance(kafka.Message{Key: key}, ids...)
 			if int(got) != want {
-				t.Fatalf("partitionOf(%x, %d) = %d, want %d", key, partitions, got, want)
+				t.Fatalf("PartitionOf(%x, %d) = %d, want %d", key, partitions, got, want)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package kafkawire
+package codec
 
 import (
 	"bytes"

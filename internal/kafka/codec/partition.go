@@ -1,18 +1,15 @@
-package sink
+package codec
 
-// PartitionOf is the partition that ByKey means, of a topic with so many.
-func PartitionOf(key []byte, partitions int) int32 { return partitionOf(key, partitions) }
-
-// partitionOf is the partition that the Java client's default partitioner
+// PartitionOf is the partition that the Java client's default partitioner
 // chooses for a key (BuiltInPartitioner.partitionForKey): murmur2 with the sign
 // bit cleared, modulo the topic's number of partitions. A nil key counts as the
 // empty one.
-func partitionOf(key []byte, partitions int) int32 {
-	return int32((murmur2(key) & 0x7fffffff) % uint32(partitions))
+func PartitionOf(key []byte, partitions int) int32 {
+	return int32((Murmur2(key) & 0x7fffffff) % uint32(partitions))
 }
 
-// murmur2 is the hash of org.apache.kafka.common.utils.Utils.
-func murmur2(data []byte) uint32 {
+// Murmur2 is the hash of org.apache.kafka.common.utils.Utils.
+func Murmur2(data []byte) uint32 {
 	const (
 		seed = 0x9747b28c
 		m    = 0x5bd1e995
