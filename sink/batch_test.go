@@ -50,8 +50,8 @@ func TestBatchGolden(t *testing.T) {
 		"24" + "00" + "00" + "00" + "026b" + "047631" + "04" + "046964" + "046531" + "026e" + "01" +
 		"0c" + "00" + "13" + "02" + "01" + "00" + "00" +
 		"0e" + "00" + "8001" + "04" + "00" + "01" + "00"
-	got := hex.EncodeToString(e.buf[b.from:b.to])
-	sum := fmt.Sprintf("%08x", crc32.Checksum(e.buf[4+21:], crc32.MakeTable(crc32.Castagnoli)))
+	got := hex.EncodeToString(e.Bytes()[b.from:b.to])
+	sum := fmt.Sprintf("%08x", crc32.Checksum(e.Bytes()[4+21:], crc32.MakeTable(crc32.Castagnoli)))
 	want = want[:42] + sum + want[50:]
 	if got != want {
 		t.Errorf("batch\n got %s\nwant %s", got, want)
@@ -80,20 +80,20 @@ func TestI8BatchReadBack(t *testing.T) {
 					records[i] = randomRecord(random, i)
 				}
 				q := queued(records)
-				e.reset(0)
+				e.Reset(0)
 				p, seq := producer{true, random.Int64(), int16(random.IntN(100))}, int32(random.Uint32()>>1)
 				b, err := e.encode(q.first(), len(records), 1<<30, "t", p, seq, nil)
 				if err != nil || b.n != len(records) || b.body != q.bytes {
 					t.Fatalf("encode: %d of %d records, %d of %d bytes, %v", b.n, len(records), b.body, q.bytes, err)
 				}
-				set := bytes.Clone(e.buf[b.from:b.to])
+				set := bytes.Clone(e.Bytes()[b.from:b.to])
 				checkWithKmsg(t, set[4:], records, p, seq)
 				checkWithKafkaGo(t, set, records)
 
-				again.reset(0)
+				again.Reset(0)
 				_, _ = again.encode(q.first(), 1, 10, "other", p, 3, nil) // not at the same place
 				b2, err := again.encode(q.first(), len(records), 1<<30, "t", p, seq, nil)
-				if err != nil || !bytes.Equal(set, again.buf[b2.from:b2.to]) {
+				if err != nil || !bytes.Equal(set, again.Bytes()[b2.from:b2.to]) {
 					t.Fatalf("the same records gave other bytes: %v", err)
 				}
 			}
@@ -181,11 +181,11 @@ func TestBatchLimits(t *testing.T) {
 		{10, 1 << 20, 10},
 		{3, 1 << 20, 3},
 		{10, 1, 1},
-		{10, batchHeader + one, 1},
-		{10, batchHeader + 3*one, 3},
-		{10, batchHeader + 4*one - 1, 3},
+		{10, BatchHeaderSize + one, 1},
+		{10, BatchHeaderSize + 3*one, 3},
+		{10, BatchHeaderSize + 4*one - 1, 3},
 	} {
-		e.reset(0)
+		e.Reset(0)
 		b, err := e.encode(q.first(), c.count, c.limit, "t", producer{}, 0, nil)
 		if err != nil || b.n != c.want {
 			t.Errorf("encode(count %d, limit %d) took %d records, want %d (%v)", c.count, c.limit, b.n, c.want, err)
@@ -193,21 +193,5 @@ func TestBatchLimits(t *testing.T) {
 		if size := b.to - b.from - 4; b.n > 1 && size > c.limit {
 			t.Errorf("batch of %d bytes above the limit %d", size, c.limit)
 		}
-	}
-}
-
-func TestTrim(t *testing.T) {
-	t.Parallel()
-	e, err := newEncoder("gzip")
-	must.OK(t, err)
-	e.reset(1 << 20)
-	e.scratch.Grow(1 << 20)
-	if e.trim(2<<20) || e.buf == nil || e.scratch.Cap() == 0 {
-		t.Error("buffers of the usual size are gone")
-	}
-	e.reset(10 << 20)
-	e.scratch.Grow(10 << 20)
-	if !e.trim(2<<20) || e.buf != nil || e.scratch.Cap() != 0 {
-		t.Error("buffers of a huge record are kept")
 	}
 }

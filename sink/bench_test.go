@@ -93,7 +93,7 @@ func BenchmarkEncode(b *testing.B) {
 			var runs []Ack
 			b.ReportAllocs()
 			for range b.N {
-				e.reset(0)
+				e.Reset(0)
 				batch, err := e.encode(q.first(), len(records), 1<<30, "t", producer{}, 0, runs)
 				must.OK(b, err)
 				runs = batch.runs

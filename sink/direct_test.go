@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -156,7 +157,7 @@ func testFetchFollowsTheLeader(t *testing.T) {
 		must.OK(t, c.MoveTopicPartition("t", 0, (unknown+1)%3))
 		p := &ledPartition{Partition: Partition{"t", 0}, leader: unknown}
 		read := 0
-		count := func(writer, *Scanned) error { read++; return nil }
+		count := func(*codec.Record) error { read++; return nil }
 		if _, err := r.fetch(r.ctx, p, 0, count); !errors.Is(err, kafka.NotLeaderForPartition) {
 			t.Errorf("broker %d: error %v, want %v", unknown, err, kafka.NotLeaderForPartition)
 		}

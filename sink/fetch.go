@@ -30,32 +30,16 @@ type ledPartition struct {
 	leader  int32
 	most    int32  // bytes of an answer, which has one batch at least; 0: fetchMaxBytes
 	room    []byte // for answers
-	records recordReader
+	records Reader
 	empty   int // answers in a row that had no records
 }
-
-// writer says who wrote a record.
-type writer struct {
-	Producer
-	offset        int64
-	transactional bool
-	marker        marker // the record is none, but the end of the producer's transaction
-}
-
-type marker uint8
-
-const (
-	noMarker marker = iota
-	aborted
-	committed
-)
 
 // fetch reads one answer's records at or above from, hands each to each, and
 // returns the offset after them. An answer without records is an error that passes, see
 // noRecords. So is an offset at or above the end, which the caller knew to be below it: a new
 // leader does not know yet how far its followers are. What a record has is good until the next
-// fetch from the partition; the end of a transaction has none.
-func (k *Kafka) fetch(ctx context.Context, p *ledPartition, from int64, each func(writer, *Scanned) error) (next int64, err error) {
+// fetch from the partition.
+func (k *Kafka) fetch(ctx context.Context, p *ledPartition, from int64, each func(*codec.Record) error) (next int64, err error) {
 	defer func() {
 		if _, throttled := errors.AsType[*quotaError](err); err != nil && !throttled {
 			p.leader = -1 // it may have moved
@@ -68,7 +52,7 @@ func (k *Kafka) fetch(ctx context.Context, p *ledPartition, from int64, each fun
 		return 0, err
 	}
 	if answer.huge {
-		defer p.records.forget()
+		defer p.records.Release()
 	}
 	partition := &answer.partitions[0]
 	if from >= partition.end {
@@ -78,8 +62,7 @@ func (k *Kafka) fetch(ctx context.Context, p *ledPartition, from int64, each fun
 		return k.noRecords(ctx, p, from, partition.end)
 	}
 	p.empty = 0
-	p.records.begin(p.Partition)
-	next, err = p.records.read(partition.records, from, each)
+	next, err = p.records.Read(partition.records, from, each)
 	return next, answer.named(err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // A partition lacks records that it had acknowledged when its end, or the offset of a new record,
@@ -210,8 +211,8 @@ func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, e
 			continue
 		}
 		at := &ledPartition{Partition: p, leader: end.leader, most: 1}
-		_, _ = t.k.fetch(ctx, at, end.Last-1, func(w writer, _ *Scanned) error { // what cannot be read is not known to be lost
-			if w.offset == end.Last-1 && w.marker != noMarker && w.ID == t.fenced.id && w.Epoch >= t.fenced.epoch {
+		_, _ = t.k.fetch(ctx, at, end.Last-1, func(r *codec.Record) error { // what cannot be read is not known to be lost
+			if r.Offset == end.Last-1 && r.Marker != codec.NoMarker && r.Producer.ID == t.fenced.id && r.Producer.Epoch >= t.fenced.epoch {
 				offsets[p]++
 			}
 			return nil

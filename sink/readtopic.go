@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // ErrNoTopic says that a topic to be read does not exist.
@@ -163,8 +164,8 @@ func (l *topicReader) partition(ctx context.Context, p Partition, b bounds) (map
 
 // fetch reads one answer and returns the offset after it.
 func (l *topicReader) fetch(ctx context.Context, p *ledPartition, from int64, into map[string][]byte) (int64, error) {
-	return l.k.fetch(ctx, p, from, func(w writer, r *Scanned) error {
-		if w.marker == noMarker && r.Key != nil && l.keep(r.Key) {
+	return l.k.fetch(ctx, p, from, func(r *codec.Record) error {
+		if r.Marker == codec.NoMarker && r.Key != nil && l.keep(r.Key) {
 			into[string(r.Key)] = bytes.Clone(r.Value)
 		}
 		return nil

@@ -5,61 +5,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/segmentio/kafka-go/protocol"
-	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
-	"github.com/walpost/walpost/internal/kafka/responsecheck"
+	"github.com/walpost/walpost/internal/testkit/recordset"
 )
-
-// recordSet is one as the library writes it, without its length.
-func recordSet(t testing.TB, version int8, attributes protocol.Attributes, records ...protocol.Record) []byte {
-	t.Helper()
-	var b bytes.Buffer
-	set := protocol.RecordSet{Version: version, Attributes: attributes, Records: protocol.NewRecordReader(records...)}
-	if _, err := set.WriteTo(&b); err != nil {
-		t.Fatal(err)
-	}
-	return b.Bytes()[4:]
-}
-
-func someRecords() []protocol.Record {
-	at := time.UnixMilli(1_700_000_000_000)
-	return []protocol.Record{
-		{Time: at, Key: protocol.NewBytes([]byte("key")), Value: protocol.NewBytes(bytes.Repeat([]byte("v"), 300)), Headers: []protocol.Header{{Key: "id", Value: []byte("1")}, {Key: "none"}}},
-		{Time: at.Add(time.Second), Value: protocol.NewBytes(nil), Headers: []protocol.Header{{Key: "id", Value: []byte("2")}, {Key: "more", Value: []byte{}}}},
-		{Time: at.Add(-time.Second), Key: protocol.NewBytes([]byte{}), Value: protocol.NewBytes([]byte("x"))},
-	}
-}
-
-// signed makes the checksums right, or nothing would look further. It returns the bytes up to
-// the batch that is not whole.
-func signed(set []byte) []byte {
-	whole := 0
-	for b := set; len(b) > batchMagic && b[batchMagic] <= 2; b = set[whole:] {
-		end := batchLength + 4 + int(int32(binary.BigEndian.Uint32(b[batchLength:])))
-		if end > len(b) || end < oldHead || b[batchMagic] == 2 && end < batchHeader {
-			break
-		}
-		if b[batchMagic] == 2 {
-			binary.BigEndian.PutUint32(b[batchCRC:], crc32.Checksum(b[batchAttrs:end], castagnoli))
-		} else {
-			binary.BigEndian.PutUint32(b[oldCRC:], crc32.ChecksumIEEE(b[batchMagic:end]))
-		}
-		whole += end
-	}
-	return set[:whole]
-}
 
 // libraryRecords are those that the library finds, in words.
 func libraryRecords(set []byte) (list []string, ok bool) {
@@ -84,7 +41,13 @@ func libraryRecords(set []byte) (list []string, ok bool) {
 			if err != nil {
 				return nil, false
 			}
-			list = append(list, inWords(set, fromFetch("t", 1, r), r.Offset))
+			rec := codec.Record{Offset: r.Offset, Time: r.Time}
+			rec.Key, _ = protocol.ReadAll(r.Key)
+			rec.Value, _ = protocol.ReadAll(r.Value)
+			for _, h := range r.Headers {
+				rec.Headers = append(rec.Headers, codec.Header{Name: h.Key, Value: h.Value})
+			}
+			list = append(list, inWords(set, rec))
 		}
 	}
 	return list, true
@@ -92,9 +55,9 @@ func libraryRecords(set []byte) (list []string, ok bool) {
 
 // inWords leaves the offset out where the library counts wrong: in compressed messages of the
 // form before Kafka 0.11.
-func inWords(set []byte, r Record, offset int64) string {
+func inWords(set []byte, r codec.Record) string {
 	if set[batchMagic] < 2 {
-		offset = -1
+		r.Offset = -1
 	}
 	for i := range r.Headers {
 		if len(r.Headers[i].Value) == 0 { // where the library tells no null
@@ -104,7 +67,7 @@ func inWords(set []byte, r Record, offset int64) string {
 	if len(r.Headers) == 0 {
 		r.Headers = nil
 	}
-	return fmt.Sprintf("%d %#v %#v %#v %d %s/%d", offset, r.Key, r.Value, r.Headers, r.Time.UnixMilli(), r.Topic, r.Partition)
+	return fmt.Sprintf("%d %#v %#v %#v %d", r.Offset, r.Key, r.Value, r.Headers, r.Time.UnixMilli())
 }
 
 // sets have records in every form and compression.
@@ -112,23 +75,22 @@ func sets(t testing.TB) [][]byte {
 	var all [][]byte
 	for version := range int8(2) {
 		for compression := range protocol.Attributes(5) {
-			set := recordSet(t, version+1, compression, someRecords()...)
+			set := recordset.Of(t, version+1, compression, recordset.Sample()...)
 			all = append(all, append(set, set...))
 		}
 	}
-	return append(all, recordSet(t, 2, protocol.Transactional, someRecords()...),
-		recordSet(t, 2, protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, 1})}))
+	return append(all, recordset.Of(t, 2, protocol.Transactional, recordset.Sample()...),
+		recordset.Of(t, 2, protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, 1})}))
 }
 
 // likeLibrary: what is read without an error is what the library reads.
 func likeLibrary(t *testing.T, set []byte) (read bool) {
-	whole := signed(set)
-	var r recordReader
-	r.begin(Partition{"t", 1})
+	whole := recordset.Sign(set)
+	var r Reader
 	var got []string
-	if _, err := r.read(set, math.MinInt64, func(w writer, s *Scanned) error {
-		if w.marker == noMarker {
-			got = append(got, inWords(set, s.Record, s.Offset))
+	if _, err := r.Read(set, math.MinInt64, func(s *codec.Record) error {
+		if s.Marker == codec.NoMarker {
+			got = append(got, inWords(set, *s))
 		}
 		return nil
 	}); err != nil {
@@ -174,11 +136,11 @@ func TestDamagedRecords(t *testing.T) {
 // TestOldOffsets: the messages in a compressed one count from 0, and it has the last one's offset.
 func TestOldOffsets(t *testing.T) {
 	t.Parallel()
-	set := recordSet(t, 1, 1, someRecords()...)
+	set := recordset.Of(t, 1, 1, recordset.Sample()...)
 	binary.BigEndian.PutUint64(set, 42)
-	var r recordReader
+	var r Reader
 	var got []int64
-	next, err := r.read(set, 41, func(_ writer, s *Scanned) error { got = append(got, s.Offset); return nil })
+	next, err := r.Read(set, 41, func(s *codec.Record) error { got = append(got, s.Offset); return nil })
 	if err != nil || next != 43 || !slices.Equal(got, []int64{41, 42}) {
 		t.Errorf("offsets %d, next %d, %v", got, next, err)
 	}
@@ -187,11 +149,11 @@ func TestOldOffsets(t *testing.T) {
 // TestBatchWithoutItsLastRecords: compaction has removed them, and the next fetch begins after them.
 func TestBatchWithoutItsLastRecords(t *testing.T) {
 	t.Parallel()
-	set := recordSet(t, 2, 0, someRecords()...)
-	binary.BigEndian.PutUint32(set[batchLastOff:], 1000)
-	signed(set)
-	var r recordReader
-	next, err := r.read(set, 1, func(writer, *Scanned) error { return nil })
+	set := recordset.Of(t, 2, 0, recordset.Sample()...)
+	binary.BigEndian.PutUint32(set[recordset.LastOffsetAt:], 1000)
+	recordset.Sign(set)
+	var r Reader
+	next, err := r.Read(set, 1, func(*codec.Record) error { return nil })
 	if err != nil || next != 1001 {
 		t.Errorf("next %d, %v; want 1001", next, err)
 	}
@@ -200,32 +162,32 @@ func TestBatchWithoutItsLastRecords(t *testing.T) {
 // TestTooMuchUnpacked: a batch that becomes too large is skipped, also one of our own, and the
 // one after it is read.
 func TestTooMuchUnpacked(t *testing.T) {
-	small := recordSet(t, 2, 0, someRecords()...)
+	small := recordset.Of(t, 2, 0, recordset.Sample()...)
 	binary.BigEndian.PutUint64(small, 1)
 	for compression := range protocol.Attributes(5) {
 		if compression == 0 {
 			continue
 		}
 		for _, size := range []int{codec.MaxDecompressed / 2, codec.MaxDecompressed} {
-			set := append(recordSet(t, 2, compression, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
-			var r recordReader
+			set := append(recordset.Of(t, 2, compression, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
+			var r Reader
 			read := 0
-			next, err := r.read(set, 0, func(writer, *Scanned) error { read++; return nil })
+			next, err := r.Read(set, 0, func(*codec.Record) error { read++; return nil })
 			passed := int64(0)
 			if size == codec.MaxDecompressed {
 				passed = 1
 			}
-			if err != nil || r.larger != passed {
-				t.Errorf("compression %d, %d bytes from %d: %d passed over, %v", compression, size, len(set), r.larger, err)
+			if err != nil || r.Skipped != passed {
+				t.Errorf("compression %d, %d bytes from %d: %d passed over, %v", compression, size, len(set), r.Skipped, err)
 			}
 			if passed == 1 && (read != 3 || next != 4) { // else the next answer begins there
 				t.Errorf("compression %d: %d records read, next %d", compression, read, next)
 			}
 		}
 	}
-	set := recordSet(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, codec.MaxDecompressed/4)})
-	var r recordReader
-	if _, err := r.read(set, 0, func(writer, *Scanned) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
+	set := recordset.Of(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, codec.MaxDecompressed/4)})
+	var r Reader
+	if _, err := r.Read(set, 0, func(*codec.Record) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
 		t.Errorf("headers, %d bytes: %v", len(set), err)
 	}
 }
@@ -233,36 +195,11 @@ func TestTooMuchUnpacked(t *testing.T) {
 // TestUnwantedProducers: what a stranger wrote is not even unpacked.
 func TestUnwantedProducers(t *testing.T) {
 	t.Parallel()
-	set := recordSet(t, 2, protocol.Zstd, someRecords()...)
-	copy(set[batchHeader:], "no zstd")
-	signed(set)
-	r := recordReader{wants: func(Producer) bool { return false }}
-	if next, err := r.read(set, 0, func(writer, *Scanned) error { return errors.New("read") }); err != nil || next != 3 {
+	set := recordset.Of(t, 2, protocol.Zstd, recordset.Sample()...)
+	copy(set[recordset.RecordsAt:], "no zstd")
+	recordset.Sign(set)
+	r := Reader{Filter: func(codec.Producer) bool { return false }}
+	if next, err := r.Read(set, 0, func(*codec.Record) error { return errors.New("read") }); err != nil || next != 3 {
 		t.Errorf("next %d, %v", next, err)
-	}
-}
-
-// TestWrongFetches: a wrong answer is an error that names the broker and the request.
-func TestWrongFetches(t *testing.T) { virtual(t, testWrongFetches) }
-func testWrongFetches(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil).start(t)
-	damaged := recordSet(t, 2, 0, someRecords()...)
-	damaged[batchCount+3]++
-	signed(damaged)
-	for name, records := range map[string][]byte{"too few records": damaged, "cut off": damaged[:100], "checksum": append(damaged[:len(damaged)-1:len(damaged)-1], 7), "huge": nil} {
-		c.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			if records == nil {
-				return hugeAnswer{req.ResponseKind()}, nil, true
-			}
-			resp := req.ResponseKind().(*kmsg.FetchResponse)
-			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 3, RecordBatches: records}}}}
-			return resp, nil, true
-		})
-		_, err := r.fetch(r.ctx, &ledPartition{Partition: Partition{"t", 0}, leader: -1}, 0, func(writer, *Scanned) error { return nil })
-		wrong, ok := errors.AsType[*responsecheck.Error](err)
-		if !ok || wrong.Broker != c.ListenAddrs()[0] || !strings.Contains(wrong.Text, "answer to Fetch") {
-			t.Errorf("%s: %v", name, err)
-		}
 	}
 }

@@ -3,7 +3,6 @@ package sink
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"math"
 	"time"
 
@@ -75,15 +74,10 @@ func measureLimit(probe func(size int) outcome, closed, known int) (limit int, c
 // exist, and the batch has no valid records.
 func (s *sender) probe(ctx context.Context, topic string, size int) outcome {
 	k := s.kafka
-	length := size - k.requestBytes(topic, 0)
-	if length < 4+batchHeader {
+	set := InvalidRecordSet(size - k.requestBytes(topic, 0))
+	if set == nil {
 		return probeFailed
 	}
-	set := make([]byte, length)
-	binary.BigEndian.PutUint32(set, uint32(length-4))
-	batch := set[4:]
-	binary.BigEndian.PutUint32(batch[batchLength:], uint32(len(batch)-batchLength-4))
-	batch[batchMagic] = 2
 	request := &produceRequest{
 		leader: leader(s.broker.id), Acks: -1, Timeout: int32(k.opt.RequestTimeout * 4 / 5 / time.Millisecond),
 		Topics: []rawproduce.RequestTopic{{Topic: topic, Partitions: []rawproduce.RequestPartition{{

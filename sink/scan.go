@@ -23,6 +23,27 @@ type Scanned struct {
 	Home bool
 }
 
+func scanned(p Partition, r *codec.Record) *Scanned {
+	s := &Scanned{Record: Record{Topic: p.Topic, Partition: p.Number, Key: r.Key, Value: r.Value, Time: r.Time}, Offset: r.Offset}
+	s.Headers = slices.Grow(s.Headers, len(r.Headers))
+	for _, h := range r.Headers {
+		s.Headers = append(s.Headers, Header(h))
+	}
+	return s
+}
+
+// writer says who wrote a record.
+type writer struct {
+	Producer
+	offset        int64
+	transactional bool
+	marker        codec.Marker
+}
+
+func writerOf(r *codec.Record) writer {
+	return writer{Producer(r.Producer), r.Offset, r.Transactional, r.Marker}
+}
+
 // ScanOptions say what to read.
 type ScanOptions struct {
 	Topics func(name string) bool
@@ -110,9 +131,9 @@ func (k *Kafka) ScanAt(ctx context.Context, p Partition, offset int64) ([]Scanne
 	r := newScanner(p, -1, 0)
 	err := l.again(ctx, func(call context.Context) error {
 		r.begin()
-		_, err := k.fetch(call, &r.ledPartition, offset, func(w writer, rec *Scanned) error {
-			if w.marker == noMarker {
-				r.list = append(r.list, *rec)
+		_, err := k.fetch(call, &r.ledPartition, offset, func(rec *codec.Record) error {
+			if rec.Marker == codec.NoMarker {
+				r.list = append(r.list, *scanned(p, rec))
 			}
 			return nil
 		})
@@ -207,7 +228,7 @@ func (s *scan) partition(ctx context.Context, r *scanner, b bounds) error {
 		if err != nil {
 			return err
 		}
-		span.Larger += r.records.larger
+		span.Larger += r.records.Skipped
 		if err := s.settle(ctx, r, b.Last); err != nil {
 			return err
 		}
@@ -225,9 +246,9 @@ func (s *scan) answer(ctx context.Context, r *scanner, from, end int64) (next in
 	partitions := s.spans[r.Partition].Count
 	err = s.again(ctx, func(call context.Context) (err error) {
 		r.begin()
-		next, err = s.k.fetch(call, &r.ledPartition, from, func(w writer, rec *Scanned) error {
-			if rec == nil || rec.Offset < end {
-				r.see(w, rec, partitions)
+		next, err = s.k.fetch(call, &r.ledPartition, from, func(rec *codec.Record) error {
+			if rec.Marker != codec.NoMarker || rec.Offset < end {
+				r.see(writerOf(rec), scanned(r.Partition, rec), partitions)
 			}
 			return nil
 		})
@@ -254,7 +275,7 @@ func (s *scan) settle(ctx context.Context, r *scanner, end int64) error {
 			list = append(list, r.list[i])
 			continue
 		}
-		if w.marker == noMarker {
+		if w.marker == codec.NoMarker {
 			r.hold(w.ID, &r.list[i])
 			continue
 		}
@@ -265,7 +286,7 @@ func (s *scan) settle(ctx context.Context, r *scanner, end int64) error {
 		delete(r.open, w.ID)
 		r.held -= t.takes
 		switch {
-		case w.marker == aborted:
+		case w.marker == codec.Abort:
 			s.spans[r.Partition].Uncommitted += t.count
 		case !t.dropped:
 			list = append(list, t.records...)
@@ -285,14 +306,14 @@ func (s *scan) settle(ctx context.Context, r *scanner, end int64) error {
 // readAgain hands over the records of a producer's committed transaction, which lies between these offsets.
 func (s *scan) readAgain(ctx context.Context, of *scanner, producer, from, end int64) (err error) {
 	r := newScanner(of.Partition, of.leader, scanBytes)
-	r.records.wants = func(p Producer) bool { return p.ID == producer }
+	r.records.Filter = func(p codec.Producer) bool { return p.ID == producer }
 	for from < end {
 		if from, err = s.answer(ctx, r, from, end); err != nil {
 			return err
 		}
 		list := r.list[:0]
 		for i, w := range r.writers {
-			if w.transactional && w.marker == noMarker {
+			if w.transactional && w.marker == codec.NoMarker {
 				list = append(list, r.list[i])
 			}
 		}
@@ -321,14 +342,15 @@ type scanner struct {
 }
 
 func newScanner(p Partition, leader, most int32) *scanner {
-	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: recordReader{bounded: true}}, open: make(map[int64]*openTransaction)}
+	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: Reader{SkipHeavyBatches: true}}, open: make(map[int64]*openTransaction)}
 }
 
 // withMemoryOf takes the buffers of a scanner that has ended.
 func (r *scanner) withMemoryOf(old *scanner) *scanner {
-	r.room, r.list, r.writers, r.records.headers = old.room, old.list, old.writers, old.records.headers
+	r.room, r.list, r.writers, r.records = old.room, old.list, old.writers, old.records
 	clear(r.list[:cap(r.list)]) // these may refer to a huge answer
-	clear(r.records.headers[:cap(r.records.headers)])
+	r.records.Reset()
+	r.records.SkipHeavyBatches = true
 	return r
 }
 
@@ -345,7 +367,7 @@ func (r *scanner) begin() { r.list, r.writers = r.list[:0], r.writers[:0] }
 
 func (r *scanner) see(w writer, rec *Scanned, partitions int) {
 	r.writers = append(r.writers, w)
-	if w.marker != noMarker {
+	if w.marker != codec.NoMarker {
 		r.list = append(r.list, Scanned{})
 		return
 	}
@@ -363,9 +385,9 @@ func (r *scanner) hold(producer int64, s *Scanned) {
 	if t.count++; t.dropped {
 		return
 	}
-	takes := recordTakes + len(s.Key) + len(s.Value)
+	takes := codec.RecordOverhead + len(s.Key) + len(s.Value)
 	for _, h := range s.Headers {
-		takes += headerTakes + len(h.Name) + len(h.Value)
+		takes += codec.HeaderOverhead + len(h.Name) + len(h.Value)
 	}
 	if r.held+takes > mostOpen {
 		r.held -= t.takes

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/testkit/recordset"
 )
 
 // scanBatches scans a partition that has these batches, each with one record. An answer has so many of them.
@@ -43,10 +44,10 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 func TestHeadersThatBecomeLarge(t *testing.T) { virtual(t, testHeadersThatBecomeLarge) }
 func testHeadersThatBecomeLarge(t *testing.T) {
 	with := func(compression protocol.Attributes, headers int) []byte {
-		return recordSet(t, 2, compression, protocol.Record{Headers: make([]protocol.Header, headers)})
+		return recordset.Of(t, 2, compression, protocol.Record{Headers: make([]protocol.Header, headers)})
 	}
-	many := codec.MaxDecompressed/headerTakes + 1
-	large := recordSet(t, 2, protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, 4<<20)), Headers: make([]protocol.Header, 8192)})
+	many := codec.MaxDecompressed/codec.HeaderOverhead + 1
+	large := recordset.Of(t, 2, protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, 4<<20)), Headers: make([]protocol.Header, 8192)})
 	offsets, span := scanBatches(t, [][]byte{with(protocol.Zstd, many), large, with(0, many), with(0, 1)}, 4)
 	if !slices.Equal(offsets, []int64{1, 3}) || span.Larger != 2 {
 		t.Errorf("offsets %d, and %d skipped", offsets, span.Larger)
@@ -57,17 +58,17 @@ func testHeadersThatBecomeLarge(t *testing.T) {
 func TestLargeTransactions(t *testing.T) { virtual(t, testLargeTransactions) }
 func testLargeTransactions(t *testing.T) {
 	of := func(producer uint64, b []byte) []byte {
-		binary.BigEndian.PutUint64(b[batchProducer:], producer)
-		return signed(b)
+		binary.BigEndian.PutUint64(b[recordset.ProducerAt:], producer)
+		return recordset.Sign(b)
 	}
 	record := func(producer uint64, size int) []byte {
-		return of(producer, recordSet(t, 2, protocol.Transactional|protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}))
+		return of(producer, recordset.Of(t, 2, protocol.Transactional|protocol.Zstd, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}))
 	}
 	end := func(producer uint64, commit byte) []byte {
-		return of(producer, recordSet(t, 2, protocol.Transactional|protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, commit})}))
+		return of(producer, recordset.Of(t, 2, protocol.Transactional|protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, commit})}))
 	}
 	batches := [][]byte{
-		record(1, 1), record(2, mostOpen), record(1, mostOpen), recordSet(t, 2, 0, protocol.Record{}), record(3, 1), record(1, 1), // 0 to 5
+		record(1, 1), record(2, mostOpen), record(1, mostOpen), recordset.Of(t, 2, 0, protocol.Record{}), record(3, 1), record(1, 1), // 0 to 5
 		end(2, 0), end(1, 1), record(1, 1), end(3, 1), end(1, 0), record(4, 1),
 	}
 	for _, inAnswer := range []int{1, len(batches)} {

@@ -77,7 +77,7 @@ type sender struct {
 	acks    []Ack
 	answers map[*lane]*produce.ResponsePartition
 
-	// The request and what it refers to: enc.buf through readers. After a request
+	// The request and what it refers to: enc's buffer through readers. After a request
 	// that was given up they are left to the library, see produce.
 	req     *produceRequest
 	readers []bytes.Reader
@@ -179,7 +179,7 @@ func (l *lane) estimate(maxBatch int) int {
 		m, _ := c.next()
 		n = max(n, int(m.size)) // a record that is larger than a batch goes all the same
 	}
-	return n + 4 + batchHeader + topicBytes(l.topic.name)
+	return n + 4 + BatchHeaderSize + topicBytes(l.topic.name)
 }
 
 // produce sends one request with a batch of each lane and settles them. Only a
@@ -201,7 +201,7 @@ func (s *sender) produce(ctx context.Context) error {
 	if !k.checkFreeze(s.broker) {
 		return nil
 	}
-	start, size := time.Now(), len(s.enc.buf)
+	start, size := time.Now(), len(s.enc.Bytes())
 	var resp kafka.Response
 	err := failpoint.Fail("sink.before-send")
 	if err == nil {
@@ -216,7 +216,8 @@ func (s *sender) produce(ctx context.Context) error {
 	if err != nil {
 		// A connection of the library may still be reading the request that it
 		// has given up: it keeps these bytes, we take new ones.
-		s.enc.buf, s.req, s.readers = nil, nil, nil
+		s.enc.Detach()
+		s.req, s.readers = nil, nil
 		if ctx.Err() != nil {
 			return nil // stopping: the outcome is not wanted any more
 		}
@@ -268,7 +269,7 @@ func (s *sender) produce(ctx context.Context) error {
 
 // trim gives back the memory that a huge record has taken.
 func (s *sender) trim() {
-	if s.enc.trim(2*s.kafka.opt.MaxRequestBytes + maxKept) {
+	if s.enc.Trim(2*s.kafka.opt.MaxRequestBytes + maxKept) {
 		s.req, s.readers = nil, nil // they refer to the buffer that was given back
 	}
 }
@@ -277,7 +278,7 @@ func (s *sender) trim() {
 // took the lane. No other goroutine touches them meanwhile.
 func (s *sender) encode() error {
 	k := s.kafka
-	s.enc.reset(s.size)
+	s.enc.Reset(s.size)
 	s.batches = s.batches[:0]
 	k.mu.Lock()
 	now, known := s.broker.clock.now(clockUsed)
@@ -350,7 +351,7 @@ func (s *sender) fill() {
 				topics = append(topics, rawproduce.RequestTopic{Topic: l.topic.name})
 			}
 		}
-		s.readers[i].Reset(s.enc.buf[b.from:b.to])
+		s.readers[i].Reset(s.enc.Bytes()[b.from:b.to])
 		topics[at].Partitions = append(topics[at].Partitions, rawproduce.RequestPartition{
 			Partition: l.partition,
 			RecordSet: protocol.RawRecordSet{Reader: &s.readers[i]},

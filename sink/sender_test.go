@@ -36,8 +36,8 @@ func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 				s.broker.responseTimeout = kafkawire.NewResponseTimeout(100 * time.Millisecond)
 			}
 			must.OK(t, s.produce(ctx))
-			if s.enc.buf != nil || s.req != nil || s.readers != nil {
-				t.Errorf("the next request would be written over this one: %d bytes of buffer, request %v", cap(s.enc.buf), s.req)
+			if s.enc.Bytes() != nil || s.req != nil || s.readers != nil {
+				t.Errorf("the next request would be written over this one: %d bytes of buffer, request %v", cap(s.enc.Bytes()), s.req)
 			}
 		})
 	}

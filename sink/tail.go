@@ -376,13 +376,14 @@ type seen struct {
 
 // fetch reads one answer's records and returns the offset after them.
 func (r *reader) fetch(ctx context.Context, from int64) (next int64, err error) {
-	r.seen, r.records.wants = r.seen[:0], func(p Producer) bool { return r.own[p.ID] || r.counts(p) }
-	next, err = r.k.fetch(ctx, &r.ledPartition, from, func(w writer, rec *Scanned) error {
+	r.seen, r.records.Filter = r.seen[:0], func(p codec.Producer) bool { return r.own[p.ID] || r.counts(Producer(p)) }
+	next, err = r.k.fetch(ctx, &r.ledPartition, from, func(fetched *codec.Record) error {
+		w, rec := writerOf(fetched), scanned(r.Partition, fetched)
 		if err := failpoint.Fail("sink.in-tail"); err != nil {
 			return err
 		}
 		s := seen{writer: w}
-		if w.marker == noMarker {
+		if w.marker == codec.NoMarker {
 			if !isFirst(rec) {
 				return nil
 			}
@@ -420,10 +421,10 @@ func (r *reader) settle() error {
 			r.newest = s.time
 		}
 		switch {
-		case s.marker == committed:
+		case s.marker == codec.Commit:
 			r.add(r.open[s.ID]...)
 			delete(r.open, s.ID)
-		case s.marker == aborted:
+		case s.marker == codec.Abort:
 			delete(r.open, s.ID)
 		case s.transactional:
 			r.open[s.ID] = append(r.open[s.ID], s)

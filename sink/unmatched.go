@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Unmatched is an event that this relay or a predecessor has delivered, and that did not
@@ -105,8 +107,9 @@ type finder struct {
 
 func (f *finder) fetch(ctx context.Context, from int64) (next int64, err error) {
 	f.found = nil
-	return f.kafka.fetch(ctx, &f.ledPartition, from, func(w writer, rec *Scanned) error {
-		if w.marker != noMarker || w.transactional || !f.own[w.ID] || rec.Offset >= f.to || !isFirst(rec) {
+	return f.kafka.fetch(ctx, &f.ledPartition, from, func(r *codec.Record) error {
+		rec := scanned(f.Partition, r)
+		if r.Transactional || !f.own[r.Producer.ID] || rec.Offset >= f.to || !isFirst(rec) {
 			return nil
 		}
 		c := f.hasher.submitted(&rec.Record)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // A partition that ends where it should can have other records than it had acknowledged: the topic was made
@@ -136,7 +138,7 @@ func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end 
 func (k *Kafka) hasWritten(ctx context.Context, at *ledPartition, w written) (there bool, end int64, err error) {
 	ctx, endTurn := context.WithCancel(ctx)
 	defer endTurn()
-	defer at.records.forget()
+	defer at.records.Release()
 	answer, err := k.fetchOnce(ctx, at, w.offset)
 	if errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.offset >= answer.partitions[0].end {
 		// It is lost, or was removed. Or the leader is new, and does not know yet how far its followers are.
@@ -152,10 +154,9 @@ func (k *Kafka) hasWritten(ctx context.Context, at *ledPartition, w written) (th
 		return false, 0, err
 	}
 	there, end = true, answer.partitions[0].end
-	at.records.begin(at.Partition)
-	_, err = at.records.read(answer.partitions[0].records, w.offset, func(by writer, _ *Scanned) error {
-		if by.offset == w.offset {
-			there = by.ID == w.producer
+	_, err = at.records.Read(answer.partitions[0].records, w.offset, func(r *codec.Record) error {
+		if r.Offset == w.offset {
+			there = r.Producer.ID == w.producer
 		}
 		return nil
 	})

@@ -1,0 +1,160 @@
+package sink
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/segmentio/kafka-go/compress"
+
+	"github.com/walpost/walpost/internal/base/overwrite"
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
+
+// Encoder writes the record sets of one Produce request, one after another, into a buffer that it
+// reuses. Each set is a length followed by one batch: call Begin, Add for each record, and End.
+// The same records, producer and sequence number give the same bytes (I8).
+type Encoder struct {
+	buf         []byte
+	compressed  bytes.Buffer
+	compression compress.Compression
+
+	// The batch between Begin and End:
+	start             int // of its record set in buf
+	limit             int
+	count             int64
+	baseTime, maxTime int64
+}
+
+// NewEncoder returns an encoder for a compression: none or empty, gzip, snappy, lz4 or zstd.
+func NewEncoder(compression string) (*Encoder, error) {
+	e := &Encoder{}
+	switch compression {
+	case "", "none":
+	case "gzip":
+		e.compression = compress.Gzip
+	case "snappy":
+		e.compression = compress.Snappy
+	case "lz4":
+		e.compression = compress.Lz4
+	case "zstd":
+		e.compression = compress.Zstd
+	default:
+		return nil, fmt.Errorf("compression %q: want none, gzip, snappy, lz4 or zstd", compression)
+	}
+	return e, nil
+}
+
+// Bytes returns everything that was written since Reset. It is valid until the next Reset.
+func (e *Encoder) Bytes() []byte { return e.buf }
+
+// Reset empties the buffer and reserves about size bytes. Growing step by step would leave as much garbage again.
+func (e *Encoder) Reset(size int) {
+	if cap(e.buf) < size {
+		const step = 64 << 10
+		e.buf = codec.Allocate((size + step - 1) / step * step)
+	}
+	overwrite.Freed(e.buf[:cap(e.buf)])
+	e.buf = e.buf[:0]
+}
+
+// Detach leaves the buffer to whoever may still be reading it. The next Reset allocates a new one.
+func (e *Encoder) Detach() { e.buf = nil }
+
+// Trim frees the buffers that a huge record has grown beyond limit, because there are many encoders and
+// each may be idle for long. It reports whether the buffer of Bytes was freed.
+func (e *Encoder) Trim(limit int) bool {
+	if e.compressed.Cap() > limit {
+		e.compressed = bytes.Buffer{}
+	}
+	if cap(e.buf) <= limit {
+		return false
+	}
+	e.buf = nil
+	return true
+}
+
+// Begin starts a batch of at most limit bytes before compression.
+func (e *Encoder) Begin(limit int) {
+	e.start, e.limit, e.count, e.baseTime, e.maxTime = len(e.buf), limit, 0, 0, 0
+	e.buf = append(e.buf, make([]byte, 4+BatchHeaderSize)...)
+}
+
+// Add appends a record and reports whether it fit. The first record of a batch always fits.
+// body is the record's encoded key, value and headers, which do not depend on its position in the batch.
+func (e *Encoder) Add(millis int64, body []byte) bool {
+	if e.count == 0 {
+		e.baseTime, e.maxTime = millis, millis
+	}
+	delta := millis - e.baseTime
+	length := 1 + codec.VarintSize(delta) + codec.VarintSize(e.count) + len(body)
+	out := e.buf
+	if e.count > 0 && len(out)-e.start-4+codec.VarintSize(int64(length))+length > e.limit {
+		return false
+	}
+	out = binary.AppendVarint(out, int64(length))
+	out = append(out, 0) // attributes: none are defined
+	out = binary.AppendVarint(out, delta)
+	out = binary.AppendVarint(out, e.count)
+	e.buf = append(out, body...)
+	e.maxTime = max(e.maxTime, millis)
+	e.count++
+	return true
+}
+
+// End compresses the batch and fills in its header. seq is the sequence number of the first record.
+func (e *Encoder) End(p codec.Producer, seq int32) error {
+	if e.compression != compress.None {
+		if err := e.compress(e.start + 4 + BatchHeaderSize); err != nil {
+			return err
+		}
+	}
+	h := frame(e.buf[e.start:])
+	binary.BigEndian.PutUint32(h[batchLeaderEpoch:], 0xffffffff) // -1
+	binary.BigEndian.PutUint16(h[batchAttrs:], uint16(e.compression))
+	binary.BigEndian.PutUint32(h[batchLastOff:], uint32(e.count-1))
+	binary.BigEndian.PutUint64(h[batchBaseTime:], uint64(e.baseTime))
+	binary.BigEndian.PutUint64(h[batchMaxTime:], uint64(e.maxTime))
+	binary.BigEndian.PutUint64(h[batchProducer:], uint64(p.ID))
+	binary.BigEndian.PutUint16(h[batchEpoch:], uint16(p.Epoch))
+	binary.BigEndian.PutUint32(h[batchBaseSeq:], uint32(seq))
+	binary.BigEndian.PutUint32(h[batchCount:], uint32(e.count))
+	binary.BigEndian.PutUint32(h[batchCRC:], crc32.Checksum(h[batchAttrs:], castagnoli))
+	return nil
+}
+
+// compress replaces the buffer's bytes after from by their compressed form.
+func (e *Encoder) compress(from int) error {
+	e.compressed.Reset()
+	w := e.compression.Codec().NewWriter(&e.compressed)
+	_, err := w.Write(e.buf[from:])
+	if closeErr := w.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return fmt.Errorf("compress batch: %w", err)
+	}
+	e.buf = append(e.buf[:from], e.compressed.Bytes()...)
+	return nil
+}
+
+// frame writes the lengths and the version of a record set that has one batch, and returns the batch.
+func frame(set []byte) []byte {
+	binary.BigEndian.PutUint32(set, uint32(len(set)-4))
+	b := set[4:]
+	binary.BigEndian.PutUint32(b[batchLength:], uint32(len(b)-batchLength-4))
+	b[batchMagic] = 2
+	return b
+}
+
+// InvalidRecordSet returns a record set of exactly size bytes that a broker can parse but never stores,
+// because its batch has no valid records. It returns nil if size is too small for that.
+func InvalidRecordSet(size int) []byte {
+	if size < 4+BatchHeaderSize {
+		return nil
+	}
+	set := make([]byte, size)
+	frame(set)
+	return set
+}
