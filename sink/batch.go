@@ -12,12 +12,12 @@ type producer struct {
 
 // encoder turns the records at the head of a queue into a batch. It belongs to one sender.
 type encoder struct {
-	*Encoder
+	*codec.Encoder
 	late, soon, now int64 // in milliseconds; zero: no limit; see encode
 }
 
 func newEncoder(compression string) (*encoder, error) {
-	e, err := NewEncoder(compression)
+	e, err := codec.NewEncoder(compression)
 	return &encoder{Encoder: e}, err
 }
 

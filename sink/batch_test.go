@@ -16,6 +16,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -181,9 +182,9 @@ func TestBatchLimits(t *testing.T) {
 		{10, 1 << 20, 10},
 		{3, 1 << 20, 3},
 		{10, 1, 1},
-		{10, BatchHeaderSize + one, 1},
-		{10, BatchHeaderSize + 3*one, 3},
-		{10, BatchHeaderSize + 4*one - 1, 3},
+		{10, codec.BatchHeaderSize + one, 1},
+		{10, codec.BatchHeaderSize + 3*one, 3},
+		{10, codec.BatchHeaderSize + 4*one - 1, 3},
 	} {
 		e.Reset(0)
 		b, err := e.encode(q.first(), c.count, c.limit, "t", producer{}, 0, nil)

@@ -30,7 +30,7 @@ type ledPartition struct {
 	leader  int32
 	most    int32  // bytes of an answer, which has one batch at least; 0: fetchMaxBytes
 	room    []byte // for answers
-	records Reader
+	records codec.Reader
 	empty   int // answers in a row that had no records
 }
 

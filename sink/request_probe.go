@@ -8,6 +8,8 @@ import (
 
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/rawproduce"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Some brokers have a limit for requests that they do not state: Azure Event Hubs, a Kafka on which walpost may not
@@ -74,7 +76,7 @@ func measureLimit(probe func(size int) outcome, closed, known int) (limit int, c
 // exist, and the batch has no valid records.
 func (s *sender) probe(ctx context.Context, topic string, size int) outcome {
 	k := s.kafka
-	set := InvalidRecordSet(size - k.requestBytes(topic, 0))
+	set := codec.InvalidRecordSet(size - k.requestBytes(topic, 0))
 	if set == nil {
 		return probeFailed
 	}

@@ -342,7 +342,7 @@ type scanner struct {
 }
 
 func newScanner(p Partition, leader, most int32) *scanner {
-	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: Reader{SkipHeavyBatches: true}}, open: make(map[int64]*openTransaction)}
+	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: codec.Reader{SkipHeavyBatches: true}}, open: make(map[int64]*openTransaction)}
 }
 
 // withMemoryOf takes the buffers of a scanner that has ended.

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
@@ -179,7 +180,7 @@ func (l *lane) estimate(maxBatch int) int {
 		m, _ := c.next()
 		n = max(n, int(m.size)) // a record that is larger than a batch goes all the same
 	}
-	return n + 4 + BatchHeaderSize + topicBytes(l.topic.name)
+	return n + 4 + codec.BatchHeaderSize + topicBytes(l.topic.name)
 }
 
 // produce sends one request with a batch of each lane and settles them. Only a

@@ -1,4 +1,4 @@
-package sink
+package codec
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package sink
+package codec
 
 import (
 	"encoding/binary"
@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go/compress"
-
-	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 const (
@@ -23,21 +21,21 @@ const (
 // yields are valid until the next Read. The zero value is ready to use.
 type Reader struct {
 	// Filter selects producers. The batches of all others are not even decompressed. Nil selects all.
-	Filter func(codec.Producer) bool
+	Filter func(Producer) bool
 	// SkipHeavyBatches also skips a batch whose decoded records and headers would exceed MaxDecompressed.
 	SkipHeavyBatches bool
 	// Skipped is how many records the last Read skipped because their batch was too large.
 	Skipped int64
 
-	record  codec.Record
-	headers []codec.Header
+	record  Record
+	headers []Header
 	names   []string // the previous record's header names, which the next record usually repeats
 	memory  int      // charged since Read began
 }
 
 // Read calls each for the records and transaction markers at or after the offset from. It returns the
 // offset at which to continue, which is greater than from even if there was no record.
-func (r *Reader) Read(set []byte, from int64, each func(*codec.Record) error) (next int64, err error) {
+func (r *Reader) Read(set []byte, from int64, each func(*Record) error) (next int64, err error) {
 	r.headers, r.memory, r.Skipped = r.headers[:0], 0, 0
 	next = from + 1
 	for first := true; len(set) > 0; first = false {
@@ -64,36 +62,36 @@ func (r *Reader) Read(set []byte, from int64, each func(*codec.Record) error) (n
 }
 
 // Release drops the reader's references to a huge response. Records that the caller has kept stay valid.
-func (r *Reader) Release() { r.record, r.headers = codec.Record{}, nil }
+func (r *Reader) Release() { r.record, r.headers = Record{}, nil }
 
 // Reset prepares the reader for another partition. It keeps the buffers but clears them, because
 // they may refer to a huge response.
 func (r *Reader) Reset() {
 	clear(r.headers[:cap(r.headers)])
-	r.record, r.Skipped = codec.Record{}, 0
+	r.record, r.Skipped = Record{}, 0
 }
 
 func (r *Reader) charge(bytes int) error {
 	if r.memory += bytes; r.memory > maxReadMemory {
-		return codec.Malformed(fmt.Sprintf("its records take more than %d bytes of memory", maxReadMemory))
+		return Malformed(fmt.Sprintf("its records take more than %d bytes of memory", maxReadMemory))
 	}
 	return nil
 }
 
 // readBatch returns the batch's last offset, whose record compaction may have removed.
-func (r *Reader) readBatch(b []byte, from int64, each func(*codec.Record) error) (last int64, err error) {
+func (r *Reader) readBatch(b []byte, from int64, each func(*Record) error) (last int64, err error) {
 	base := int64(binary.BigEndian.Uint64(b))
 	last = base + int64(int32(binary.BigEndian.Uint32(b[batchLastOff:])))
-	by := codec.Producer{ID: int64(binary.BigEndian.Uint64(b[batchProducer:])), Epoch: int16(binary.BigEndian.Uint16(b[batchEpoch:]))}
+	by := Producer{ID: int64(binary.BigEndian.Uint64(b[batchProducer:])), Epoch: int16(binary.BigEndian.Uint16(b[batchEpoch:]))}
 	if r.Filter != nil && !r.Filter(by) {
 		return last, nil
 	}
 	attributes := binary.BigEndian.Uint16(b[batchAttrs:])
 	baseTime := int64(binary.BigEndian.Uint64(b[batchBaseTime:]))
 	count, compression := int32(binary.BigEndian.Uint32(b[batchCount:])), compress.Compression(attributes&attrCompression)
-	plain, done, err := codec.Decompress(compression, b[BatchHeaderSize:])
+	plain, done, err := Decompress(compression, b[BatchHeaderSize:])
 	defer done()
-	if errors.Is(err, codec.ErrTooLarge) || err == nil && r.SkipHeavyBatches && tooHeavy(plain, int(count), compression) {
+	if errors.Is(err, ErrTooLarge) || err == nil && r.SkipHeavyBatches && tooHeavy(plain, int(count), compression) {
 		r.Skipped += int64(count)
 		return last, nil
 	}
@@ -103,9 +101,9 @@ func (r *Reader) readBatch(b []byte, from int64, each func(*codec.Record) error)
 	if err != nil {
 		return 0, err
 	}
-	in := codec.Input{Rest: plain}
+	in := Input{Rest: plain}
 	rec := &r.record
-	rec.Producer, rec.Transactional, rec.Marker = by, attributes&attrTransactional != 0, codec.NoMarker
+	rec.Producer, rec.Transactional, rec.Marker = by, attributes&attrTransactional != 0, NoMarker
 	for range count {
 		in.Varint() // the length, which the fields imply
 		in.Bytes(1) // attributes: none are defined
@@ -127,7 +125,7 @@ func (r *Reader) readBatch(b []byte, from int64, each func(*codec.Record) error)
 		}
 	}
 	if len(in.Rest) > 0 {
-		return 0, codec.WrongLength
+		return 0, WrongLength
 	}
 	return last, nil
 }
@@ -135,14 +133,14 @@ func (r *Reader) readBatch(b []byte, from int64, each func(*codec.Record) error)
 // tooHeavy reports whether a batch's decoded records need more than MaxDecompressed in addition to
 // the response. An empty header has two bytes in a batch, and HeaderOverhead in memory.
 func tooHeavy(plain []byte, count int, compression compress.Compression) bool {
-	budget := int64(codec.MaxDecompressed)
+	budget := int64(MaxDecompressed)
 	if compression != compress.None {
 		budget -= int64(len(plain))
 	}
-	if int64(count)*codec.RecordOverhead+int64(len(plain)/2)*codec.HeaderOverhead <= budget {
+	if int64(count)*RecordOverhead+int64(len(plain)/2)*HeaderOverhead <= budget {
 		return false // the usual case: it fits even if it is all headers
 	}
-	in := codec.Input{Rest: plain}
+	in := Input{Rest: plain}
 	for range count {
 		in.Varint() // length
 		in.Bytes(1) // attributes
@@ -154,7 +152,7 @@ func tooHeavy(plain []byte, count int, compression compress.Compression) bool {
 		if in.Short || headers > int64(len(in.Rest)) {
 			return false // readBatch reports the damage
 		}
-		if budget -= codec.RecordOverhead + headers*codec.HeaderOverhead; budget < 0 {
+		if budget -= RecordOverhead + headers*HeaderOverhead; budget < 0 {
 			return true
 		}
 		for range 2 * headers {
@@ -164,13 +162,13 @@ func tooHeavy(plain []byte, count int, compression compress.Compression) bool {
 	return false
 }
 
-func (r *Reader) readHeaders(in *codec.Input) error {
+func (r *Reader) readHeaders(in *Input) error {
 	n := in.Varint()
 	if in.Short || n > int64(len(in.Rest)) {
-		return codec.WrongLength
+		return WrongLength
 	}
 	at, count := len(r.headers), int(max(n, 0))
-	if err := r.charge(codec.RecordOverhead + count*codec.HeaderOverhead); err != nil {
+	if err := r.charge(RecordOverhead + count*HeaderOverhead); err != nil {
 		return err
 	}
 	r.headers = slices.Grow(r.headers, count)[:at+count]
@@ -185,22 +183,22 @@ func (r *Reader) readHeaders(in *codec.Input) error {
 		h.Name, h.Value = r.names[i], in.Field()
 	}
 	if in.Short {
-		return codec.WrongLength
+		return WrongLength
 	}
 	r.record.Headers = r.headers[at:len(r.headers):len(r.headers)]
 	return nil
 }
 
 // readMarker yields a control record if it ends a transaction.
-func readMarker(rec *codec.Record, each func(*codec.Record) error) error {
+func readMarker(rec *Record, each func(*Record) error) error {
 	if len(rec.Key) != 4 {
-		return codec.Malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(rec.Key)))
+		return Malformed(fmt.Sprintf("the end of a transaction has a key of %d bytes", len(rec.Key)))
 	}
 	switch binary.BigEndian.Uint16(rec.Key[2:]) {
 	case 0:
-		rec.Marker = codec.Abort
+		rec.Marker = Abort
 	case 1:
-		rec.Marker = codec.Commit
+		rec.Marker = Commit
 	default:
 		return nil
 	}

@@ -1,11 +1,9 @@
-package sink
+package codec
 
 import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-
-	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // The positions of a version 2 batch's fields (Kafka documentation, "Message Format", "Record Batch").
@@ -45,7 +43,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // checkBatch verifies the length and checksum of the first batch or legacy message, and returns its size.
 func checkBatch(set []byte) (size int, err error) {
 	if len(set) <= batchMagic {
-		return 0, codec.Malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
+		return 0, Malformed(fmt.Sprintf("a batch has %d bytes", len(set)))
 	}
 	length := int(int32(binary.BigEndian.Uint32(set[batchLength:])))
 	size = batchLength + 4 + length
@@ -54,13 +52,13 @@ func checkBatch(set []byte) (size int, err error) {
 	case version == 2:
 		header, crc, covered, table = BatchHeaderSize, batchCRC, batchAttrs, castagnoli
 	case version > 2:
-		return 0, codec.Malformed(fmt.Sprintf("a batch has the unknown version %d", version))
+		return 0, Malformed(fmt.Sprintf("a batch has the unknown version %d", version))
 	}
 	if size < header || size > len(set) {
-		return 0, codec.Malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
+		return 0, Malformed(fmt.Sprintf("it announces a batch of %d bytes where %d are left", length, len(set)))
 	}
 	if sum := crc32.Checksum(set[covered:size], table); sum != binary.BigEndian.Uint32(set[crc:]) {
-		return 0, codec.Malformed("the checksum of a batch is wrong")
+		return 0, Malformed("the checksum of a batch is wrong")
 	}
 	return size, nil
 }

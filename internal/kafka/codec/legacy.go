@@ -1,17 +1,15 @@
-package sink
+package codec
 
 import (
 	"errors"
 	"time"
 
 	"github.com/segmentio/kafka-go/compress"
-
-	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // readLegacy reads a message in the format before Kafka 0.11, and returns its offset.
 // The value of a compressed message is a sequence of messages.
-func (r *Reader) readLegacy(b []byte, from int64, each func(*codec.Record) error) (last int64, err error) {
+func (r *Reader) readLegacy(b []byte, from int64, each func(*Record) error) (last int64, err error) {
 	outer, compression, err := r.parseLegacy(b)
 	if err != nil {
 		return 0, err
@@ -19,11 +17,11 @@ func (r *Reader) readLegacy(b []byte, from int64, each func(*codec.Record) error
 	if r.Filter != nil && !r.Filter(outer.Producer) {
 		return outer.Offset, nil
 	}
-	list := []codec.Record{outer}
+	list := []Record{outer}
 	if compression != compress.None {
-		plain, done, err := codec.Decompress(compression, outer.Value)
+		plain, done, err := Decompress(compression, outer.Value)
 		defer done()
-		if errors.Is(err, codec.ErrTooLarge) {
+		if errors.Is(err, ErrTooLarge) {
 			r.Skipped++ // at least one; the number is unknown
 			return outer.Offset, nil
 		}
@@ -64,9 +62,9 @@ func (r *Reader) readLegacy(b []byte, from int64, each func(*codec.Record) error
 	return outer.Offset, nil
 }
 
-func (r *Reader) parseLegacy(b []byte) (codec.Record, compress.Compression, error) {
-	in := codec.Input{Rest: b}
-	rec := codec.Record{Offset: in.Number(8), Producer: codec.Producer{ID: -1, Epoch: -1}}
+func (r *Reader) parseLegacy(b []byte) (Record, compress.Compression, error) {
+	in := Input{Rest: b}
+	rec := Record{Offset: in.Number(8), Producer: Producer{ID: -1, Epoch: -1}}
 	in.Bytes(8) // length and checksum
 	version, attributes := in.Number(1), in.Number(1)
 	millis := int64(0)
@@ -76,7 +74,7 @@ func (r *Reader) parseLegacy(b []byte) (codec.Record, compress.Compression, erro
 	rec.Time = time.UnixMilli(millis)
 	rec.Key, rec.Value = in.Bytes(in.Number(4)), in.Bytes(in.Number(4))
 	if in.Short || len(in.Rest) > 0 {
-		return rec, 0, codec.WrongLength
+		return rec, 0, WrongLength
 	}
-	return rec, compress.Compression(attributes & attrCompression), r.charge(codec.RecordOverhead)
+	return rec, compress.Compression(attributes & attrCompression), r.charge(RecordOverhead)
 }

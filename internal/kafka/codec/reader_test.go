@@ -1,4 +1,4 @@
-package sink
+package codec
 
 import (
 	"bytes"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/segmentio/kafka-go/protocol"
 
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/recordset"
 )
 
@@ -41,11 +40,11 @@ func libraryRecords(set []byte) (list []string, ok bool) {
 			if err != nil {
 				return nil, false
 			}
-			rec := codec.Record{Offset: r.Offset, Time: r.Time}
+			rec := Record{Offset: r.Offset, Time: r.Time}
 			rec.Key, _ = protocol.ReadAll(r.Key)
 			rec.Value, _ = protocol.ReadAll(r.Value)
 			for _, h := range r.Headers {
-				rec.Headers = append(rec.Headers, codec.Header{Name: h.Key, Value: h.Value})
+				rec.Headers = append(rec.Headers, Header{Name: h.Key, Value: h.Value})
 			}
 			list = append(list, inWords(set, rec))
 		}
@@ -55,7 +54,7 @@ func libraryRecords(set []byte) (list []string, ok bool) {
 
 // inWords leaves the offset out where the library counts wrong: in compressed messages of the
 // form before Kafka 0.11.
-func inWords(set []byte, r codec.Record) string {
+func inWords(set []byte, r Record) string {
 	if set[batchMagic] < 2 {
 		r.Offset = -1
 	}
@@ -88,8 +87,8 @@ func likeLibrary(t *testing.T, set []byte) (read bool) {
 	whole := recordset.Sign(set)
 	var r Reader
 	var got []string
-	if _, err := r.Read(set, math.MinInt64, func(s *codec.Record) error {
-		if s.Marker == codec.NoMarker {
+	if _, err := r.Read(set, math.MinInt64, func(s *Record) error {
+		if s.Marker == NoMarker {
 			got = append(got, inWords(set, *s))
 		}
 		return nil
@@ -140,7 +139,7 @@ func TestOldOffsets(t *testing.T) {
 	binary.BigEndian.PutUint64(set, 42)
 	var r Reader
 	var got []int64
-	next, err := r.Read(set, 41, func(s *codec.Record) error { got = append(got, s.Offset); return nil })
+	next, err := r.Read(set, 41, func(s *Record) error { got = append(got, s.Offset); return nil })
 	if err != nil || next != 43 || !slices.Equal(got, []int64{41, 42}) {
 		t.Errorf("offsets %d, next %d, %v", got, next, err)
 	}
@@ -153,7 +152,7 @@ func TestBatchWithoutItsLastRecords(t *testing.T) {
 	binary.BigEndian.PutUint32(set[recordset.LastOffsetAt:], 1000)
 	recordset.Sign(set)
 	var r Reader
-	next, err := r.Read(set, 1, func(*codec.Record) error { return nil })
+	next, err := r.Read(set, 1, func(*Record) error { return nil })
 	if err != nil || next != 1001 {
 		t.Errorf("next %d, %v; want 1001", next, err)
 	}
@@ -168,13 +167,13 @@ func TestTooMuchUnpacked(t *testing.T) {
 		if compression == 0 {
 			continue
 		}
-		for _, size := range []int{codec.MaxDecompressed / 2, codec.MaxDecompressed} {
+		for _, size := range []int{MaxDecompressed / 2, MaxDecompressed} {
 			set := append(recordset.Of(t, 2, compression, protocol.Record{Value: protocol.NewBytes(make([]byte, size))}), small...)
 			var r Reader
 			read := 0
-			next, err := r.Read(set, 0, func(*codec.Record) error { read++; return nil })
+			next, err := r.Read(set, 0, func(*Record) error { read++; return nil })
 			passed := int64(0)
-			if size == codec.MaxDecompressed {
+			if size == MaxDecompressed {
 				passed = 1
 			}
 			if err != nil || r.Skipped != passed {
@@ -185,9 +184,9 @@ func TestTooMuchUnpacked(t *testing.T) {
 			}
 		}
 	}
-	set := recordset.Of(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, codec.MaxDecompressed/4)})
+	set := recordset.Of(t, 2, protocol.Zstd, protocol.Record{Headers: make([]protocol.Header, MaxDecompressed/4)})
 	var r Reader
-	if _, err := r.Read(set, 0, func(*codec.Record) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
+	if _, err := r.Read(set, 0, func(*Record) error { return nil }); err == nil || !strings.Contains(err.Error(), "more than") || cap(r.headers) > 0 {
 		t.Errorf("headers, %d bytes: %v", len(set), err)
 	}
 }
@@ -198,8 +197,8 @@ func TestUnwantedProducers(t *testing.T) {
 	set := recordset.Of(t, 2, protocol.Zstd, recordset.Sample()...)
 	copy(set[recordset.RecordsAt:], "no zstd")
 	recordset.Sign(set)
-	r := Reader{Filter: func(codec.Producer) bool { return false }}
-	if next, err := r.Read(set, 0, func(*codec.Record) error { return errors.New("read") }); err != nil || next != 3 {
+	r := Reader{Filter: func(Producer) bool { return false }}
+	if next, err := r.Read(set, 0, func(*Record) error { return errors.New("read") }); err != nil || next != 3 {
 		t.Errorf("next %d, %v", next, err)
 	}
 }

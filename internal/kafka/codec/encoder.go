@@ -1,4 +1,4 @@
-package sink
+package codec
 
 import (
 	"bytes"
@@ -9,7 +9,6 @@ import (
 	"github.com/segmentio/kafka-go/compress"
 
 	"github.com/walpost/walpost/internal/base/overwrite"
-	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
 // Encoder writes the record sets of one Produce request, one after another, into a buffer that it
@@ -53,7 +52,7 @@ func (e *Encoder) Bytes() []byte { return e.buf }
 func (e *Encoder) Reset(size int) {
 	if cap(e.buf) < size {
 		const step = 64 << 10
-		e.buf = codec.Allocate((size + step - 1) / step * step)
+		e.buf = Allocate((size + step - 1) / step * step)
 	}
 	overwrite.Freed(e.buf[:cap(e.buf)])
 	e.buf = e.buf[:0]
@@ -88,9 +87,9 @@ func (e *Encoder) Add(millis int64, body []byte) bool {
 		e.baseTime, e.maxTime = millis, millis
 	}
 	delta := millis - e.baseTime
-	length := 1 + codec.VarintSize(delta) + codec.VarintSize(e.count) + len(body)
+	length := 1 + VarintSize(delta) + VarintSize(e.count) + len(body)
 	out := e.buf
-	if e.count > 0 && len(out)-e.start-4+codec.VarintSize(int64(length))+length > e.limit {
+	if e.count > 0 && len(out)-e.start-4+VarintSize(int64(length))+length > e.limit {
 		return false
 	}
 	out = binary.AppendVarint(out, int64(length))
@@ -104,7 +103,7 @@ func (e *Encoder) Add(millis int64, body []byte) bool {
 }
 
 // End compresses the batch and fills in its header. seq is the sequence number of the first record.
-func (e *Encoder) End(p codec.Producer, seq int32) error {
+func (e *Encoder) End(p Producer, seq int32) error {
 	if e.compression != compress.None {
 		if err := e.compress(e.start + 4 + BatchHeaderSize); err != nil {
 			return err
