@@ -111,10 +111,12 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 		return nil, withWay(&Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", HintText: hint})
 	}
 	if !p.Insert {
+		fix := "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert')"
 		return nil, withWay(&Error{
 			Kind:     ErrPublication,
 			Text:     "publication " + quote(p.Name) + " does not publish inserts",
-			HintText: "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert'); rows written meanwhile are shown as a gap",
+			HintSQL:  fix,
+			HintText: fix + "; rows written meanwhile are shown as a gap",
 		})
 	}
 	published := &Published{Publication: *p, Incomplete: c.selection.Err != nil}

@@ -48,6 +48,7 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 		return 0, withWay(&Error{
 			Kind:     ErrServer,
 			Text:     "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
+			HintSQL:  "alter system set wal_level = logical",
 			HintText: "alter system set wal_level = logical, then restart the server; a managed service has a parameter of its own for it",
 		})
 	}

@@ -35,6 +35,7 @@ type Error struct {
 	Kind     error
 	Text     string
 	HintText string // may be empty
+	HintSQL  string // the statement with which HintText begins, if a remark follows it
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.

@@ -39,11 +39,12 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 // at once, and newer events would come first. So the hint has the grant, too.
 func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *Error {
 	publication := p.Name
+	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted()
 	e := withWay(&Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
-		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
-		HintText: "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted() +
-			"; rows written meanwhile are shown as a gap",
+		Text:     fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
+		HintSQL:  fix,
+		HintText: fix + "; rows written meanwhile are shown as a gap",
 	})
 	if p.Update || p.Delete {
 		if lacks, _ := pg.FindNoIdentity(ctx, conn, def.quoted(), p.Name); lacks != nil {

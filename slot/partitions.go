@@ -60,10 +60,12 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 					"; insert into " + t.quoted() + " overriding system value select * from " + p.quoted() + "; commit",
 			})
 		case p.Unlogged:
+			fix := "alter table " + p.quoted() + " set logged"
 			return withWay(&Error{
 				Kind:     ErrTable,
 				Text:     fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
-				HintText: "alter table " + p.quoted() + " set logged; rows written meanwhile are shown as a gap",
+				HintSQL:  fix,
+				HintText: fix + "; rows written meanwhile are shown as a gap",
 			})
 		case p.Rewritten:
 			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)

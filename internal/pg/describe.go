@@ -30,8 +30,8 @@ func Describe(err error) *Error {
 		return describeConnect(err, ce.Config, false)
 	}
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
-		text, hint := describeServer(pe, nil)
-		return &Error{Text: "PostgreSQL: " + text, HintText: hint, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
+		text, hint, sql := describeServer(pe, nil)
+		return &Error{Text: "PostgreSQL: " + text, HintText: hint, HintSQL: sql, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
 	}
 	text, hint := describeNetwork(err)
 	return &Error{Text: "the connection to PostgreSQL broke: " + text, HintText: hint, Err: err}
@@ -58,7 +58,7 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 		}
 		e.HintText = "use the direct endpoint of the server in --dsn: poolers do not pass replication on"
 	case ok:
-		what, e.HintText = describeServer(pe, cfg)
+		what, e.HintText, e.HintSQL = describeServer(pe, cfg)
 		if refusedByPooler(err) {
 			e.HintText = "take that parameter out of --dsn, or add it to ignore_startup_parameters of PgBouncer"
 		}
@@ -85,7 +85,7 @@ func userTails(user string) []string {
 
 var ownSequence = regexp.MustCompile(`\b(gap|quarantine|operator_log)_id_seq\b`)
 
-func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) {
+func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint, hintSQL string) {
 	what = fmt.Sprintf("%s (SQLSTATE %s)", pe.Message, pe.Code)
 	user, database := "the role", "the database"
 	if cfg != nil {
@@ -101,7 +101,8 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 	case pgerrcode.InsufficientPrivilege:
 		switch {
 		case strings.Contains(strings.ReplaceAll(strings.ToLower(pe.Message), " ", ""), "walsender"):
-			hint = "alter role " + user + " replication; on a managed service grant the provider's replication role instead"
+			hintSQL = "alter role " + user + " replication"
+			hint = hintSQL + "; on a managed service grant the provider's replication role instead"
 		case strings.Contains(pe.Message, "row-level security"):
 			hint = "the role of --dsn has to see all rows: alter role ... bypassrls, or let the table's owner relay"
 		case cfg == nil: // it could connect
@@ -130,7 +131,7 @@ func describeServer(pe *pgconn.PgError, cfg *pgconn.Config) (what, hint string) 
 			hint = "take the parameter that the server does not know out of --dsn; a password with a space needs single quotes there"
 		}
 	}
-	return what, hint
+	return what, hint, hintSQL
 }
 
 func describeRefusal(message, user, database string) string {

@@ -18,6 +18,7 @@ import (
 type Error struct {
 	Text     string
 	HintText string // may be empty
+	HintSQL  string // the statement with which HintText begins, if a remark follows it
 	SQLState string // of the server's error, when there is one
 	Err      error  // the cause, may be nil
 

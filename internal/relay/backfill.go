@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -248,7 +247,7 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
 	if silent, ok := errors.AsType[*sink.UnreadError](err); ok { // all events of these partitions would be sent again
-		return t.cannotBackfill(ctx, gaps, &slot.Error{Text: silent.Error(), HintText: `then "walpost recover". ` + sink.WithoutLeader})
+		return t.abandonBackfill(ctx, gaps, silent, `then "walpost recover". `+sink.WithoutLeader)
 	}
 	return err
 }
@@ -256,11 +255,17 @@ func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err er
 // cannotBackfill records why nothing could be published. The stream goes on.
 func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err error) error {
 	hint := problem.HintOr(err, "mend that")
-	if !strings.Contains(hint, "walpost recover") { // the relay does not try again by itself
+	// The relay does not retry by itself. For a missing or lost slot, recover is already the fix.
+	if !errors.Is(err, slot.ErrNotFound) && !errors.Is(err, slot.ErrLost) {
 		hint += `; then "walpost recover"`
 	}
+	return t.abandonBackfill(ctx, gaps, err, hint)
+}
+
+// abandonBackfill logs the error and stores it with the gaps.
+func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err error, hint string) error {
 	t.log.Error("the gap cannot be refilled", zap.Error(err), zap.String("hint", hint))
-	return t.leaveOpen(ctx, gaps, &slot.Error{Text: "what is missing cannot be published: " + err.Error(), HintText: hint})
+	return t.leaveOpen(ctx, gaps, problem.New("what is missing cannot be published: "+err.Error(), hint))
 }
 
 // leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.

@@ -192,20 +192,12 @@ func (e *unsendableError) Hint() string {
 	return first + pass + `"walpost recover" closes the gap`
 }
 
-// misfitError says that rows in the WAL make no events in the form that their table had then.
-type misfitError struct {
-	error
-	commit pglogrepl.LSN
-}
-
-// Unwrap gives the cause.
-func (e *misfitError) Unwrap() error { return e.error }
-
-// Hint leads past these rows, too: no change of the table changes them.
-func (e *misfitError) Hint() string {
-	return problem.HintOr(e.error, "mend the table") + `. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: ` +
-		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table. ` +
-		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, e.commit+1)
+// withSkipHint extends the error for rows in the WAL that do not fit the mapping. Altering the table does not
+// change those rows, so the hint also says how to skip them.
+func withSkipHint(cause error, commit pglogrepl.LSN) error {
+	return problem.WithHint(cause, problem.HintOr(cause, "mend the table")+`. Rows that were written meanwhile keep their form in the WAL. If the table is right and the relay still holds here: `+
+		`stop walpost, run "walpost slot advance --leave-gap", and start it again; "walpost recover" publishes them from the table. `+
+		fmt.Sprintf(`Where the application deletes its rows, that loses all events that wait: add "--to %s", which passes this one transaction`, commit+1))
 }
 
 // kafkaError is what the sink could not do before the stream is read. The sink
@@ -216,10 +208,7 @@ type kafkaError struct{ err error }
 func (e *kafkaError) Error() string { return "look for what is in Kafka already: " + e.err.Error() }
 
 func (e *kafkaError) Hint() string {
-	if h := problem.Hint(e.err); h != "" {
-		return h
-	}
-	return "check walpost's rights in Kafka: READ on the topics, WRITE on its TransactionalId"
+	return problem.HintOr(e.err, "check walpost's rights in Kafka: READ on the topics, WRITE on its TransactionalId")
 }
 
 // Unwrap gives the cause.

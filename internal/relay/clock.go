@@ -3,21 +3,15 @@ package relay
 import (
 	"fmt"
 	"time"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // clockOff is how much clocks may differ before that is worth a word, once a broker has
 // refused a time.
 const clockOff = 10 * time.Second
 
-// clockError names the clock that is wrong: the one that differs from the two others.
-type clockError struct{ text string }
-
-func (e *clockError) Error() string { return e.text }
-
-// Hint says what to do.
-func (*clockError) Hint() string {
-	return "set that clock right, and keep it so with NTP; events flow meanwhile, and those from the brokers' future have the brokers' time in Kafka"
-}
+const clockHint = "set that clock right, and keep it so with NTP; events flow meanwhile, and those from the brokers' future have the brokers' time in Kafka"
 
 // wrongClock says which clock is wrong. postgres and machine are what PostgreSQL's clock and this
 // machine's are ahead of a broker's.
@@ -31,9 +25,9 @@ func wrongClock(postgres, machine time.Duration) error {
 	case wrong && (postgres-machine).Abs() <= clockOff:
 		whose, ahead, others = "a Kafka broker", -machine, "PostgreSQL and of this machine"
 	case wrong:
-		return &clockError{fmt.Sprintf("three clocks differ: that of PostgreSQL is %s a Kafka broker's, and that of this machine is %s it", apart(postgres), apart(machine))}
+		return problem.New(fmt.Sprintf("three clocks differ: that of PostgreSQL is %s a Kafka broker's, and that of this machine is %s it", apart(postgres), apart(machine)), clockHint)
 	}
-	return &clockError{fmt.Sprintf("the clock of %s is %s those of %s", whose, apart(ahead), others)}
+	return problem.New(fmt.Sprintf("the clock of %s is %s those of %s", whose, apart(ahead), others), clockHint)
 }
 
 func apart(ahead time.Duration) string {

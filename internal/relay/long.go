@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/slot"
@@ -105,19 +106,13 @@ func (p *pump) isEvent(ctx context.Context, c *decoder.Change) (bool, error) {
 	return plan != nil, err
 }
 
-// unkeptError says that a row that is too large cannot be set aside either.
-type unkeptError struct{ err error }
-
-func (e *unkeptError) Error() string {
-	return e.err.Error() + "; the quarantine is full, or has no table for such rows"
-}
-
-// Unwrap gives the cause.
-func (e *unkeptError) Unwrap() error { return e.err }
-
-// Hint says what to do.
-func (e *unkeptError) Hint() string {
-	return `"walpost quarantine list" shows what is there: make room, or raise quarantine.max_bytes; "walpost init" makes the table; then restart walpost`
+// cannotQuarantine is the error for a row that is too large to publish, and that the quarantine cannot store.
+func cannotQuarantine(cause error) error {
+	return &problem.Error{
+		Text:     cause.Error() + "; the quarantine is full, or has no table for such rows",
+		HintText: `"walpost quarantine list" shows what is there: make room, or raise quarantine.max_bytes; "walpost init" makes the table; then restart walpost`,
+		Err:      cause,
+	}
 }
 
 // partWriter cuts what is written to it.

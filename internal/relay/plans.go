@@ -27,7 +27,7 @@ func (p *pump) planOf(ctx context.Context, c *decoder.Change) (route.Plan, error
 		if reject, ok := errors.AsType[*event.Reject](err); ok {
 			reject.LSN = c.Transaction.CommitLSN // the table is at fault; here is where
 			if !reject.Passing && !p.opt.Source.Polls {
-				err = &misfitError{err, c.Transaction.CommitLSN}
+				err = withSkipHint(err, c.Transaction.CommitLSN)
 			}
 		}
 		return nil, err

@@ -414,7 +414,7 @@ func (p *pump) reject(waiting, delivery context.Context, c *decoder.Change, t *d
 	set, why := p.setAside(c, placed, cause)
 	if why != nil {
 		if c.Long > 0 && p.quarantine.On() && !p.rowKept {
-			why = &unkeptError{why}
+			why = cannotQuarantine(why)
 		}
 		return p.hold(waiting, c, why)
 	}

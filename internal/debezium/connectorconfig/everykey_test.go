@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -52,7 +52,7 @@ func TestEveryRefusalHasAHint(t *testing.T) {
 						t.Errorf("%s=%s: no hint for %v", key, value, e)
 					}
 				}
-			} else if err != nil && transform.Hint(err, "") == "" {
+			} else if err != nil && problem.HintOr(err, "") == "" {
 				t.Errorf("%s=%s: no hint for %v", key, value, err)
 			}
 			if report == nil {

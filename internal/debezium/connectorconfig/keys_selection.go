@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/lazyregexp"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
-	"github.com/walpost/walpost/internal/debezium/transform"
 )
 
 // selectionRules say what is captured.
@@ -252,7 +252,7 @@ func decideKeyColumns(r *reading, s *setting) verdict {
 		for column := range strings.SplitSeq(columns, ",") {
 			pattern := table + "." + strings.TrimSpace(column)
 			if _, err := javaregex.CompileFold(pattern); err != nil {
-				return refused(err.Error(), transform.Hint(err, ""))
+				return refused(err.Error(), problem.HintOr(err, ""))
 			}
 			r.spec.Router.KeyColumns = append(r.spec.Router.KeyColumns, pattern)
 		}

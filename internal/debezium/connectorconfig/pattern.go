@@ -4,16 +4,16 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/router"
-	"github.com/walpost/walpost/internal/debezium/transform"
 )
 
 func quoted(s string) string { return strconv.Quote(s) }
 
 // badPattern refuses a regular expression or a replacement.
 func badPattern(err error) verdict {
-	return refused("walpost cannot use it: "+err.Error(), transform.Hint(err, ""))
+	return refused("walpost cannot use it: "+err.Error(), problem.HintOr(err, ""))
 }
 
 func decideTopicRegex(r *reading, _ *setting) verdict {
@@ -34,7 +34,7 @@ func decideReplacement(r *reading, s *setting) verdict {
 	}
 	replacement, err := re.Replacement(value)
 	if err != nil {
-		return refused("Debezium starts, and fails at every row: "+err.Error(), transform.Hint(err, ""))
+		return refused("Debezium starts, and fails at every row: "+err.Error(), problem.HintOr(err, ""))
 	}
 	if text := replacement.Text(); len(r.spec.Router.After) == 0 && !router.FitsTopic(text) {
 		hint := "write letters, digits, dots, hyphens and underscores"

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -41,7 +41,7 @@ func TestReferences(t *testing.T) {
 		"${secrets:ns/name:key}":      `${secrets:ns/name:key}: config provider "secrets" is not known here`,
 	} {
 		got, _, err := r.resolve(text)
-		if err == nil || err.Error() != want || got != text || transform.Hint(err, "") == "" {
+		if err == nil || err.Error() != want || got != text || problem.HintOr(err, "") == "" {
 			t.Errorf("%s: got %q, %v, want error %s", text, got, err, want)
 		}
 	}
@@ -123,7 +123,7 @@ func TestExpand(t *testing.T) {
 	for _, text := range []string{"${NO}", "${HOST", "${NO:x", "${LOOP}", "${A}", "${aes-gcm-nopadding::x}", "${}", "${${HOST}"} {
 		if got, err := x.expand(text); err == nil {
 			t.Errorf("%s: got %q and no error", text, got)
-		} else if transform.Hint(err, "") == "" {
+		} else if problem.HintOr(err, "") == "" {
 			t.Errorf("%s: no hint with %v", text, err)
 		}
 	}

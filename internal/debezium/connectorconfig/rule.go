@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // verdict is what is decided about a key with its value.
@@ -58,7 +58,7 @@ func advised(does, difference, hint string) verdict {
 
 // later is a verdict on a setting whose reference cannot be resolved here.
 func later(err error) verdict {
-	hint := transform.Hint(err, "")
+	hint := problem.HintOr(err, "")
 	if hint == hintOfTemplate {
 		return advised("not known here, and not where walpost runs", err.Error(), hint)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/debezium/transform"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // setting is a key with its value, references resolved.
@@ -206,7 +206,7 @@ func (r *reading) resolveAll() error {
 			s.unresolved = err
 			continue
 		}
-		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), HintText: transform.Hint(err, "")})
+		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), HintText: problem.HintOr(err, "")})
 	}
 	if len(errs) > 0 {
 		return errs

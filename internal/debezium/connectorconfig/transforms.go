@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/internal/debezium/transform"
 )
@@ -91,7 +92,7 @@ func (r *reading) transform(alias string, before bool) {
 		list, build = &r.spec.Router.Before, transform.NewEarly
 	}
 	if _, err := build([]transform.Config{c}, transform.Options{OldDeletes: !r.version.atLeast(3, 2), OtherTables: r.set(r.aliasPrefix() + "predicate")}); err != nil {
-		fault := &transform.Error{Text: err.Error(), HintText: transform.Hint(err, "")}
+		fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
 		_ = errors.As(err, &fault)
 		at := r.connector.byKey[prefix+fault.Option]
 		if at == nil {
@@ -203,7 +204,7 @@ func (r *reading) predicate(prefix string) *transform.Predicate {
 		return p
 	}
 	if _, err := transform.NewPredicate(p); err != nil {
-		fault := &transform.Error{Text: err.Error(), HintText: transform.Hint(err, "")}
+		fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
 		_ = errors.As(err, &fault)
 		at := r.connector.byKey[of+fault.Option]
 		if at == nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
-	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/event"
 )
 
@@ -117,7 +117,7 @@ func (f *fields) find(at int) (int, bool, error) {
 	}
 	c, err := column.New(info, f.router.opt.Modes)
 	if err != nil {
-		return 0, false, &event.Reject{Table: f.name, Column: name, Text: err.Error(), HintText: transform.Hint(err, "choose another mode for the type, or another column")}
+		return 0, false, &event.Reject{Table: f.name, Column: name, Text: err.Error(), HintText: problem.HintOr(err, "choose another mode for the type, or another column")}
 	}
 	if c == nil {
 		f.omits[name] = info.Type.Name

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/event"
@@ -69,7 +70,7 @@ func (r *Router) Heartbeat(now time.Time, rec *sink.Record) error {
 	}
 	err := r.heartbeat.record(now, rec)
 	if passing(err) {
-		return &event.Reject{Table: "(heartbeat)", Text: err.Error(), HintText: transform.Hint(err, ""), Passing: true}
+		return &event.Reject{Table: "(heartbeat)", Text: err.Error(), HintText: problem.HintOr(err, ""), Passing: true}
 	}
 	return err
 }

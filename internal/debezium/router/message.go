@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
@@ -114,7 +115,7 @@ func (r *Router) Message(c *decoder.Change, rec *sink.Record) (made bool, err er
 }
 
 func (m *messages) failed(c *decoder.Change, err error) error {
-	reject := m.reject(c, err.Error(), transform.Hint(err, "set message.prefix.exclude.list to .*"))
+	reject := m.reject(c, err.Error(), problem.HintOr(err, "set message.prefix.exclude.list to .*"))
 	reject.Passing = passing(err)
 	return reject
 }

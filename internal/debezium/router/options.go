@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
@@ -134,7 +135,7 @@ func patterns(key string, list []string) ([]*javaregex.Regexp, error) {
 	for _, pattern := range list {
 		re, err := javaregex.CompileFold(pattern)
 		if err != nil {
-			return nil, &OptionError{Name: key, Value: pattern, Text: err.Error(), hint: transform.Hint(err, "correct it")}
+			return nil, &OptionError{Name: key, Value: pattern, Text: err.Error(), hint: problem.HintOr(err, "correct it")}
 		}
 		all = append(all, re)
 	}

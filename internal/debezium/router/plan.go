@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
@@ -281,13 +282,13 @@ func (p *Plan) probe() error {
 		s := p.fields[at].column.Schema
 		if r, ok := c.(kafkaconnect.Registered); ok {
 			if err := r.Check(s); err != nil { // a trial would tell the registry
-				return p.unfit(p.fields[at].column.Name, err.Error(), transform.Hint(err, ""))
+				return p.unfit(p.fields[at].column.Name, err.Error(), problem.HintOr(err, ""))
 			}
 			return nil
 		}
 		text, _, err := c.Convert(nil, s, sample(s))
 		if err != nil {
-			return p.unfit(p.fields[at].column.Name, err.Error(), transform.Hint(err, "choose another "+converter))
+			return p.unfit(p.fields[at].column.Name, err.Error(), problem.HintOr(err, "choose another "+converter))
 		}
 		if o.NoDebugText && isDebugText(text) {
 			return p.unfit(p.fields[at].column.Name, "StringConverter writes it as Java's debug text, "+string(text)+", which no consumer can read",

@@ -3,6 +3,7 @@ package router
 import (
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/sink"
@@ -50,7 +51,7 @@ func (o *Options) transforms() transform.Options {
 }
 
 func chainError(err error) error {
-	return &OptionError{Name: "transforms", Text: err.Error(), hint: transform.Hint(err, "correct it")}
+	return &OptionError{Name: "transforms", Text: err.Error(), hint: problem.HintOr(err, "correct it")}
 }
 
 // DropsOwn says that the transforms drop a record of the connector's own on this topic, such as a

@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/expand"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
-	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 )
@@ -385,7 +385,7 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 
 // failed is the fault of a column, a converter or a transform.
 func (p *Plan) failed(c *decoder.Change, column string, err error) error {
-	reject := p.reject(c, column, err.Error(), transform.Hint(err, "correct the row"))
+	reject := p.reject(c, column, err.Error(), problem.HintOr(err, "correct the row"))
 	reject.Passing, reject.TooLarge = passing(err), errors.Is(err, kafkaconnect.ErrTooLarge)
 	return reject
 }

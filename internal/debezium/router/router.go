@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/expand"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
@@ -210,7 +211,7 @@ func contextHeaders(o *Options) ([]sink.Header, error) {
 		if err != nil {
 			return nil, &OptionError{
 				Name: "header.converter", Text: "the header __debezium.context." + h.name + ": " + err.Error(),
-				hint: transform.Hint(err, "set extended.headers.enabled to false, or choose another header.converter"),
+				hint: problem.HintOr(err, "set extended.headers.enabled to false, or choose another header.converter"),
 			}
 		}
 		if null {

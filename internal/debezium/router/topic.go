@@ -3,8 +3,8 @@ package router
 import (
 	"fmt"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
-	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/route"
 )
 
@@ -26,10 +26,10 @@ func newTopics(o *Options) (topics, error) {
 	t := topics{known: make(map[string]string), renamed: len(o.After) > 0}
 	var err error
 	if t.regex, err = javaregex.Compile(o.TopicRegex); err != nil {
-		return t, &OptionError{Name: "route.topic.regex", Text: err.Error(), hint: transform.Hint(err, "correct it")}
+		return t, &OptionError{Name: "route.topic.regex", Text: err.Error(), hint: problem.HintOr(err, "correct it")}
 	}
 	if t.replacement, err = t.regex.Replacement(o.TopicReplace); err != nil {
-		return t, &OptionError{Name: "route.topic.replacement", Text: err.Error(), hint: transform.Hint(err, "correct it")}
+		return t, &OptionError{Name: "route.topic.replacement", Text: err.Error(), hint: problem.HintOr(err, "correct it")}
 	}
 	return t, nil
 }
@@ -44,7 +44,7 @@ func (t *topics) of(value []byte) (topic, fault, hint string) {
 	if t.regex.MatchWhole(topic) {
 		var err error
 		if topic, err = t.replacement.First(topic); err != nil {
-			return "", err.Error(), transform.Hint(err, "correct what the application writes")
+			return "", err.Error(), problem.HintOr(err, "correct what the application writes")
 		}
 	}
 	if !t.renamed {

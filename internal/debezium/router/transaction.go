@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/record/event"
@@ -134,7 +135,7 @@ func (r *Router) Transaction(c *decoder.Change, rec *sink.Record) (bool, error) 
 	}
 	made, err := r.transactions.record(c, rec)
 	if err != nil {
-		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Text: err.Error(), HintText: transform.Hint(err, "set provide.transaction.metadata to false"), Passing: passing(err)}
+		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Text: err.Error(), HintText: problem.HintOr(err, "set provide.transaction.metadata to false"), Passing: passing(err)}
 	}
 	return made, nil
 }

@@ -1,10 +1,10 @@
 package transform
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 )
 
@@ -32,7 +32,7 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 		}
 		re, err := javaregex.Compile(pattern)
 		if err != nil {
-			return nil, &Error{Option: "pattern", Text: "walpost cannot use it: " + err.Error(), HintText: Hint(err, "correct it")}
+			return nil, &Error{Option: "pattern", Text: "walpost cannot use it: " + err.Error(), HintText: problem.HintOr(err, "correct it")}
 		}
 		known := names[bool]{}
 		p.test = func(r *Record) bool { return known.get(r.Topic, func() bool { return re.MatchWhole(r.Topic) }) }
@@ -54,15 +54,6 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 		return nil, &Error{Text: text, HintText: "use TopicNameMatches, HasHeaderKey or RecordIsTombstone"}
 	}
 	return p, nil
-}
-
-// Hint is what an error, or what it wraps, says to do; where neither has a hint, otherwise.
-func Hint(err error, otherwise string) string {
-	var hinted interface{ Hint() string }
-	if errors.As(err, &hinted) {
-		return hinted.Hint()
-	}
-	return otherwise
 }
 
 // names keeps what was found out about topics.

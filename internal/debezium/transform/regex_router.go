@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 )
 
@@ -23,10 +24,10 @@ func newRegexRouter(s *settings) (transform, error) {
 	}
 	t := &regexRouter{known: names[string]{}}
 	if t.regex, err = javaregex.Compile(pattern); err != nil {
-		return nil, &Error{Option: "regex", Text: "walpost cannot use it: " + err.Error(), HintText: Hint(err, "correct it")}
+		return nil, &Error{Option: "regex", Text: "walpost cannot use it: " + err.Error(), HintText: problem.HintOr(err, "correct it")}
 	}
 	if t.replacement, err = t.regex.Replacement(text); err != nil {
-		return nil, &Error{Option: "replacement", Text: "Debezium starts, and fails at every record: " + err.Error(), HintText: Hint(err, "correct it")}
+		return nil, &Error{Option: "replacement", Text: "Debezium starts, and fails at every record: " + err.Error(), HintText: problem.HintOr(err, "correct it")}
 	}
 	return t, nil
 }

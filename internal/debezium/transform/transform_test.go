@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -81,8 +82,8 @@ func TestMissingClass(t *testing.T) {
 		"com.example.ByteBufferToBytes$Value": "Java type of the payload",
 	} {
 		_, err := New([]Config{{Alias: "x", Class: class}}, Options{})
-		if err == nil || !strings.Contains(err.Error()+"; "+Hint(err, ""), want) {
-			t.Errorf("%s: got %v, %s, want %q", class, err, Hint(err, ""), want)
+		if err == nil || !strings.Contains(err.Error()+"; "+problem.HintOr(err, ""), want) {
+			t.Errorf("%s: got %v, %s, want %q", class, err, problem.HintOr(err, ""), want)
 		}
 	}
 }
@@ -92,7 +93,7 @@ func TestHintOfWrappedError(t *testing.T) {
 	t.Parallel()
 	fault := &Error{Text: "wrong", HintText: "do this"}
 	for err, want := range map[error]string{fault: "do this", fmt.Errorf("option x: %w", fault): "do this", errors.New("wrong"): "otherwise"} {
-		if got := Hint(err, "otherwise"); got != want {
+		if got := problem.HintOr(err, "otherwise"); got != want {
 			t.Errorf("%v: hint %q, want %q", err, got, want)
 		}
 	}

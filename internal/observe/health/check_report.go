@@ -4,10 +4,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
 )
 
 // CheckLine is one line of "walpost check". Code and Subject identify it, whatever its severity.
@@ -93,28 +96,24 @@ func (i checkItem) skip() {
 
 // problem reports an error with its own hint, in the words of init and the relay.
 func (i checkItem) problem(severity Severity, err error) {
-	next := "fix the cause, and run the check again"
-	var hinted interface{ Hint() string }
-	if errors.As(err, &hinted) && hinted.Hint() != "" {
-		next = hinted.Hint()
-	}
-	text := err.Error()
-	if statement, remark := cutStatement(next); remark != "" {
-		text, next = text+" (about the fix: "+remark+")", statement
+	text, next := err.Error(), problem.HintOr(err, "fix the cause, and run the check again")
+	if sql := leadingSQL(err); sql != "" { // the statement stands alone, so that it can be pasted
+		if remark, ok := strings.CutPrefix(next, sql); ok {
+			text, next = text+" (about the fix: "+strings.TrimLeft(remark, ";, ")+")", sql
+		}
 	}
 	i.add(severity, text, next)
 }
 
-// leadingStatement matches an SQL statement at the start of a hint, up to the remark after it.
-var leadingStatement = regexp.MustCompile(`^((?:alter (?:role|publication|system|table)|grant connect) (?:"[^"]*"|'[^']*'|[^"';])*?)(?:; |, then |, or )`)
-
-// cutStatement separates a hint's SQL from the prose after it, so that the SQL can be pasted.
-func cutStatement(hint string) (statement, remark string) {
-	m := leadingStatement.FindStringSubmatch(hint)
-	if m == nil || strings.HasPrefix(hint[len(m[0]):], "alter ") {
-		return hint, ""
+// leadingSQL returns the statement with which an error's hint begins, or "".
+func leadingSQL(err error) string {
+	if e, ok := errors.AsType[*slot.Error](err); ok && e.HintSQL != "" {
+		return e.HintSQL
 	}
-	return m[1], strings.TrimLeft(hint[len(m[1]):], ";, ")
+	if e, ok := errors.AsType[*pg.Error](err); ok {
+		return e.HintSQL
+	}
+	return ""
 }
 
 // certificateNotice is how long before its expiry a certificate gets a warning.

@@ -41,15 +41,23 @@ func (l list) has(codes ...string) bool {
 	return slices.ContainsFunc(l, func(f Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
-// seenByBoth are causes that PostgreSQL and the relay report in different words.
-var seenByBoth = []string{Clone, SlotMissing, SlotLost, PostgresUnreachable, SynchronousStandby, TableUnpublished}
+// singleFault lists the codes that can only stand for one fault at a time, however a finding words it.
+var singleFault = []string{
+	Clone, SlotMissing, SlotLost, PostgresUnreachable, SynchronousStandby, TableUnpublished, Publication,
+	TwoPrimaries, OnlyPrinted, AnotherProgram, "foreign_history", "slot_unfit",
+}
+
+// sameFault reports whether a relay's finding is one that the caller has found too.
+func sameFault(own, reported Finding) bool {
+	sameCode := own.Code == reported.Code && slices.Contains(singleFault, own.Code)
+	sameError := reported.Text == own.Text || reported.Text == eventsWait(own.Text) || reported.Text == notPublishing(own.Text)
+	return sameCode || sameError
+}
 
 // merge adds what a relay reports. A cause that is listed already only gains its time.
 func (l *list) merge(reported []Finding) {
 	for _, r := range reported {
-		i := slices.IndexFunc(*l, func(f Finding) bool {
-			return strings.Contains(r.Text, f.Text) || f.Code == r.Code && (slices.Contains(seenByBoth, f.Code) || f.Code == Publication)
-		})
+		i := slices.IndexFunc(*l, func(f Finding) bool { return sameFault(f, r) })
 		if i < 0 {
 			l.add(r)
 		} else if f := &(*l)[i]; r.Impact >= Delays {
@@ -297,8 +305,8 @@ func (f *Facts) flowFindings(l *list, reported []Finding) {
 		near := finding(WALNearLimit, WALText(i, &f.WAL), f.WAL.Hint(i))
 		if f.WAL.Fault == guard.Transaction && i.RestartPinner != nil {
 			near.Next = i.RestartPinner.End()
-		} else if _, raise, found := strings.Cut(near.Hint, "; or "); found && f.WAL.Fault == guard.Ours && i.Active {
-			near.Next = raise // a fault of the relay is a finding of its own
+		} else if f.WAL.Fault == guard.Ours && i.Active {
+			near.Next = f.WAL.RaiseLimit() // a fault of the relay is a finding of its own
 		}
 		l.add(near)
 	}

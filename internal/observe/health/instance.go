@@ -81,7 +81,7 @@ func (l *Instance) Findings() (list []Finding) {
 	seen := map[string]bool{}
 	for _, h := range l.Holds { // one for each other reason that needs an operator
 		if l.State == string(Holding) && !h.Transient && !seen[h.Reason] && h.Detail != l.firstDetail() {
-			f := finding("blocked", "events wait: "+cmp.Or(h.Detail, h.Reason), h.Hint)
+			f := finding("blocked", eventsWait(cmp.Or(h.Detail, h.Reason)), h.Hint)
 			f.Since = h.Since
 			list = append(list, f)
 		}
@@ -92,6 +92,9 @@ func (l *Instance) Findings() (list []Finding) {
 	}
 	return list
 }
+
+func eventsWait(cause string) string    { return "events wait: " + cause }
+func notPublishing(cause string) string { return "the relay does not publish: " + cause }
 
 func (l *Instance) firstDetail() string {
 	if l.Poison != nil {
@@ -121,10 +124,10 @@ func (l *Instance) Unready() *Finding {
 	case reason == TwoPrimaries && l.Streaming:
 		f = finding(reason, detail, deref(l.Hint))
 		f.rate(Loses)
-	case strings.HasPrefix(detail, "topic "):
-		f = finding(reason, "events wait: "+detail, deref(l.Hint))
+	case hold.Topic != "":
+		f = finding(reason, eventsWait(detail), deref(l.Hint))
 	default:
-		f = finding(reason, "the relay does not publish: "+OrUnknown(detail), deref(l.Hint))
+		f = finding(reason, notPublishing(OrUnknown(detail)), deref(l.Hint))
 	}
 	switch {
 	case l.State == string(Stopped):

@@ -84,7 +84,7 @@ func (p Process) Judge() Readiness {
 		p.refineState()
 	}
 	if p.OpenTransaction != nil {
-		p.tell("open_transaction", "events wait: "+p.OpenTransaction.Error(), p.HintOf(p.OpenTransaction))
+		p.tell("open_transaction", eventsWait(p.OpenTransaction.Error()), p.HintOf(p.OpenTransaction))
 	} else if p.connected() {
 		p.findReason()
 	}

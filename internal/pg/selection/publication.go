@@ -131,6 +131,7 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 	return &slot.Error{
 		Kind:     slot.ErrPublication,
 		Text:     fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
+		HintSQL:  hint,
 		HintText: hint + "; or change the configuration so that it does not select the table. The relay needs SELECT on the table to backfill its earlier rows",
 	}, nil
 }

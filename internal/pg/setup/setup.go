@@ -430,8 +430,8 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	if err != nil {
 		return err
 	}
-	misfit := func(text, hint string) error {
-		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, HintText: hint}
+	misfit := func(text, sql, remark string) error {
+		return &slot.Error{Kind: slot.ErrPublication, Text: "publication " + fmt.Sprintf("%q ", opt.Publication) + text, HintText: sql + remark, HintSQL: sql}
 	}
 	if opt.Wider && !opt.Messages {
 		return nil
@@ -443,11 +443,11 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 	quoted := pg.QuoteIdent(opt.Publication)
 	switch {
 	case published.AllTables:
-		return misfit("is for all tables: it publishes more than the outbox",
+		return misfit("is for all tables: it publishes more than the outbox", "",
 			"choose another name with --publication: the outbox tables can be in several publications")
 	case published.Update || published.Delete || published.Truncate:
 		return misfit("publishes "+published.Operations()+": only an insert is an event",
-			"alter publication "+quoted+" set (publish = 'insert'), or choose another name with --publication")
+			"alter publication "+quoted+" set (publish = 'insert')", ", or choose another name with --publication")
 	}
 	others, err := slot.OtherTables(ctx, conn, published)
 	if err != nil {
@@ -459,8 +459,8 @@ func fits(ctx context.Context, conn *pgx.Conn, opt Options) error {
 			names[i] = t.String()
 		}
 		return misfit("publishes tables that are no outbox: "+strings.Join(names, ", "),
-			"alter publication "+quoted+" drop table "+pg.QuoteQualified(others[0].Schema, others[0].Name)+
-				", name them with --table, or choose another name with --publication")
+			"alter publication "+quoted+" drop table "+pg.QuoteQualified(others[0].Schema, others[0].Name),
+			", name them with --table, or choose another name with --publication")
 	}
 	return nil
 }

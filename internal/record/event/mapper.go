@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Table is one configured outbox table.
@@ -54,34 +55,23 @@ type Mapper struct {
 
 type qualified struct{ schema, table string }
 
-// OptionError is a fault in the configuration, here of the tables.
-type OptionError struct {
-	Text     string
-	HintText string
-}
-
-func (e *OptionError) Error() string { return e.Text }
-
-// Hint says what to do about it.
-func (e *OptionError) Hint() string { return e.HintText }
-
 // NewMapper checks the tables, of which there must be at least one, and keeps a
 // copy of them. An index of the Mapper is an index of tables.
 func NewMapper(tables []Table) (*Mapper, error) {
 	if len(tables) == 0 {
-		return nil, &OptionError{"no outbox table is configured", "name one with --table schema.table"}
+		return nil, problem.New("no outbox table is configured", "name one with --table schema.table")
 	}
 	m := new(Mapper)
 	for i, t := range tables {
 		if t.Table == "" {
-			return nil, &OptionError{fmt.Sprintf("outbox table %d has no name", i+1), "name it as schema.table"}
+			return nil, problem.New(fmt.Sprintf("outbox table %d has no name", i+1), "name it as schema.table")
 		}
 		index, err := m.Add(t)
 		if err != nil {
 			return nil, err
 		}
 		if index != i {
-			return nil, &OptionError{fmt.Sprintf("outbox table %s is configured twice", m.names[index]), "remove one of the two"}
+			return nil, problem.New(fmt.Sprintf("outbox table %s is configured twice", m.names[index]), "remove one of the two")
 		}
 	}
 	return m, nil
@@ -117,13 +107,13 @@ func checkHeaders(table string, in []HeaderColumn) ([]HeaderColumn, error) {
 	out := make([]HeaderColumn, len(in))
 	for i, h := range in {
 		if h.Column == "" {
-			return nil, &OptionError{fmt.Sprintf("outbox table %s: header %d has no column", table, i+1), "name the column that it is taken from"}
+			return nil, problem.New(fmt.Sprintf("outbox table %s: header %d has no column", table, i+1), "name the column that it is taken from")
 		}
 		if h.Name == "" {
 			h.Name = h.Column
 		}
 		if seen[h.Name] {
-			return nil, &OptionError{fmt.Sprintf("outbox table %s: header %q is there already", table, h.Name), "give the header another name"}
+			return nil, problem.New(fmt.Sprintf("outbox table %s: header %q is there already", table, h.Name), "give the header another name")
 		}
 		seen[h.Name] = true
 		out[i] = h

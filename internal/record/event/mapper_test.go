@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -34,7 +35,7 @@ func TestNewMapperErrors(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			_, err := NewMapper(tt.tables)
-			var oe *OptionError
+			var oe *problem.Error
 			if !errors.As(err, &oe) || err.Error() != tt.want || oe.Hint() == "" {
 				t.Errorf("error is %v, want %s, with a hint", err, tt.want)
 			}

@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 )
 
@@ -16,7 +17,7 @@ type Allow struct{ patterns []string }
 func NewAllow(patterns []string) (Allow, error) {
 	for _, p := range patterns {
 		if _, err := path.Match(p, ""); err != nil || p == "" {
-			return Allow{}, &OptionError{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), HintText: "use a topic's name, or a pattern with *, ? and [a-z]"}
+			return Allow{}, &problem.Error{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), HintText: "use a topic's name, or a pattern with *, ? and [a-z]"}
 		}
 	}
 	return Allow{slices.Clone(patterns)}, nil
@@ -51,16 +52,16 @@ func RejectStorage(topic string) *event.Reject {
 
 // Refused says why what an operator or walpost's own tables name must not be sent to a topic; nil: it
 // may. The relay's role can write those tables.
-func Refused(allow []string, topic string) *OptionError {
+func Refused(allow []string, topic string) *problem.Error {
 	reserved := ""
 	if Internal(topic) {
 		reserved = fmt.Sprintf("topic name %q is reserved for Kafka itself", topic)
 	}
 	if text := TopicFault(topic, reserved); text != "" {
-		return &OptionError{Text: text, HintText: TopicForm + "; those of Kafka, Kafka Connect and a schema registry are refused"}
+		return &problem.Error{Text: text, HintText: TopicForm + "; those of Kafka, Kafka Connect and a schema registry are refused"}
 	}
 	if a := (Allow{allow}); !a.Has(topic) {
-		return &OptionError{Text: a.Reject(topic).Text, HintText: "add it to topics.allow, also of the relay, which has to be restarted then; or name another topic with --to-topic"}
+		return &problem.Error{Text: a.Reject(topic).Text, HintText: "add it to topics.allow, also of the relay, which has to be restarted then; or name another topic with --to-topic"}
 	}
 	return nil
 }

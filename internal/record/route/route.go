@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 )
@@ -47,10 +48,10 @@ func New(o Options) (*Router, error) {
 	r := &Router{parts: parts, allow: allow, topics: make(map[string]string)}
 	if name, fixed := r.fixed(); fixed {
 		if text, _ := checkTopic(string(name), true); text != "" {
-			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: %s", o.Topic, text), HintText: "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -, and does not begin with __"}
+			return nil, &problem.Error{Text: fmt.Sprintf("topic template %q: %s", o.Topic, text), HintText: "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -, and does not begin with __"}
 		}
 		if !r.allow.Has(string(name)) {
-			return nil, &OptionError{Text: fmt.Sprintf("topic template %q: the topic is not among the allowed ones", o.Topic), HintText: "add it to the allowed topics: " + strings.Join(o.Allow, ", ")}
+			return nil, &problem.Error{Text: fmt.Sprintf("topic template %q: the topic is not among the allowed ones", o.Topic), HintText: "add it to the allowed topics: " + strings.Join(o.Allow, ", ")}
 		}
 	}
 	return r, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -181,7 +182,7 @@ func TestNewErrors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		_, err := New(tt.o)
-		var oe *OptionError
+		var oe *problem.Error
 		if !errors.As(err, &oe) || err.Error() != tt.want || oe.Hint() == "" {
 			t.Errorf("New(%+v): error is\n%v, want, with a hint,\n%s", tt.o, err, tt.want)
 		}
@@ -223,7 +224,7 @@ func FuzzTemplate(f *testing.F) {
 	f.Fuzz(func(t *testing.T, template, aggregateType, eventType string) {
 		r, err := New(Options{Topic: template})
 		if err != nil {
-			var oe *OptionError
+			var oe *problem.Error
 			if !errors.As(err, &oe) || strings.Contains(err.Error(), "\n") {
 				t.Fatalf("error is %q", err)
 			}

@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 )
 
 // DefaultTopic is the template that is used when none is given.
 const DefaultTopic = "outbox.event.<aggregate_type>"
-
-// OptionError is a fault in the options.
-type OptionError = event.OptionError
 
 // part of a template: a literal, or a field with, for a header, its name.
 type part struct {
@@ -37,10 +35,10 @@ const placeholders = "placeholders are <aggregate_type>, <event_type>, <schema>,
 // of a topic's name.
 func parseTemplate(s string) ([]part, error) {
 	bad := func(format string, args ...any) error {
-		return &OptionError{Text: fmt.Sprintf("topic template %q: ", s) + fmt.Sprintf(format, args...), HintText: placeholders}
+		return &problem.Error{Text: fmt.Sprintf("topic template %q: ", s) + fmt.Sprintf(format, args...), HintText: placeholders}
 	}
 	if strings.HasPrefix(s, "__") {
-		return nil, &OptionError{Text: fmt.Sprintf("topic template %q: names that begin with __ are reserved for Kafka itself", s), HintText: "choose another prefix"}
+		return nil, &problem.Error{Text: fmt.Sprintf("topic template %q: names that begin with __ are reserved for Kafka itself", s), HintText: "choose another prefix"}
 	}
 	var parts []part
 	length := 0

@@ -15,7 +15,7 @@ import (
 )
 
 // OwnTranslation builds the Translation of walpost's own configuration. It knows the tables that patterns select
-// only after Translation.Select has run.
+// only after Translation.Selector has selected them.
 func OwnTranslation(cfg *config.Config) (*Translation, error) {
 	mapper, err := namedMapper(cfg)
 	if err != nil {

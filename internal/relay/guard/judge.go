@@ -240,12 +240,17 @@ func (v *Verdict) Hint(i *slot.Info) string {
 	case KeepSize:
 		return "lower wal_keep_size, and reload the server; standbys with a slot do not need it"
 	}
-	raise := "max_slot_wal_keep_size"
-	if v.Limit == "budget" {
-		raise = "guard.wal_budget"
-	}
 	if i.Active {
-		return "the relay does not get on: it says why; or raise " + raise + ", if the disk has room"
+		return "the relay does not get on: it says why; or " + v.RaiseLimit()
 	}
-	return `start "walpost run"; or raise ` + raise + `, if the disk has room`
+	return `start "walpost run"; or ` + v.RaiseLimit()
+}
+
+// RaiseLimit returns the hint that names the setting which limits the retained WAL.
+func (v *Verdict) RaiseLimit() string {
+	setting := "max_slot_wal_keep_size"
+	if v.Limit == "budget" {
+		setting = "guard.wal_budget"
+	}
+	return "raise " + setting + ", if the disk has room"
 }

@@ -1,0 +1,41 @@
+package health
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/walpost/walpost/slot"
+)
+
+func TestSameFault(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		own, reported Finding
+		want          bool
+	}{
+		"one slot, other words":   {Finding{Code: SlotLost, Text: "a"}, Finding{Code: SlotLost, Text: "b"}, true},
+		"one error, other codes":  {Finding{Code: "schema", Text: "a"}, Finding{Code: PostgresRefuses, Text: notPublishing("a")}, true},
+		"two roles are refused":   {Finding{Code: NotPermitted, Text: "a"}, Finding{Code: NotPermitted, Text: notPublishing("b")}, false},
+		"the same gap":            {Finding{Code: Gap, Text: "a"}, Finding{Code: Gap, Text: "a"}, true},
+		"a text that only starts": {Finding{Code: Gap, Text: "gap 1"}, Finding{Code: Gap, Text: "gap 12"}, false},
+	} {
+		if got := sameFault(test.own, test.reported); got != test.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+func TestCheckShowsSQLOnItsOwn(t *testing.T) {
+	t.Parallel()
+	const sql = `alter table "a; b" set logged`
+	for hint, want := range map[string][2]string{
+		sql + "; rows are missing": {"start: unlogged (about the fix: rows are missing)", sql},
+		"first add a key. " + sql:  {"start: unlogged", "first add a key. " + sql},
+	} {
+		var report checkWriter
+		checkItem{to: &report}.problem(Fail, fmt.Errorf("start: %w", &slot.Error{Text: "unlogged", HintText: hint, HintSQL: sql}))
+		if line := report.Lines[0]; line.Text != want[0] || line.Next != want[1] {
+			t.Errorf("got %q and %q, want %q", line.Text, line.Next, want)
+		}
+	}
+}
