@@ -2,6 +2,7 @@ package sink
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -100,7 +101,7 @@ func testOldLoginIsNoOutage(t *testing.T) {
 		r.until(t, "an answer", func() bool { return r.holdOf(t, "missing", -1, h.Reason).Attempts > h.Attempts })
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		return r.since(&h)
+		return slices.MaxFunc([]time.Time{h.Since, r.answersSince}, time.Time.Compare) // the age that isolation.Decide uses
 	}
 	began := since(0)
 	if !since(1).Equal(began) {

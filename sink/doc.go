@@ -31,7 +31,7 @@
 // progress.go and producers.go keep what the next relay will have to know.
 //
 // With a Quarantine, records that Kafka refuses are set aside (quarantine.go), and so
-// are those of a topic or partition that takes nothing for long (aside.go). Then they
+// are those of a topic or partition that takes nothing for long (isolate.go). Then they
 // hold only the later records of their key. A topic that has lost records can wait in the
 // same way (lost.go, precheck.go, wait.go).
 //

@@ -101,7 +101,7 @@ type producerState struct {
 	pool         pool
 	full         bool  // Submit waits for room
 	roomNeeded   int64 // bytes that Submit waits for
-	topics       map[string]*topic
+	topics       topicMap
 	lookahead    lookahead
 	brokers      map[int32]*broker
 	brokerAddrs  []string // addresses of the brokers, as the cluster gave them last
@@ -237,7 +237,7 @@ func New(opt Options) (*Kafka, error) {
 		refresh: make(chan struct{}, 1),
 		wake:    make(chan struct{}, 1),
 		producerState: producerState{
-			topics:        make(map[string]*topic),
+			topics:        make(topicMap),
 			lookahead:     newLookahead(),
 			brokers:       make(map[int32]*broker),
 			held:          make(map[*lane]struct{}),
@@ -306,7 +306,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 		q, l := k.queueFor(r)
 		need := q.cost(body)
 		// What waits for a place is older, and comes into quarantine first.
-		toQuarantine := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.goesAside(k.topics[r.Topic]))
+		toQuarantine := len(k.quarantine.groups) > 0 && k.quarantine.holds(r) && (l != nil || q.count == 0 && k.topicFollowsEvent(k.topics[r.Topic]))
 		var extra int64
 		if toQuarantine {
 			need = r.Cost()

@@ -132,7 +132,7 @@ func (k *Kafka) cannotBegin(l *lane, v verdict, detail string) (aside bool) {
 		return false // a topic just made has no leaders for a moment
 	}
 	k.holdLane(l, v, detail)
-	return l.aside && k.setLaneAside(l)
+	return l.aside && k.quarantinePartition(l)
 }
 
 // delay takes a lane out of service for d. The mutex is held.
@@ -321,7 +321,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 		}
 	}
 	k.holdLane(l, v, detail)
-	if l.aside && v.class != Poison && !l.hold.IsThrottled() && k.setLaneAside(l) {
+	if l.aside && v.class != Poison && !l.hold.IsThrottled() && k.quarantinePartition(l) {
 		l.state = idle
 		return
 	}

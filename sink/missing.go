@@ -3,19 +3,18 @@ package sink
 import (
 	"errors"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/isolation"
 )
 
 // The writers of events choose the topics, and can invent any number of them. A missing topic takes some 3 kB here. What keeps
 // the order of its records in quarantine is a hash of its name, and that is all that has to stay.
-const (
-	// manyMissing is more topics than an operator has made a moment ago. They get no time to appear when they fill the memory.
-	manyMissing = 100
-	// keptMissing is how many missing topics stay known while no record waits for them.
-	keptMissing = 250
-)
+
+// keptMissing is how many missing topics stay known while no record waits for them.
+const keptMissing = 250
 
 // shortly is how long a topic may be unknown that was made a moment ago.
-const shortly = time.Second
+const shortly = isolation.NewTopicGrace
 
 // forgetMissing frees the memory of a held topic that has never had a partition, and for which no record waits: when there are
 // too many, or the relay does not ask for it any more. What is held stays held. The next record looks its topic up again, as after

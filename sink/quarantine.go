@@ -83,7 +83,7 @@ type quarantine struct {
 	reserved bool   // see Reserve
 	inVain   bool   // Reserve has waited in vain, and no huge record has come since
 
-	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see slowsStarts
+	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see isolation.Sink.PredecessorCommit
 
 	reason     string              // of the last refusals
 	inARow     map[uint64]struct{} // keys of the records that were refused in a row
@@ -383,4 +383,9 @@ func (k *Kafka) unkeptOf(g Group) bool {
 		signal(k.quarantine.hurry)
 	}
 	return waits
+}
+
+func (q *quarantine) heldTopic(topic string) bool {
+	_, held := q.groups[q.name(topic, nil, true)]
+	return held
 }

@@ -16,7 +16,7 @@ func (k *Kafka) SetAside() {
 	defer k.mu.Unlock()
 	k.predecessorsWrote = false
 	k.quarantine.stopping = true
-	k.setTopicsAside()
+	k.quarantineBlocked()
 }
 
 // Blocking says whether everything else waits until what is in flight is settled. Then no
@@ -66,8 +66,8 @@ func (k *Kafka) flush(ctx context.Context, r *Record) error {
 		switch t := k.topics[r.Topic]; {
 		case t.hold != nil && !t.waits():
 			return nil
-		case k.goesAside(t):
-			k.setAside(t, t.hold)
+		case k.topicFollowsEvent(t):
+			k.quarantineTopic(t, t.hold)
 			return nil
 		case t.hold != nil:
 			k.quarantine.awaited = t.name

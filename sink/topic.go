@@ -172,7 +172,7 @@ func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error)
 	}
 	k.settleKnown()
 	k.mu.Lock()
-	k.setTopicsAside()
+	k.quarantineBlocked()
 	k.mu.Unlock()
 	return k.registerLanes(ctx) || s.incomplete, err
 }

@@ -104,7 +104,7 @@ func (k *Kafka) setWaitingAside() {
 	}
 	for _, t := range k.topics {
 		if t.hold != nil && k.waiting.has(t.name) && t.waits() {
-			if k.setAside(t, t.hold); t.waits() {
+			if k.quarantineTopic(t, t.hold); t.waits() {
 				k.askMetadata() // a batch is under way
 			}
 		}
