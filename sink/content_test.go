@@ -215,18 +215,3 @@ func TestOlderCopyIsAnotherRows(t *testing.T) {
 		}
 	}
 }
-
-// TestI11OlderCopyAfterLongUptime: the comparison of a record's time with its row's commit does not depend on how long
-// the process has run.
-func TestI11OlderCopyAfterLongUptime(t *testing.T) { virtual(t, testI11OlderCopyAfterLongUptime) }
-func testI11OlderCopyAfterLongUptime(t *testing.T) {
-	time.Sleep(60 * 24 * time.Hour)
-	there, written := newTally(), time.Now().Add(-time.Minute)
-	there.add(content{1}, there.ageOf(written))
-	if !there.tooOld(content{1}, &Record{}, written.Add(time.Millisecond)) {
-		t.Error("a record from before the commit counts as the row's copy")
-	}
-	if there.tooOld(content{1}, &Record{}, written) {
-		t.Error("the row's own record does not count")
-	}
-}

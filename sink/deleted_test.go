@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -111,7 +112,7 @@ func testRecreatedTopicIsDoubtedOnce(t *testing.T) {
 	for _, l := range r.topics["t"].lanes {
 		id := []byte(strconv.Itoa(int(l.partition)))
 		record := &Record{Topic: "t", Partition: l.partition, Key: id, Headers: []Header{{Name: "id", Value: id}}}
-		r.doubted(l, record, newHasher())
+		r.doubted(l, record, dedup.NewHasher())
 		l.doubt.from = 100 // where the deleted topic's partition ended
 		released = append(released, record)
 	}

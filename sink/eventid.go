@@ -1,5 +1,7 @@
 package sink
 
+import "github.com/walpost/walpost/internal/kafka/dedup"
+
 // TextIDHeader follows the header id where that holds the bytes of a bytea column. It has the id as PostgreSQL prints
 // it, which is the form that the quarantine stores and that finds the row.
 const TextIDHeader = "walpost-id"
@@ -7,7 +9,7 @@ const TextIDHeader = "walpost-id"
 // EventID returns the id of a record's event as PostgreSQL prints it, or nil if the record has none.
 func EventID(headers []Header) []byte {
 	for i := range headers {
-		if headers[i].Name != idHeader {
+		if headers[i].Name != dedup.IDHeader {
 			continue
 		}
 		if i+1 < len(headers) && headers[i+1].Name == TextIDHeader {

@@ -8,29 +8,31 @@ import (
 	"slices"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // doubtful are records that were set aside before their partition had answered for them:
 // it may have them.
 type doubtful struct {
-	from   int64              // the offset after which they are
-	open   map[content]uint64 // records that did not come back yet, with the groups of their keys
-	early  bool               // another partition of the topic has lost records, beyond doubt
+	from   int64                   // the offset after which they are
+	open   map[dedup.Digest]uint64 // records that did not come back yet, with the groups of their keys
+	early  bool                    // another partition of the topic has lost records, beyond doubt
 	read   bool
-	stored tally // what is there
+	stored *dedup.Index // what is there
 }
 
 // doubted notes what is set aside of a batch that may have been stored. The mutex is held.
-func (k *Kafka) doubted(l *lane, r *Record, h *hasher) {
+func (k *Kafka) doubted(l *lane, r *Record, h *dedup.Hasher) {
 	if l.doubt == nil || l.doubt.read {
 		before := l.doubt
-		l.doubt = &doubtful{from: k.registered[Partition{l.topic.name, l.partition}], open: make(map[content]uint64)}
+		l.doubt = &doubtful{from: k.registered[Partition{l.topic.name, l.partition}], open: make(map[dedup.Digest]uint64)}
 		if before != nil {
 			l.doubt.from, l.doubt.open = before.from, before.open
 		}
 	}
-	if hasID(r) {
-		l.doubt.open[h.submitted(r)] = k.quarantine.name(r.Topic, r.Key, false)
+	if r.content().HasID() {
+		l.doubt.open[h.Sum(r.content())] = k.quarantine.name(r.Topic, r.Key, false)
 	}
 }
 
@@ -44,7 +46,7 @@ func (k *Kafka) undoubted(t *topic) {
 		if l.doubt == nil {
 			continue
 		}
-		maps.DeleteFunc(l.doubt.open, func(_ content, key uint64) bool {
+		maps.DeleteFunc(l.doubt.open, func(_ dedup.Digest, key uint64) bool {
 			_, held := k.quarantine.groups[key]
 			return !held
 		})
@@ -52,7 +54,7 @@ func (k *Kafka) undoubted(t *topic) {
 			l.doubt = nil
 		}
 	}
-	maps.DeleteFunc(t.overtaken, func(_ content, key uint64) bool {
+	maps.DeleteFunc(t.overtaken, func(_ dedup.Digest, key uint64) bool {
 		_, held := k.quarantine.groups[key]
 		return !held
 	})
@@ -60,7 +62,7 @@ func (k *Kafka) undoubted(t *topic) {
 
 // doubtOf finds the partition that may have a record. It is not that of its key where partitions were
 // added since.
-func (t *topic) doubtOf(c content) *lane {
+func (t *topic) doubtOf(c dedup.Digest) *lane {
 	for _, l := range t.lanes {
 		if l.doubt != nil {
 			if _, open := l.doubt.open[c]; open {
@@ -82,9 +84,9 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 	if t == nil || !slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.doubt != nil }) {
 		return there, nil
 	}
-	h, found, missing := newHasher(), make(map[content]bool), make(map[uint64]bool)
+	h, found, missing := dedup.NewHasher(), make(map[dedup.Digest]bool), make(map[uint64]bool)
 	for i, r := range list {
-		c, key := h.submitted(r), k.quarantine.name(r.Topic, r.Key, false)
+		c, key := h.Sum(r.content()), k.quarantine.name(r.Topic, r.Key, false)
 		l := t.doubtOf(c)
 		if l != nil && !l.doubt.read {
 			if err := cmp.Or(k.refusal(t, nil), l.refusal()); err != nil {
@@ -95,7 +97,7 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 			}
 		}
 		_, overtaken := t.overtaken[c]
-		if l == nil || overtaken || missing[key] || !l.doubt.stored.has(c) {
+		if l == nil || overtaken || missing[key] || !l.doubt.stored.Has(c) {
 			missing[key] = true
 			continue
 		}
@@ -107,19 +109,19 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 
 // overtake ends the doubt about the records of some keys, but for those that were found: the older ones are sent now.
 // What Kafka has of the others is before these, and does not count when they are in doubt once more.
-func (t *topic) overtake(keys map[uint64]bool, found map[content]bool) {
+func (t *topic) overtake(keys map[uint64]bool, found map[dedup.Digest]bool) {
 	for _, l := range t.lanes {
 		d := l.doubt
 		if d == nil {
 			continue
 		}
-		maps.DeleteFunc(d.open, func(c content, key uint64) bool {
+		maps.DeleteFunc(d.open, func(c dedup.Digest, key uint64) bool {
 			if !keys[key] || found[c] {
 				return false
 			}
-			if !d.read || d.stored.has(c) {
+			if !d.read || d.stored.Has(c) {
 				if t.overtaken == nil {
-					t.overtaken = make(map[content]uint64)
+					t.overtaken = make(map[dedup.Digest]uint64)
 				}
 				t.overtaken[c] = key
 			}
@@ -135,10 +137,10 @@ func (t *topic) overtake(keys map[uint64]bool, found map[content]bool) {
 func (k *Kafka) Resolved(list []*Record) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	h := newHasher()
+	h := dedup.NewHasher()
 	for _, r := range list {
 		if t := k.topics[r.Topic]; t != nil {
-			c := h.submitted(r)
+			c := h.Sum(r.content())
 			if l := t.doubtOf(c); l != nil {
 				l.resolve(c)
 			}
@@ -146,7 +148,7 @@ func (k *Kafka) Resolved(list []*Record) {
 	}
 }
 
-func (l *lane) resolve(c content) {
+func (l *lane) resolve(c dedup.Digest) {
 	if delete(l.doubt.open, c); len(l.doubt.open) == 0 {
 		l.doubt = nil
 	}
@@ -192,6 +194,6 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 		return failure(p.Topic, p.Number, v, "Kafka has stored events that it does not show yet")
 	}
 	d.read, d.stored = true, tail.there
-	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.total > 0
+	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.Len() > 0
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/kafka/isolation"
 )
 
@@ -70,7 +71,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 	if q.Keep == nil {
 		return false
 	}
-	frozen, h := l.maybeStored, newHasher()
+	frozen, h := l.maybeStored, dedup.NewHasher()
 	l.maybeStored, l.needsNewEpoch = 0, l.needsNewEpoch || frozen > 0
 	e, _ := errors.AsType[*DeliveryError](l.hold.Err)
 	keys := make(map[uint64][]byte)
@@ -116,7 +117,7 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 			return
 		}
 	}
-	h := newHasher()
+	h := dedup.NewHasher()
 	for _, l := range t.lanes {
 		frozen := l.maybeStored
 		k.takeTopic(&l.queue, t, hold, func(r *Record) {

@@ -123,10 +123,7 @@ type producerState struct {
 	inherited         []Partition                                      // that another tool may have written, see Foreign
 	atStart           map[Partition]written                            // our newest batches there
 	predecessorsWrote bool                                             // earlier relays have written to this cluster
-	replayed          uint64                                           // events from this Tag.Commit on are new; 0: not reached
-	replaced          []Replaced                                       // see TakeReplaced
-	replay            *replay                                          // events in Kafka that have not come again yet; nil: none
-	unmatched         *unmatched                                       // what the relay wants to know of them; nil: nothing
+	replay            replay                                           // events in Kafka that PostgreSQL sends again
 	register          func(context.Context, map[Partition]int64) error // makes new partitions durable; nil: not needed
 	ackedLanes        map[*lane]struct{}                               // lanes with acks since the last Progress
 	alreadyThere      []Ack                                            // of waiting records that turned out to be in Kafka
@@ -333,9 +330,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			if l == nil {
 				q.tail.extra += extra
 				k.pool.used += extra
-				if k.replay.open() {
-					k.replay.waiting[r.Tag.Commit] = r.Committed
-				}
+				k.replay.rememberCommit(r)
 				if need > maxKept { // if its topic is missing, the next answer sets it aside, and makes room for the next huge one
 					k.askMetadata()
 				}

@@ -59,7 +59,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		return nil // see Lost
 	}
 	grown := make(map[Partition]int64)
-	if k.replayed > 0 && settled >= k.replayed && k.unmatched == nil {
+	if k.replay.end > 0 && settled >= k.replay.end && k.replay.comparison == nil {
 		// What was there when we began belongs to transactions before that point. Where some
 		// of it is to be named, our successor must still find it.
 		unknown := k.producers.unknown

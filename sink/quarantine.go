@@ -340,40 +340,6 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	return nil
 }
 
-// Delivered says which records are in Kafka since before the start. It must be asked
-// before the first Submit after Recover.
-func (k *Kafka) Delivered(list []*Record) []bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	there := make([]bool, len(list))
-	for i, r := range list {
-		there[i] = k.replay.open() && hasID(r) && k.there(k.replay.hasher.submitted(r))
-	}
-	return there
-}
-
-// DeliveredDigest is Delivered for a record of which only the digest is known.
-func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.replay.open() && k.there(digest)
-}
-
-// HasDigest is DeliveredDigest for an event that may still be submitted: it leaves the record for that to find.
-func (k *Kafka) HasDigest(digest [16]byte) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.replay.open() && k.replay.there.has(digest)
-}
-
-// there leaves the record to be found by the row that is still to come. The mutex is held.
-func (k *Kafka) there(c content) bool {
-	if k.recovery.Rows {
-		return k.replay.there.has(c)
-	}
-	return k.replay.there.take(c)
-}
-
 // unkeptOf says whether records of a group still wait to be stored in quarantine. The caller will wait for them. The mutex is held.
 func (k *Kafka) unkeptOf(g Group) bool {
 	waits := slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Partition of a topic.
@@ -131,7 +132,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		}
 		r.Quarantine = nil // r is kept, and this may refer to much memory
 	}
-	events := tail.there.total
+	events := tail.there.Len()
 	compare := r.Compare != nil && !tail.newest.IsZero() && r.Compare(ctx, tail.newest)
 	k.mu.Lock()
 	k.producers.begin(&r, session)
@@ -144,12 +145,11 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.producer, k.owned, k.sessionHold = session, session, nil
 	k.transactional = f.id
 	k.unanswered = false
-	k.replay, k.unmatched, k.replaced = nil, nil, tail.replaced.list
-	if tail.there.total > 0 {
-		k.replay = newReplay(tail.there, r.MaxIDs/4)
+	k.replay = replay{fromTables: r.Rows, replaced: tail.replaced.list}
+	if events > 0 {
+		k.replay.matcher, k.replay.committed = dedup.NewMatcher(tail.there, r.MaxIDs/4, compare), make(map[uint64]time.Time)
 		if compare {
-			k.unmatched = &unmatched{own: tail.own, spans: tail.spans, replay: k.replay, full: tail.full}
-			k.replay.compare = true
+			k.replay.comparison = &unmatched{own: tail.own, spans: tail.spans, index: tail.there, full: tail.full}
 		}
 	}
 	k.readEnds, k.inherited, k.predecessorsWrote, k.atStart = tail.ends, nil, len(tail.ends) > 0, tail.mine
@@ -169,7 +169,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if f.id == "" && r.TransactionalID != "" {
 		k.withoutFence = &r
 	}
-	k.replayed, k.ackedLanes = 0, make(map[*lane]struct{})
+	k.ackedLanes = make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
 	k.waiting = waiting{on: quarantine.WaitOnLoss && quarantine.Keep != nil}
 	for p := range k.lost {

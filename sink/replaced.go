@@ -45,7 +45,7 @@ func (t *tail) noteReplaced(r *Record) {
 func (k *Kafka) TakeReplaced() []Replaced {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	list := k.replaced
-	k.replaced = nil
+	list := k.replay.replaced
+	k.replay.replaced = nil
 	return list
 }

@@ -10,33 +10,35 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Search is a list of records to look for in Kafka, by their topic, key, value and headers.
 type Search struct {
-	hasher *hasher
-	tally  tally
+	hasher *dedup.Hasher
+	index  *dedup.Index
 	topics map[string]bool
 	limit  int
 }
 
 // NewSearch makes a Search for at most limit records.
 func NewSearch(limit int) *Search {
-	return &Search{hasher: newHasher(), tally: newTally(), topics: make(map[string]bool), limit: limit}
+	return &Search{hasher: dedup.NewHasher(), index: dedup.NewIndex(), topics: make(map[string]bool), limit: limit}
 }
 
 // Add is for a record that is to be looked for. It is false when there are too many.
 func (s *Search) Add(r *Record) bool {
-	if s.tally.total >= s.limit {
+	if s.index.Len() >= s.limit {
 		return false
 	}
-	s.tally.add(s.hasher.submitted(r), ours)
+	s.index.Add(s.hasher.Sum(r.content()))
 	s.topics[r.Topic] = true
 	return true
 }
 
 // Len is the number of records that are looked for.
-func (s *Search) Len() int { return s.tally.total }
+func (s *Search) Len() int { return s.index.Len() }
 
 // Find counts which of the records are in their topics, where a relay has written them
 // since that time by the records' timestamps. It is the last call for s. When ctx ends, or
@@ -44,7 +46,7 @@ func (s *Search) Len() int { return s.tally.total }
 func (k *Kafka) Find(ctx context.Context, s *Search, since time.Time) (found int, all bool) {
 	defer k.disconnect()
 	t := newTail(k, &Recovery{})
-	t.search = &s.tally
+	t.search = s.index
 	offsets, err := k.OffsetsSince(ctx, Since{Topics: func(name string) bool { return s.topics[name] }, Time: since})
 	if _, some := errors.AsType[*UnreadError](err); err == nil || some {
 		err = errors.Join(err, t.read(ctx, offsets))

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // tail is what lies in the partitions after the checkpoint's offsets: events
@@ -33,15 +34,15 @@ type tail struct {
 	unawaited bool                // delivery does not wait for what is found
 
 	mu     sync.Mutex
-	there  tally
+	there  *dedup.Index
 	newest time.Time             // of the records that are ours
 	spans  map[Partition]span    // partitions that were read and have records
 	mine   map[Partition]written // our newest batch in each
 	broken map[Partition]error   // partitions that could not be read, and why
 	full   bool
-	quota  time.Time // since when a quota keeps us from reading; zero: none does
-	search *tally    // what is looked for, in place of there; nil: all
-	found  int       // records found of search
+	quota  time.Time    // since when a quota keeps us from reading; zero: none does
+	search *dedup.Index // what is looked for, in place of there; nil: all
+	found  int          // records found of search
 
 	replaced replacedRecords
 }
@@ -50,7 +51,7 @@ const tailParallel = codec.ParallelReads
 
 func newTail(k *Kafka, r *Recovery) *tail {
 	t := &tail{
-		k: k, limit: r.MaxIDs, inherited: r.Inherited, there: newTally(), broken: make(map[Partition]error), spans: make(map[Partition]span),
+		k: k, limit: r.MaxIDs, inherited: r.Inherited, there: dedup.NewIndex(), broken: make(map[Partition]error), spans: make(map[Partition]span),
 		mine: make(map[Partition]written),
 	}
 	for i, p := range r.Producers {
@@ -286,7 +287,7 @@ func (t *tail) partition(ctx context.Context, p Partition, from int64, b bounds)
 	t.mu.Lock()
 	t.spans[p] = span{from, b.Last, b.leader}
 	t.mu.Unlock()
-	r := &reader{tail: t, ledPartition: ledPartition{Partition: p, leader: b.leader}, hasher: newHasher(), open: make(map[int64][]seen)}
+	r := &reader{tail: t, ledPartition: ledPartition{Partition: p, leader: b.leader}, hasher: dedup.NewHasher(), open: make(map[int64][]seen)}
 	return t.scan(ctx, p, span{from, b.Last, b.leader}, r.fetch, r.settle)
 }
 
@@ -362,7 +363,7 @@ func (t *tail) isFull() bool {
 type reader struct {
 	*tail
 	ledPartition
-	hasher *hasher
+	hasher *dedup.Hasher
 	seen   []seen
 	open   map[int64][]seen // of transactions that have not ended, by producer id
 }
@@ -370,8 +371,8 @@ type reader struct {
 // seen is a record, or the end of a transaction.
 type seen struct {
 	writer
-	content
-	time time.Time
+	digest dedup.Digest
+	time   time.Time
 }
 
 // fetch reads one answer's records and returns the offset after them.
@@ -390,7 +391,7 @@ func (r *reader) fetch(ctx context.Context, from int64) (next int64, err error) 
 			if r.own[w.ID] {
 				r.noteReplaced(&rec.Record)
 			}
-			s.content, s.time = r.hasher.submitted(&rec.Record), rec.Time
+			s.digest, s.time = r.hasher.Sum(rec.content()), rec.Time
 		}
 		r.seen = append(r.seen, s)
 		return nil
@@ -442,7 +443,7 @@ func isFirst(r *Scanned) bool {
 		switch r.Headers[i].Name {
 		case ReplayHeader:
 			return false
-		case idHeader:
+		case dedup.IDHeader:
 			id = true
 		}
 	}
@@ -453,60 +454,19 @@ func isFirst(r *Scanned) bool {
 func (t *tail) add(list ...seen) {
 	for _, s := range list {
 		if t.search != nil {
-			if t.search.take(s.content) {
+			if t.search.Take(s.digest) {
 				t.found++
 			}
 			continue
 		}
-		if t.there.total == t.limit {
+		if t.there.Len() == t.limit {
 			t.full = true
 			return
 		}
-		written := ours
-		if !t.own[s.ID] {
-			written = t.there.ageOf(s.time)
+		if t.own[s.ID] {
+			t.there.Add(s.digest)
+		} else {
+			t.there.AddForeign(s.digest, s.time)
 		}
-		t.there.add(s.content, written)
-	}
-}
-
-// ReplayOver says that from here on nothing comes that a predecessor can have
-// delivered: only transactions with a Tag.Commit from commit on.
-func (k *Kafka) ReplayOver(commit uint64) {
-	k.mu.Lock()
-	k.replayed = commit
-	if !k.quotaSlowed {
-		k.protection.Tail = "" // whatever was not read does not come again
-	}
-	k.forgetKnown()
-	k.mu.Unlock()
-}
-
-// forgetKnown drops what was found in the tails when nothing can ask for it any
-// more. Records that wait for their topic's partitions still can. The mutex is held.
-func (k *Kafka) forgetKnown() {
-	if k.replayed == 0 || k.replay == nil {
-		return
-	}
-	for _, t := range k.topics {
-		if t.waiting.count > 0 {
-			return
-		}
-	}
-	k.replay = nil
-}
-
-// settleKnown acks what was found to be there when a topic's partitions became
-// known.
-func (k *Kafka) settleKnown() {
-	k.mu.Lock()
-	found := k.alreadyThere
-	k.alreadyThere = nil
-	k.forgetKnown()
-	k.freed()
-	k.mu.Unlock()
-	if len(found) > 0 {
-		k.observer.AlreadyThere(len(found))
-		k.opt.Acked(found)
 	}
 }

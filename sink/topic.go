@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // topic knows its lanes, one per partition, once the cluster has told how many
@@ -38,11 +39,11 @@ type topic struct {
 	shrunk            time.Time // when maxBatch was last lowered
 	shrunkFor         time.Duration
 	hold              *Hold
-	unknown           bool               // the cluster says that it does not exist, or does not show it to us
-	uncreatable       bool               // it does not exist, and we could not make it
-	partitionsBack    bool               // a partition takes records again, or for the first time
-	overtaken         map[content]uint64 // records that Kafka may have before older ones of their key, see Stored
-	asked             time.Time          // by TopicUsable
+	unknown           bool                    // the cluster says that it does not exist, or does not show it to us
+	uncreatable       bool                    // it does not exist, and we could not make it
+	partitionsBack    bool                    // a partition takes records again, or for the first time
+	overtaken         map[dedup.Digest]uint64 // records that Kafka may have before older ones of their key, see Stored
+	asked             time.Time               // by TopicUsable
 	precheck          precheck
 	tries             int
 	firstTry          time.Time
@@ -514,7 +515,7 @@ func (k *Kafka) repartition(t *topic) bool {
 			c := q.first()
 			m, body := c.next()
 			l := t.lane(m.partition, bodyKey(body))
-			if i == len(queues)-1 && (k.replay.open() || len(k.quarantine.groups) > 0) && k.needsNoPlace(parse(t.name, m, body)) {
+			if i == len(queues)-1 && (k.replay.active() || len(k.quarantine.groups) > 0) && k.needsNoPlace(parse(t.name, m, body)) {
 				q.free(&k.pool, c, 1, len(body))
 				continue
 			}

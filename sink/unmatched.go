@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Unmatched is an event that this relay or a predecessor has delivered, and that did not
@@ -22,10 +23,10 @@ type Unmatched struct {
 
 // unmatched is what is remembered for Unmatched.
 type unmatched struct {
-	own    map[int64]bool     // ids of the producers that are ours
-	spans  map[Partition]span // the parts of the partitions that were read
-	replay *replay            // what has not come again is left there
-	full   bool               // not everything was remembered
+	own   map[int64]bool     // ids of the producers that are ours
+	spans map[Partition]span // the parts of the partitions that were read
+	index *dedup.Index       // what has not come again is left there
+	full  bool               // not everything was remembered
 }
 
 func ownProducers(lists ...[]Producer) map[int64]bool {
@@ -50,13 +51,13 @@ const unmatchedAtOnce = 1000
 // without a transactional id has written.
 func (k *Kafka) Unmatched(ctx context.Context, each func([]Unmatched) error) (ready bool, err error) {
 	k.mu.Lock()
-	u := k.unmatched
-	ready = u != nil && k.replayed > 0 && k.replay == nil
+	u := k.replay.comparison
+	ready = u != nil && k.replay.end > 0 && k.replay.matcher == nil
 	k.mu.Unlock()
 	if !ready {
 		return false, nil
 	}
-	if u.replay.there.total == 0 && !u.full {
+	if u.index.Len() == 0 && !u.full {
 		return true, nil
 	}
 	return true, k.readAgain(ctx, u, u.spans, u.full, nil, each)
@@ -66,7 +67,7 @@ func (k *Kafka) Unmatched(ctx context.Context, each func([]Unmatched) error) (re
 // none unless Recovery.Compare has asked for a comparison. Delivery waits for it, so it leaves out what cannot be read in time.
 func (k *Kafka) EachInTail(ctx context.Context, wanted func(topic string) bool, each func(Unmatched)) error {
 	k.mu.Lock()
-	u := k.unmatched
+	u := k.replay.comparison
 	k.mu.Unlock()
 	if u == nil {
 		return nil
@@ -86,7 +87,7 @@ func (k *Kafka) readAgain(ctx context.Context, u *unmatched, spans map[Partition
 	defer k.disconnect()
 	t := &tail{k: k, broken: make(map[Partition]error), patience: patience, unawaited: true} // nothing would end a hold that it shows
 	for p, s := range spans {
-		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, all: all, hasher: newHasher()}
+		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, all: all, hasher: dedup.NewHasher()}
 		if err := t.scan(ctx, p, s, r.fetch, func() error { return r.give(each) }); err != nil {
 			return err
 		}
@@ -101,7 +102,7 @@ type finder struct {
 	kafka  *Kafka
 	to     int64
 	all    bool // also what has come again
-	hasher *hasher
+	hasher *dedup.Hasher
 	found  []Unmatched
 }
 
@@ -112,8 +113,8 @@ func (f *finder) fetch(ctx context.Context, from int64) (next int64, err error) 
 		if r.Transactional || !f.own[r.Producer.ID] || rec.Offset >= f.to || !isFirst(rec) {
 			return nil
 		}
-		c := f.hasher.submitted(&rec.Record)
-		if !f.all && !f.replay.there.left(c) {
+		c := f.hasher.Sum(rec.content())
+		if !f.all && !f.index.Unmatched(c) {
 			return nil
 		}
 		rec = rec.clone()
@@ -134,6 +135,6 @@ func (f *finder) give(each func([]Unmatched) error) error {
 // Compared ends the comparison: Unmatched will not be called again.
 func (k *Kafka) Compared() {
 	k.mu.Lock()
-	k.unmatched = nil
+	k.replay.comparison = nil
 	k.mu.Unlock()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"time"
+	"unsafe"
 )
 
 // Producer is an idempotent producer's identity (KIP-98). Both fields are -1 for a record without one.
@@ -65,4 +66,13 @@ func (r *Record) Clone() Record {
 		c.Headers[i].Value = bytes.Clone(c.Headers[i].Value)
 	}
 	return c
+}
+
+// CastHeaders converts headers to another type with the same fields without copying them.
+// Package sink declares its own Header, because an exported type cannot be an alias of an internal one.
+func CastHeaders[To, From ~struct {
+	Name  string
+	Value []byte
+}](headers []From) []To {
+	return unsafe.Slice((*To)(unsafe.Pointer(unsafe.SliceData(headers))), len(headers))
 }

@@ -1,0 +1,100 @@
+package dedup
+
+import (
+	"math"
+	"time"
+)
+
+// Index counts the copies of events by their digest. Len and Has treat a nil Index as empty.
+type Index struct {
+	newest  map[Digest]stamp    // of each event's newest copy
+	extra   map[Digest]int      // copies beyond the first, which are rare
+	matched map[Digest]struct{} // events that had several copies, of which one was taken
+	copies  int
+	epoch   int64 // of the stamps, in Unix milliseconds
+}
+
+// stamp is when another tool wrote a copy, in milliseconds since Index.epoch, or ownStamp. Four bytes
+// keep a large index small, and cover the time from 45 days before the scan to 4 days after it.
+type stamp uint32
+
+const ownStamp stamp = math.MaxUint32
+
+// NewIndex returns an empty Index.
+func NewIndex() *Index {
+	return &Index{
+		newest: make(map[Digest]stamp), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
+		epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
+	}
+}
+
+func (x *Index) stampOf(t time.Time) stamp {
+	return stamp(min(max(t.UnixMilli()-x.epoch, 0), int64(ownStamp)-1))
+}
+
+// Add adds a copy that this installation wrote.
+func (x *Index) Add(d Digest) { x.add(d, ownStamp) }
+
+// AddForeign adds a copy that another tool may have written, with the record's timestamp.
+func (x *Index) AddForeign(d Digest, written time.Time) { x.add(d, x.stampOf(written)) }
+
+func (x *Index) add(d Digest, written stamp) {
+	x.copies++
+	newest, known := x.newest[d]
+	if known {
+		x.extra[d]++
+	}
+	x.newest[d] = max(newest, written)
+}
+
+// Len returns the number of copies.
+func (x *Index) Len() int {
+	if x == nil {
+		return 0
+	}
+	return x.copies
+}
+
+// Has reports whether there is a copy of the event.
+func (x *Index) Has(d Digest) bool {
+	if x == nil {
+		return false
+	}
+	_, known := x.newest[d]
+	return known
+}
+
+// Take removes one copy of the event, and reports whether there was one.
+func (x *Index) Take(d Digest) bool {
+	if !x.Has(d) {
+		return false
+	}
+	x.copies--
+	extra := x.extra[d]
+	if extra == 0 {
+		delete(x.newest, d)
+		return true
+	}
+	x.matched[d] = struct{}{}
+	if x.extra[d]--; extra == 1 {
+		delete(x.extra, d)
+	}
+	return true
+}
+
+// Unmatched reports whether the event has copies and none was taken.
+func (x *Index) Unmatched(d Digest) bool {
+	_, matched := x.matched[d]
+	return x.Has(d) && !matched
+}
+
+// predates reports whether all copies are foreign and were written before the event was committed.
+// They then belong to another row with the same content. A timestamp that the application chose is
+// the same in every copy, so a copy with the event's own timestamp is exempt.
+func (x *Index) predates(d Digest, timestamp, committed time.Time) bool {
+	written, known := x.newest[d]
+	if !known || written == ownStamp || committed.IsZero() {
+		return false
+	}
+	return written < x.stampOf(committed) && written != x.stampOf(timestamp)
+}

@@ -1,0 +1,90 @@
+package dedup
+
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"time"
+)
+
+// Candidate is a record that is about to be sent.
+type Candidate struct {
+	Content
+	Partition int32     // as submitted; order is kept per topic, partition and key
+	Time      time.Time // the record's timestamp
+	Committed time.Time // when its transaction was committed; zero if unknown
+	// MustSend sends the record even if Kafka has it.
+	MustSend bool
+}
+
+// Matcher decides which resent events are already in Kafka. It is not safe for concurrent use.
+//
+// Once a record of a key is sent, all later records of that key are sent too, even those that Kafka
+// has. Otherwise an old value would follow the newest one. This only costs duplicates if the older
+// record was compacted, expired or unreadable, because a key's records are written in order.
+type Matcher struct {
+	index   *Index
+	hasher  *Hasher
+	seed    maphash.Seed
+	sent    map[uint64]struct{} // hashed keys of which a record was sent; nil once there are too many
+	maxSent int
+	// trackAll also takes the copies of records that are sent anyway, so that the index ends up with
+	// exactly the events that did not come again.
+	trackAll bool
+}
+
+// NewMatcher returns a Matcher that takes copies from index. After sending records of maxKeys
+// different keys, it sends everything. Set trackAll to use Index.Unmatched afterwards.
+func NewMatcher(index *Index, maxKeys int, trackAll bool) *Matcher {
+	return &Matcher{index: index, hasher: NewHasher(), seed: maphash.MakeSeed(), sent: make(map[uint64]struct{}), maxSent: maxKeys, trackAll: trackAll}
+}
+
+// Index returns the copies that are left. It is nil for a nil Matcher, and for one that has given up.
+func (m *Matcher) Index() *Index {
+	if m == nil {
+		return nil
+	}
+	return m.index
+}
+
+// Match reports whether Kafka has the record, so that it need not be sent. Each copy stands for one record.
+func (m *Matcher) Match(c *Candidate) bool {
+	key := m.orderKey(c)
+	if _, olderSent := m.sent[key]; olderSent || m.sent == nil || c.MustSend {
+		if m.trackAll {
+			m.takeCopy(c)
+		}
+		return false
+	}
+	if m.takeCopy(c) {
+		return true
+	}
+	if len(m.sent) < m.maxSent {
+		m.sent[key] = struct{}{}
+		return false
+	}
+	m.sent = nil
+	if !m.trackAll {
+		m.index = nil
+	}
+	return false
+}
+
+func (m *Matcher) takeCopy(c *Candidate) bool {
+	if !c.HasID() {
+		return false
+	}
+	d := m.hasher.Sum(c.Content)
+	return !m.index.predates(d, c.Time, c.Committed) && m.index.Take(d)
+}
+
+// orderKey hashes what records are ordered by. A collision costs a duplicate at most.
+func (m *Matcher) orderKey(c *Candidate) uint64 {
+	var h maphash.Hash
+	h.SetSeed(m.seed)
+	_, _ = h.WriteString(c.Topic) // writing to a hash never fails
+	var partition [5]byte         // the leading zero ends the topic
+	binary.LittleEndian.PutUint32(partition[1:], uint32(c.Partition))
+	_, _ = h.Write(partition[:])
+	_, _ = h.Write(c.Key)
+	return h.Sum64()
+}

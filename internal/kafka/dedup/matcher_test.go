@@ -1,0 +1,105 @@
+package dedup
+
+import (
+	"crypto/sha256"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
+
+// event returns the event with a name such as "a1": the key is the letter, and the id is the whole name.
+func event(name string) Content {
+	return Content{Topic: "t", Key: []byte(name[:1]), Value: []byte("v"), Headers: []codec.Header{{Name: IDHeader, Value: []byte(name)}}}
+}
+
+func digest(name string) Digest { return NewHasher().Sum(event(name)) }
+
+// TestDigestFormat pins the hashed bytes, because digests are stored.
+func TestDigestFormat(t *testing.T) {
+	c := Content{Topic: "t", Value: []byte{}, Headers: []codec.Header{
+		{Name: "id", Value: []byte("1")}, {Name: runHeaderPrefix + "runId", Value: []byte("7")}, {Name: "n"},
+	}}
+	want := sha256.Sum256([]byte("\x02t" + "\x01" + "\x00" + "\x04id\x021" + "\x02n\x01"))
+	if got := NewHasher().Sum(c); got != Digest(want[:16]) {
+		t.Errorf("digest %x, want %x", got, want[:16])
+	}
+}
+
+func TestI11Matcher(t *testing.T) {
+	for name, test := range map[string]struct {
+		inKafka, submitted string // a submitted name that ends in "!" must be sent
+		maxKeys            int
+		sent, unmatched    string
+	}{
+		"a prefix was delivered":         {"a1 b1", "a1 b1 a2", 9, "a2", ""},
+		"each copy stands for one event": {"a1 b1 b1", "a1 a1 b1 b1 b1", 9, "a1 b1", ""},
+		"an older event is missing":      {"a1 a3 b1", "a1 a2 a3 b1", 9, "a2 a3", ""},
+		"the caller insists":             {"a1 a2", "a1! a2", 9, "a1", ""},
+		"as many keys as allowed":        {"z1", "a1 b1 z1", 2, "a1 b1", ""},
+		"too many keys":                  {"y1 z1", "a1 b1 c1 z1", 2, "a1 b1 c1 z1", "y1"},
+		"events that do not come again":  {"a1 a1 b1 c1 c1", "a1", 9, "", "b1 c1 c1"},
+	} {
+		for _, trackAll := range []bool{false, true} {
+			index := NewIndex()
+			for name := range strings.FieldsSeq(test.inKafka) {
+				index.Add(digest(name))
+			}
+			m := NewMatcher(index, test.maxKeys, trackAll)
+			var sent, unmatched []string
+			for name := range strings.FieldsSeq(test.submitted) {
+				if name, must := strings.CutSuffix(name, "!"); !m.Match(&Candidate{Content: event(name), MustSend: must}) {
+					sent = append(sent, name)
+				}
+			}
+			if got := strings.Join(sent, " "); got != test.sent {
+				t.Errorf("%s, trackAll %t: sent %q, want %q", name, trackAll, got, test.sent)
+			}
+			for name := range strings.FieldsSeq(test.inKafka) {
+				if index.Unmatched(digest(name)) {
+					unmatched = append(unmatched, name)
+				}
+			}
+			if got := strings.Join(unmatched, " "); trackAll && got != test.unmatched {
+				t.Errorf("%s: unmatched %q, want %q", name, got, test.unmatched)
+			}
+		}
+	}
+}
+
+func TestRecordWithoutIDNeverMatches(t *testing.T) {
+	heartbeat, index := Content{Topic: "t", Value: []byte("v")}, NewIndex()
+	index.Add(NewHasher().Sum(heartbeat))
+	if NewMatcher(index, 9, false).Match(&Candidate{Content: heartbeat}) {
+		t.Error("an equal heartbeat counts as delivered")
+	}
+}
+
+func TestMatchDoesNotAllocate(t *testing.T) {
+	index := NewIndex()
+	for range 200 {
+		index.Add(digest("a1"))
+	}
+	m, c := NewMatcher(index, 9, false), Candidate{Content: event("a1")}
+	if n := testing.AllocsPerRun(100, func() { m.Match(&c) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// TestI11OlderCopyAfterLongUptime: comparing a copy's timestamp with the commit time does not depend on
+// how long the process has run.
+func TestI11OlderCopyAfterLongUptime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(60 * 24 * time.Hour)
+		index, written := NewIndex(), time.Now().Add(-time.Minute)
+		index.AddForeign(Digest{1}, written)
+		if !index.predates(Digest{1}, time.Time{}, written.Add(time.Millisecond)) {
+			t.Error("a record from before the commit counts as the row's copy")
+		}
+		if index.predates(Digest{1}, time.Time{}, written) {
+			t.Error("the row's own record does not count")
+		}
+	})
+}

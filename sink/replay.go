@@ -1,0 +1,151 @@
+package sink
+
+import (
+	"time"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
+)
+
+// ReplayHeader marks a record as one that was published again on purpose, and names that
+// run. It is never taken for one that a relay has delivered.
+const ReplayHeader = "walpost-replay"
+
+// Digest tells records apart by what they say.
+func Digest(r *Record) [16]byte { return dedup.NewHasher().Sum(r.content()) }
+
+func (r *Record) content() dedup.Content {
+	return dedup.Content{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)}
+}
+
+// replay is the time after Recover in which PostgreSQL resends events that a predecessor may have
+// delivered. Kafka.mu guards it.
+type replay struct {
+	matcher    *dedup.Matcher       // nil if the deduplication scan found nothing, and when the replay is over
+	comparison *unmatched           // nil unless Recovery.Compare asked for one
+	end        uint64               // events from this Tag.Commit on are new; 0 until ReplayOver
+	fromTables bool                 // see Recovery.Rows
+	mustSend   func(*Record) bool   // see SendBehind; may be nil
+	committed  map[uint64]time.Time // Record.Committed by Tag.Commit, which a topic's waiting queue does not store
+	replaced   []Replaced           // see TakeReplaced
+}
+
+// active reports whether any record can still turn out to be delivered.
+func (p *replay) active() bool { return p.matcher.Index().Len() > 0 }
+
+// rememberCommit keeps the commit time of a record that waits for its topic's partitions.
+func (p *replay) rememberCommit(r *Record) {
+	if p.active() {
+		p.committed[r.Tag.Commit] = r.Committed
+	}
+}
+
+// match reports whether a predecessor has delivered the record. The replay must be active.
+func (p *replay) match(r *Record) bool {
+	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, MustSend: p.mustSend != nil && p.mustSend(r)}
+	if c.Committed.IsZero() {
+		c.Committed = p.committed[r.Tag.Commit]
+	}
+	return p.matcher.Match(&c)
+}
+
+// claim reports whether Kafka has a quarantined event. It takes the copy, unless the event's row is going to be submitted too.
+func (p *replay) claim(d dedup.Digest) bool {
+	if p.fromTables {
+		return p.matcher.Index().Has(d)
+	}
+	return p.matcher.Index().Take(d)
+}
+
+// claimAll is claim for each record.
+func (p *replay) claimAll(list []*Record) []bool {
+	there, h := make([]bool, len(list)), dedup.NewHasher()
+	for i, r := range list {
+		c := r.content()
+		there[i] = p.active() && c.HasID() && p.claim(h.Sum(c))
+	}
+	return there
+}
+
+// release frees the index once the replay is over, unless records that may match still wait for their topic's partitions.
+func (p *replay) release(topics map[string]*topic) {
+	if p.end == 0 || p.matcher == nil {
+		return
+	}
+	for _, t := range topics {
+		if t.waiting.count > 0 {
+			return
+		}
+	}
+	p.matcher, p.mustSend, p.committed = nil, nil, nil
+}
+
+// isDelivered reports whether a predecessor has delivered a record, and notes how far it had come. The mutex is held.
+func (k *Kafka) isDelivered(r *Record) bool {
+	if !k.replay.active() || !k.replay.match(r) {
+		return false
+	}
+	if !k.replay.fromTables {
+		k.quarantine.deliveredUpTo = max(k.quarantine.deliveredUpTo, r.Tag.Commit)
+	}
+	return true
+}
+
+// settleKnown acks the waiting records that turned out to be delivered when their topic's partitions became known.
+func (k *Kafka) settleKnown() {
+	k.mu.Lock()
+	found := k.alreadyThere
+	k.alreadyThere = nil
+	k.replay.release(k.topics)
+	k.freed()
+	k.mu.Unlock()
+	if len(found) > 0 {
+		k.observer.AlreadyThere(len(found))
+		k.opt.Acked(found)
+	}
+}
+
+// SendBehind says which records are sent though Kafka has them: an older one of their key is in quarantine, and Kafka
+// lacks it. It must be called before the first Submit after Recover. Where the tables are read, the older one comes again
+// itself.
+func (k *Kafka) SendBehind(is func(*Record) bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.replay.matcher != nil && !k.replay.fromTables {
+		k.replay.mustSend = is
+	}
+}
+
+// ReplayOver says that from here on nothing comes that a predecessor can have
+// delivered: only transactions with a Tag.Commit from commit on.
+func (k *Kafka) ReplayOver(commit uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.replay.end = commit
+	if !k.quotaSlowed {
+		k.protection.Tail = "" // whatever was not read does not come again
+	}
+	k.replay.release(k.topics)
+}
+
+// Delivered says which records are in Kafka since before the start. It must be asked
+// before the first Submit after Recover.
+func (k *Kafka) Delivered(list []*Record) []bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.replay.claimAll(list)
+}
+
+// DeliveredDigest is Delivered for a record of which only the digest is known.
+func (k *Kafka) DeliveredDigest(digest [16]byte) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.replay.claim(digest)
+}
+
+// HasDigest is DeliveredDigest for an event that may still be submitted: it leaves the record for that to find.
+func (k *Kafka) HasDigest(digest [16]byte) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.replay.matcher.Index().Has(digest)
+}
