@@ -39,7 +39,8 @@ func TestCheckSentences(t *testing.T) {
 			Server: ran, Replication: ran, WALLimit: ran, Capacity: health.CheckOutcome{Ran: true, Err: errors.New("no replication slot\nis free")},
 			TableNames: []string{"public.outbox"}, Tables: ran, Privileges: ran,
 			Lacking:   []health.CheckPrivilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
-			OwnTables: health.CheckObject{NeverCreated: true}, Publication: health.CheckObject{Name: "walpost", NeverCreated: true}, Slot: health.CheckObject{Name: "walpost", RelayCreates: true},
+			OwnTables: health.CheckObject{NeverCreated: true}, Source: health.SlotSource{},
+			Objects: []health.CheckObject{{Kind: health.PublicationObject, Name: "walpost", NeverCreated: true}, {Kind: health.SlotObject, Name: "walpost", RelayCreates: true}},
 		}),
 		health.CheckKafka(health.CheckKafkaFacts{
 			Now: now, Mechanism: "PLAIN", Username: "$ConnectionString", TransactionalID: "walpost-1-walpost", Group: "walpost-2", Sampled: true,

@@ -81,7 +81,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	switch {
 	case !a.JSON():
 		err = a.printStatusText(cfg, f, &r)
-	case described && f.Polls:
+	case described && f.Slot == nil:
 		err = a.printCursorStatus(f, &r)
 	case described:
 		err = a.printStatus(cfg, f, &r)
@@ -95,7 +95,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 	for _, err := range f.Skipped {
 		a.Warn(err.Error(), problem.Hint(err))
 	}
-	if f.Unreachable == nil && !f.Polls {
+	if f.Unreachable == nil {
 		a.WarnOfServer(cfg, f.Slot)
 	}
 	return &r, a.statusExit(f, r.Findings)

@@ -34,7 +34,7 @@ func (a *app) printStatusText(cfg *config.Config, f *health.Facts, r *health.Rep
 	}
 	switch {
 	case f.Unreachable != nil && f.Relay == nil:
-	case f.Polls:
+	case f.Slot == nil:
 		cursorRows(t, f)
 	default:
 		slotRows(t, f)

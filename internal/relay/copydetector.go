@@ -63,13 +63,13 @@ func streamsFrom(server string) string {
 // of its own has another one. A slot's name is the only one of its server. Each database can have a
 // cursor of one name, and a server that can only be polled may not tell its system identifier.
 func (t *term) transactionalID(h slot.History, c *checkpoint.Checkpoint) string {
-	return TransactionalID(h.SystemID, t.opt.SlotName, t.opt.Source.Polls, c)
+	return TransactionalID(h.SystemID, t.opt.SlotName, c)
 }
 
 // TransactionalID is the ID that the relays of a slot or cursor use. c may be nil.
-func TransactionalID(systemID, slotName string, polls bool, c *checkpoint.Checkpoint) string {
+func TransactionalID(systemID, slotName string, c *checkpoint.Checkpoint) string {
 	id := "walpost-" + systemID + "-" + slotName
-	if polls && c != nil && c.DatabaseID != "" {
+	if checkpoint.IsCursor(slotName) && c != nil && c.DatabaseID != "" {
 		id += "-" + c.DatabaseID
 	}
 	if c != nil && c.Installation != "" {

@@ -11,14 +11,14 @@ import (
 // TestTransactionalIDOfACursor: two databases of one server can have cursors of one name. Their relays must not end each other.
 func TestTransactionalIDOfACursor(t *testing.T) {
 	t.Parallel()
-	id := func(polls bool, database, installation string) string {
-		r := &term{parts: &parts{env: &env{opt: Options{SlotName: "walpost.poll", Source: Source{Polls: polls}}}}}
+	id := func(name, database, installation string) string {
+		r := &term{parts: &parts{env: &env{opt: Options{SlotName: name}}}}
 		return r.transactionalID(slot.History{SystemID: "7000"}, &checkpoint.Checkpoint{DatabaseID: database, Installation: installation})
 	}
-	if shop, billing := id(true, "a", ""), id(true, "b", ""); shop == billing || shop != id(true, "a", "") || shop == id(true, "a", "copy") {
-		t.Errorf("shop %q, billing %q, a copy of shop %q", shop, billing, id(true, "a", "copy"))
+	if shop, billing := id("walpost.poll", "a", ""), id("walpost.poll", "b", ""); shop == billing || shop != id("walpost.poll", "a", "") || shop == id("walpost.poll", "a", "copy") {
+		t.Errorf("shop %q, billing %q, a copy of shop %q", shop, billing, id("walpost.poll", "a", "copy"))
 	}
-	if got := id(false, "a", ""); got != "walpost-7000-walpost.poll" { // else a relay of the last release would not be fenced off
+	if got := id("walpost", "a", ""); got != "walpost-7000-walpost" { // else a relay of the last release would not be fenced off
 		t.Errorf("of a slot: %q", got)
 	}
 }

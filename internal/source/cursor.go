@@ -89,3 +89,6 @@ func polledColumns(cfg *config.Config, def *slot.Definition) (id, key string) {
 	id, _, key = plan.LookupColumns()
 	return id, key
 }
+
+// shares returns the names of the cursor's shares. A cursor without shares is its only one.
+func (c cursorSource) shares() []string { return checkpoint.Shares(c.name(), c.cfg.Postgres.Shares) }

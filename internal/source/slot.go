@@ -3,10 +3,12 @@ package source
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -22,4 +24,17 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables 
 		return pg.Describe(err)
 	}
 	return slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
+}
+
+// ForgottenSource is for a command that finds no slot. It is an error if a cursor has the slot's name and the
+// configuration names no source: the relay probably polls, and a new slot would only retain WAL.
+func ForgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	if cfg.Origin("source") != "default" {
+		return nil
+	}
+	if cursor, err := checkpoint.ReadCursor(ctx, conn, cfg.Postgres.Slot+config.PollSuffix); err != nil || cursor == nil {
+		return nil // a role that may not read the cursors goes on as without them
+	}
+	return cli.UsageError(fmt.Sprintf("%q has a cursor for polling and no slot, and this command names no source", cfg.Postgres.Slot),
+		"add --source poll; if you mean a slot, as when you change to one, add --source slot")
 }

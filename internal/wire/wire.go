@@ -274,7 +274,7 @@ func (w *wiring) buildServices() {
 	cfg, log := w.opt.Config, w.opt.Log
 	w.servers = topology.NewFollower(topology.Options{
 		Config: cfg, Translation: w.translation, Hosts: w.hosts, Store: w.store, Application: w.name,
-		ReadOnly: w.confirmsNothing(), Key: source.KeyOf(cfg), Log: log,
+		ReadOnly: w.confirmsNothing(), Source: source.Of(cfg), Log: log,
 		NoteGap: func(gap checkpoint.Gap) { w.relay.NoteGap(gap) },
 		Moved: func(to *pgx.ConnConfig) {
 			if w.slotMonitor != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/source"
@@ -63,12 +62,12 @@ func (a *App) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config
 	}
 }
 
-// forgottenSource is status.ForgottenSource. A connector always has a slot.
+// forgottenSource is source.ForgottenSource. A connector always has a slot.
 func (a *App) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	if a.Connector != nil {
 		return nil
 	}
-	return status.ForgottenSource(ctx, conn, cfg)
+	return source.ForgottenSource(ctx, conn, cfg)
 }
 
 // NeedsTable refuses what cannot be where events are logical messages. why is one sentence.

@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
-	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/internal/pg/setup"
@@ -76,7 +75,7 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 	if err != nil {
 		return nil, nil, Exit(err)
 	}
-	status.OfSource(cfg, result.Gaps)
+	source.Of(cfg).DescribeGaps(result.Gaps)
 	if opt.Copy {
 		a.Warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
 			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")

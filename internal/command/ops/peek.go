@@ -87,7 +87,7 @@ func (a *App) Peek(ctx context.Context, f PeekOptions, show func(*Peeked) error)
 	if p.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil {
 		return Exit(err)
 	}
-	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !status.Relays(p.live, p.info) {
+	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !p.live.Relays(p.info) {
 		p.live = nil
 	}
 	if err := p.quarantine(ctx); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {

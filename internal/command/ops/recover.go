@@ -25,6 +25,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -190,7 +191,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
 	}
-	status.OfSource(r.cfg, r.gaps)
+	source.Of(r.cfg).DescribeGaps(r.gaps)
 	if err == nil {
 		err = r.findTables(ctx)
 	}

@@ -40,12 +40,9 @@ func (d *database) checkTables(ctx context.Context) {
 	if err == nil {
 		err = setup.CheckTables(ctx, d.conn, setup.Options{Tables: d.tables})
 	}
-	if err == nil && f.Polls {
-		err = setup.CheckMarked(ctx, d.conn, d.tables[0], d.cfg.Postgres.MarkColumn)
-	}
 	var warnings []*slot.Error
-	if err == nil && !f.Polls {
-		warnings, err = setup.DefaultPartitions(ctx, d.conn, d.tables)
+	if err == nil {
+		warnings, err = d.source.CheckTables(ctx, d.conn, d.tables)
 	}
 	if f.Tables = outcome(err); err == nil {
 		for _, warning := range append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...) {
@@ -102,11 +99,10 @@ select pg_has_role(relowner, 'usage'), row_security_active(c.oid)
 )
 
 func (d *database) checkPrivileges(ctx context.Context) {
-	f, p := &d.facts, &d.cfg.Postgres
-	opt := setup.Options{
-		Tables: d.tables, Polls: f.Polls, Marks: p.MarkColumn, Shares: p.Shares, Deletes: d.cfg.Retention.Published > 0,
-		LaterSlot: d.snapshots() && (d.info == nil || !d.info.Exists),
-	}
+	f := &d.facts
+	opt := d.source.SetupOptions(setup.Options{
+		Tables: d.tables, Deletes: d.cfg.Retention.Published > 0, LaterSlot: d.snapshots() && (d.info == nil || !d.info.Exists),
+	})
 	lacking, err := setup.Lacking(ctx, d.conn, opt)
 	if err == nil {
 		err = d.conn.QueryRow(ctx, mayCreateSQL).Scan(&f.MayInit)
@@ -128,7 +124,7 @@ func (d *database) checkPrivileges(ctx context.Context) {
 		if filtered {
 			f.Lacking = append(f.Lacking, health.CheckPrivilege{
 				What: fmt.Sprintf("bypassrls (%s has row-level security)", t), Grant: "alter role " + role + " bypassrls",
-				Required: opt.Polls || opt.LaterSlot || opt.Deletes,
+				Required: opt.ReadsRows(),
 			})
 		}
 		if d.cfg.Retention.PartitionsAhead > 0 && !owns {

@@ -5,10 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -20,10 +18,10 @@ import (
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/selection"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -38,6 +36,7 @@ const (
 // database gathers the facts about PostgreSQL. A check that cannot run leaves its outcome at the zero value.
 type database struct {
 	cfg       *config.Config
+	source    source.Source
 	connector *debezium.Options
 	hosts     *pg.Hosts
 	conn      *pgx.Conn
@@ -61,13 +60,9 @@ func newDatabase(opt Options) (*database, error) {
 		return nil, err
 	}
 	at.ConnectTimeout = cmp.Or(at.ConnectTimeout, connectTimeout)
-	d := &database{cfg: cfg, hosts: pg.NewHosts(at, cfg.Postgres.Slot, application)}
-	d.facts = health.CheckPostgresFacts{Now: time.Now(), Polls: cfg.Source == config.SourcePoll, Messages: cfg.Messages()}
-	if d.facts.Polls {
-		for _, share := range checkpoint.Shares(cfg.Postgres.Slot, cfg.Postgres.Shares) {
-			d.facts.Cursors = append(d.facts.Cursors, health.CheckObject{Name: share})
-		}
-	}
+	d := &database{cfg: cfg, source: source.Of(cfg), hosts: pg.NewHosts(at, cfg.Postgres.Slot, application)}
+	d.facts = d.source.NewCheckFacts()
+	d.facts.Now = time.Now()
 	if opt.Connector != nil {
 		d.connector = new(*opt.Connector)
 		d.connector.Application, d.connector.Look = application, true
@@ -145,60 +140,21 @@ func (d *database) describeSession(ctx context.Context) error {
 func outcome(err error) health.CheckOutcome { return health.CheckOutcome{Ran: true, Err: err} }
 
 func (d *database) checkServer(ctx context.Context) {
-	f := &d.facts
-	if f.Polls {
-		f.Server = outcome(setup.CheckPolled(ctx, d.conn))
-		return
-	}
-	_, err := slot.CheckServer(ctx, d.conn)
-	f.Server = outcome(err)
-	if d.info, err = slot.Inspect(ctx, d.conn, d.cfg.Postgres.Slot); err != nil {
-		f.Slot.CheckOutcome = outcome(err)
-		return
-	}
-	info := d.info
-	d.systemID = info.SystemID
-	if info.PassesOver() && !f.Messages {
-		f.Server.Warnings = append(f.Server.Warnings, &pg.Error{Text: info.PassesOverText(), HintText: info.PassesOverHint()})
-	}
-	f.WALLimit.Ran, f.Capacity.Ran = true, true
-	if risk := info.IdleRisk(); risk != nil {
-		f.WALLimit.Warnings = append(f.WALLimit.Warnings, risk)
-	}
-	if info.LimitBytes != nil {
-		f.SlotLimit = config.Size(*info.LimitBytes).String()
-	}
-	if budget := d.cfg.Guard.WALBudget; budget > 0 {
-		f.Budget = budget.String()
-	}
-	if !info.Exists {
-		f.Capacity.Err = slot.CheckCapacity(ctx, d.conn)
-	}
-	d.checkReplication(ctx)
+	d.systemID, d.info = d.source.CheckServer(ctx, d.conn, d.hosts.Config(), application, &d.facts)
 }
 
-// checkReplication logs in and sends no replication command. No catalog shows this privilege on every managed service.
-func (d *database) checkReplication(ctx context.Context) {
-	conn, err := pg.ConnectReplication(ctx, pg.ReplicationConfig(d.hosts.Config(), application))
-	d.facts.Replication = outcome(err)
-	switch {
-	case err == nil:
-		_ = conn.Close(ctx)
-	case pg.SQLState(err) == pgerrcode.TooManyConnections && d.info.Active:
-		d.facts.Replication = health.CheckOutcome{Ran: true, Warnings: []error{fmt.Errorf("the slot is streaming, but there is no spare connection: %w", err)}}
-	}
+// firstShare is the name of the slot or cursor, or that of the cursor's first share.
+func (d *database) firstShare() string {
+	return checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares)[0]
 }
 
 // wanted names what the relay of this database uses in Kafka. Before init, only the prefix of the IDs is final.
 func (d *database) wanted() kafkafacts.Wanted {
-	name, stored := d.cfg.Postgres.Slot, cmp.Or(d.stored, &checkpoint.Checkpoint{})
-	if len(d.facts.Cursors) > 0 {
-		name = d.facts.Cursors[0].Name
-	}
+	name, stored := d.firstShare(), cmp.Or(d.stored, &checkpoint.Checkpoint{})
 	systemID := cmp.Or(d.systemID, stored.SystemID)
 	return kafkafacts.Wanted{
 		Topics: d.topics.names, Matches: d.topics.matches,
-		TransactionalID: relay.TransactionalID(systemID, name, d.facts.Polls, stored),
+		TransactionalID: relay.TransactionalID(systemID, name, stored),
 		Group:           topology.Group(systemID, stored.DatabaseID, stored.Installation, name),
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -30,7 +29,7 @@ func (d *database) unlessDenied(err error) health.CheckOutcome {
 const ownTablesSQL = `select exists (select from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = 'walpost' and relname = 'checkpoint')`
 
 func (d *database) checkOwnTables(ctx context.Context) {
-	o, name := &d.facts.OwnTables, d.cfg.Postgres.Slot
+	o, name := &d.facts.OwnTables, d.firstShare()
 	o.Name, o.Seen = "walpost.checkpoint", "the tables in schema walpost are up to date"
 	var exist bool
 	if err := d.conn.QueryRow(ctx, ownTablesSQL).Scan(&exist); err != nil {
@@ -39,9 +38,6 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	}
 	if o.NeverCreated = !exist; o.NeverCreated {
 		return
-	}
-	if d.facts.Polls {
-		name = d.facts.Cursors[0].Name
 	}
 	store := checkpoint.NewStore(d.hosts.Writable(), name, application)
 	defer store.Close(ctx)
@@ -52,28 +48,31 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	o.CheckOutcome = d.unlessDenied(err)
 }
 
+// checkSource checks each object that the source consists of.
 func (d *database) checkSource(ctx context.Context) {
-	f := &d.facts
-	if !f.Polls {
-		d.checkPublication(ctx)
-		d.checkSlot(ctx)
-		return
-	}
-	d.systemID, _ = poll.SystemID(ctx, d.conn) // it only completes the names of the ACLs
-	for i := range f.Cursors {
-		switch c := &f.Cursors[i]; {
-		case f.OwnTables.NeverCreated:
-			c.NeverCreated = true
-		case f.Mapping.OK():
-			c.Seen = "the cursor belongs to this database and to " + d.tables[0].String()
-			c.CheckOutcome = d.unlessDenied(source.CheckCursor(ctx, d.conn, d.cfg.ForShare(c.Name)))
+	for i := range d.facts.Objects {
+		switch o := &d.facts.Objects[i]; o.Kind {
+		case health.PublicationObject:
+			d.checkPublication(ctx, o)
+		case health.SlotObject:
+			d.checkSlot(ctx, o)
+		case health.CursorObject:
+			d.checkCursor(ctx, o)
 		}
 	}
 }
 
-func (d *database) checkPublication(ctx context.Context) {
-	o := &d.facts.Publication
-	o.Name = d.cfg.Postgres.Publication
+func (d *database) checkCursor(ctx context.Context, o *health.CheckObject) {
+	switch {
+	case d.facts.OwnTables.NeverCreated:
+		o.NeverCreated = true
+	case d.facts.Mapping.OK():
+		o.Seen = "the cursor belongs to this database and to " + d.tables[0].String()
+		o.CheckOutcome = d.unlessDenied(source.CheckCursor(ctx, d.conn, d.cfg.ForShare(o.Name)))
+	}
+}
+
+func (d *database) checkPublication(ctx context.Context, o *health.CheckObject) {
 	publication, err := slot.FindPublication(ctx, d.conn, o.Name)
 	if err == nil {
 		err = d.unpublished
@@ -115,12 +114,11 @@ func (d *database) checkPublication(ctx context.Context) {
 	}
 }
 
-func (d *database) checkSlot(ctx context.Context) {
-	o, info := &d.facts.Slot, d.info
+func (d *database) checkSlot(ctx context.Context, o *health.CheckObject) {
+	info := d.info
 	if info == nil {
 		return
 	}
-	o.Name = info.Name
 	mode := ""
 	if d.connector != nil {
 		mode = d.connector.Spec.SnapshotMode

@@ -26,9 +26,21 @@ type CheckPrivilege struct {
 	Required bool   // the configured relay needs it in normal operation
 }
 
+// ObjectKind is the code under which "walpost check" reports an object.
+type ObjectKind string
+
+// The objects that a source can consist of.
+const (
+	PublicationObject ObjectKind = "publication"
+	SlotObject        ObjectKind = "slot"
+	CursorObject      ObjectKind = "cursor"
+)
+
 // CheckObject is a publication, slot or polling cursor.
 type CheckObject struct {
 	CheckOutcome
+	Kind         ObjectKind
+	Subject      string // tells objects of one kind apart in the report
 	Name         string
 	Seen         string // its state, if it exists
 	NeverCreated bool   // init has not run
@@ -38,8 +50,9 @@ type CheckObject struct {
 
 // CheckPostgresFacts is what "walpost check" found in PostgreSQL.
 type CheckPostgresFacts struct {
-	Now             time.Time
-	Polls, Messages bool
+	Now      time.Time
+	Source   Source
+	Messages bool
 
 	Connection               error
 	Address, Database, Role  string
@@ -61,9 +74,8 @@ type CheckPostgresFacts struct {
 	MayInit         bool // the role owns the outbox and may create objects in the database
 	NoTable         bool // init --create-table would create the outbox
 
-	OwnTables         CheckObject
-	Publication, Slot CheckObject
-	Cursors           []CheckObject
+	OwnTables CheckObject
+	Objects   []CheckObject // what the source consists of
 }
 
 const (
@@ -102,12 +114,8 @@ func CheckPostgres(f CheckPostgresFacts) CheckReport {
 	f.checkServer(w)
 	f.checkOutbox(w)
 	f.checkObject(w.item("walpost_tables", ""), f.OwnTables)
-	if !f.Polls {
-		f.checkObject(w.item("publication", ""), f.Publication)
-		f.checkObject(w.item("slot", ""), f.Slot)
-	}
-	for _, cursor := range f.Cursors {
-		f.checkObject(w.item("cursor", cursor.Name), cursor)
+	for _, o := range f.Objects {
+		f.checkObject(w.item(string(o.Kind), o.Subject), o)
 	}
 	return w.CheckReport
 }
@@ -120,25 +128,7 @@ func (f *CheckPostgresFacts) checkServer(w *checkWriter) {
 		}
 		item.pass("PostgreSQL %s, %s, wal_level is %s", f.Version, kind, f.WALLevel)
 	}
-	if f.Polls {
-		return
-	}
-	if item := w.item("replication", "").by(checkAdministrator); item.outcome(f.Replication) {
-		item.pass("role %q can open a replication connection", f.Role)
-	}
-	if item := w.item("slot_capacity", "").by(checkAdministrator); item.outcome(f.Capacity) {
-		item.pass("max_replication_slots has room for the slot")
-	}
-	switch item := w.item("wal_limit", "").by(checkAdministrator); {
-	case !item.outcome(f.WALLimit):
-	case f.SlotLimit != "":
-		item.pass("max_slot_wal_keep_size is %s", f.SlotLimit)
-	case f.Budget != "":
-		item.pass("max_slot_wal_keep_size is unlimited, and guard.wal_budget is %s", f.Budget)
-	default:
-		item.add(Warn, "max_slot_wal_keep_size is unlimited and guard.wal_budget is unset, so a stopped relay can fill the disk; choose a limit that fits the disk",
-			"alter system set max_slot_wal_keep_size = '50GB'; select pg_reload_conf()")
-	}
+	f.Source.checkReplication(f, w)
 }
 
 func (f *CheckPostgresFacts) checkOutbox(w *checkWriter) {
@@ -188,7 +178,7 @@ func (f *CheckPostgresFacts) checkObject(item checkItem, o CheckObject) {
 		item.add(Warn, fmt.Sprintf("publication %q is missing or incomplete; the relay runs this statement at startup", o.Name), o.Statement)
 	case o.RelayCreates:
 		item.pass("%q does not exist yet; the relay creates it at startup", o.Name)
-	case o.NeverCreated && item.code == "walpost_tables" && !f.Polls:
+	case o.NeverCreated && item.code == "walpost_tables" && f.Source.runsWithoutTables():
 		item.add(Warn, "walpost's tables do not exist; without them there is no quarantine, and a crash duplicates events", command)
 	case o.NeverCreated:
 		item.add(Fail, fmt.Sprintf("%q does not exist yet", o.Name), command)

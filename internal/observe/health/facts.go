@@ -13,14 +13,14 @@ import (
 type Facts struct {
 	At       time.Time // by PostgreSQL's clock
 	Name     string    // of the slot or cursor
-	Polls    bool
+	Source   Source
 	Messages bool   // events are logical messages
 	Listen   string // admin.listen
 
 	// Unreachable says why PostgreSQL gave no answer. The other fields then have what the instance knows.
 	Unreachable error
 
-	Slot           *slot.Info // nil with Polls
+	Slot           *slot.Info // nil for a cursor
 	SlotErr        error      // the slot is not what the relay needs
 	HadSlot        bool       // a checkpoint shows that it once existed
 	WrongSource    error      // there is a cursor of that name instead

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,8 +11,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/guard"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -71,16 +68,10 @@ func (l *list) merge(reported []Finding) {
 func (f *Facts) findings() list {
 	var l list
 	reported := f.reported()
-	switch {
-	case f.Unreachable != nil:
+	if f.Unreachable != nil {
 		l.add(f.unreachable())
-	case f.Polls && f.Cursor == nil:
-		l.addErr(sourceCode(f.CursorErr), f.CursorErr)
+	} else if final := f.Source.addFaults(f, &l, reported); final {
 		return l
-	case f.Polls:
-		f.cursorFindings(&l)
-	default:
-		f.slotFindings(&l, reported)
 	}
 	f.storeFindings(&l, reported)
 	if f.Unreachable == nil {
@@ -151,65 +142,6 @@ func sourceCode(err error) string {
 	return "slot_unfit"
 }
 
-func (f *Facts) slotFindings(l *list, reported []Finding) {
-	l.addErr(Clone, f.Clone) // no other hint is right for a clone
-	if f.NoStandby != nil {  // no other hint helps until it is back
-		l.addErr(StandbyMissing, f.NoStandby)
-	}
-	if list(reported).has(StandbyMissing) {
-		l.merge(reported)
-	}
-	l.addSlotErr(TwoPrimaries, f.TwoPrimaries)
-	l.addErr("wrong_source", f.WrongSource) // the slot may be lost all the same
-	if f.SlotErr != nil {
-		l.add(f.slotFault())
-	}
-	l.addErr(sourceCode(f.PublicationErr), f.PublicationErr)
-	l.addErr(TableUnpublished, f.Unpublished)
-	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
-		if err := f.Published.ChangedSince(r.Publication); err != nil {
-			l.add(finding("publication_changed", err.Error(), "the relay sees it at its next look (postgres.poll_interval), and notes what may be missing"))
-		}
-	}
-	if other := f.otherKafka(); other != nil && f.Relay.reason() != sink.Moved { // else the relay says it, with the fix
-		l.add(*other)
-	}
-	l.addSlotErr(OnlyPrinted, slot.OnlyPrinted(f.Slot))
-	l.addSlotErr(AnotherProgram, slot.Stranger(f.Slot))
-	if f.Locked != nil {
-		locked := findingOf(TableLocked, f.Locked)
-		locked.Planned = false
-		l.add(locked)
-	}
-}
-
-func (f *Facts) slotFault() Finding {
-	found := findingOf(sourceCode(f.SlotErr), f.SlotErr)
-	switch {
-	case found.Code == SlotMissing && !f.HadSlot:
-		found.Next, found.Role = "walpost init", byOwner
-	case found.Code == SlotMissing, found.Code == SlotLost:
-		if !f.Messages {
-			found.Next = "walpost recover"
-		}
-		if f.Relay == nil {
-			found.Hint += `. A relay ends without its slot: start it again while recover waits for it. With --offline, recover needs no relay`
-			if !f.Messages {
-				found.Next = "walpost recover --offline"
-			}
-		}
-	}
-	return found
-}
-
-func (f *Facts) cursorFindings(l *list) {
-	l.addErr(Clone, f.Clone)
-	l.addErr(sourceCode(f.CursorErr), f.CursorErr)
-	if t, told := f.Owner.Troubles[f.Name]; told && len(*l) == 0 && f.Cursor.Held && !f.besideActive() {
-		l.add(finding(t.Reason, f.Owner.Name()+" has the lease, and is not ready: "+t.Detail, t.Hint))
-	}
-}
-
 // storeFindings come from walpost's tables.
 func (f *Facts) storeFindings(l *list, reported []Finding) {
 	if f.Unreachable == nil {
@@ -220,13 +152,10 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 		l.add(f.gapFinding(g, *l))
 	}
 	if f.Older {
-		than, hint := "slot", checkpoint.OlderHint
-		if f.Polls {
-			than, hint = "cursor", checkpoint.OlderPolledHint
-		}
+		than, hint := f.Source.olderRows()
 		l.add(finding("older_rows", "the outbox has rows that are older than the "+than+": they may be missing in Kafka, and nobody has decided whether to publish them", hint))
 	}
-	if r := f.Relay.reason(); !f.Polls && (r == Misnamed || r == sink.NotKept && f.backfills()) {
+	if f.Source.relayExplainsQuarantine(f) {
 		l.merge(reported) // no other hint for these events helps
 	} else {
 		l.add(QuarantineFindings(f.Quarantine, f.Gaps)...)
@@ -236,11 +165,7 @@ func (f *Facts) storeFindings(l *list, reported []Finding) {
 	}
 	l.add(DeletedTopics(f.DeletedTopics)...)
 	if f.KafkaOnly.Events > 0 {
-		text := f.KafkaOnly.String()
-		if f.Polls {
-			text += "; or their rows are in a table that was the outbox before a swap"
-		}
-		l.add(finding("kafka_only", text, checkpoint.KafkaOnlyHint))
+		l.add(finding("kafka_only", f.Source.kafkaOnlyText(f), checkpoint.KafkaOnlyHint))
 	}
 	l.addErr("ids_reused", f.Reused)
 }
@@ -286,59 +211,22 @@ func (f *Facts) flowFindings(l *list, reported []Finding) {
 	case !f.active():
 		l.add(f.noRelay())
 	case f.besideActive():
-		f.lagging(l)
+		f.Source.addLag(f, l)
 	case !slices.ContainsFunc(*l, func(s Finding) bool { return s.Impact >= Delays }):
 		f.late(l)
 	}
-	if f.Polls {
-		return
-	}
-	i := f.Slot
-	if i.SyncStandby {
-		l.add(finding(SynchronousStandby, slot.SyncStandbyText, slot.SyncStandbyHint))
-	}
-	if i.WALStatus == "unreserved" {
-		l.add(finding(WALNearLimit, fmt.Sprintf("slot %q holds more WAL than max_slot_wal_keep_size allows, and may be lost at the next checkpoint", i.Name),
-			"raise max_slot_wal_keep_size and reload the server, then let the relay catch up"))
-	}
-	if f.WAL.Stage >= guard.Urgent && (i.WALStatus != "unreserved" || f.WAL.ByOther()) {
-		near := finding(WALNearLimit, WALText(i, &f.WAL), f.WAL.Hint(i))
-		if f.WAL.Fault == guard.Transaction && i.RestartPinner != nil {
-			near.Next = i.RestartPinner.End()
-		} else if f.WAL.Fault == guard.Ours && i.Active {
-			near.Next = f.WAL.RaiseLimit() // a fault of the relay is a finding of its own
-		}
-		l.add(near)
-	}
-	for _, s := range f.Standbys {
-		if !s.Wrong() { // a failover that loses the slot is no fault unless an operator has set up something else
-			continue
-		}
-		text := "standby " + s.Address + ": " + s.Text
-		if !s.Usable && !s.Refuses {
-			text += "; a failover to it would lose the slot"
-		}
-		found := finding("standby_slot", text, s.HintText)
-		found.Planned = !s.HoldsWAL && !s.Refuses
-		l.add(found)
-	}
+	f.Source.addWALFindings(f, l)
 }
 
 func (f *Facts) noRelay() Finding {
-	text, hint := fmt.Sprintf("slot %q is not active: nothing is relayed, and the WAL it holds grows", f.Name), `start "walpost run"; if it runs, its log says why it does not stream`
-	if f.Polls {
-		text, hint = "no relay has the lease of the cursor: nothing is published", `start "walpost run --source poll"; if it runs, its log says why it does not poll`
-	}
-	code := NoRelay
+	code, hint := NoRelay, ""
 	if r := f.Relay; r != nil {
 		hint = "the instance that answers says why it does not stream, here or in its log"
 		if Known(r.State) {
 			code = r.State
 		}
 	}
-	if f.backfills() && !f.Polls {
-		hint = "nothing while a relay fills the gap: it takes the slot after that; else " + hint
-	}
+	text, hint := f.Source.inactive(f, hint)
 	found := finding(code, text, hint)
 	switch running := f.Relay != nil || len(f.Instances) > 0; {
 	case running && f.backfills():
@@ -352,42 +240,13 @@ func (f *Facts) noRelay() Finding {
 	return found
 }
 
-// lagging reports late events of a relay that knows of no fault, and names the side that they wait for.
-func (f *Facts) lagging(l *list) {
-	r := f.Relay
-	if f.Polls || r.Reason != nil || r.LagSeconds == nil || seconds(*r.LagSeconds) <= farBehind {
-		return
-	}
-	hint := fmt.Sprintf("it publishes %.0f events a second: nothing, if the lag shrinks; else look at the load of the brokers, and at the network", r.PublishedSec)
-	if r.InFlight == 0 && f.Slot.ActivePID != nil {
-		hint = fmt.Sprintf("no event waits for Kafka now. PostgreSQL may be reading much WAL, as of a large transaction, which ends by itself. "+
-			"This tells what it waits for: select wait_event from pg_stat_activity where pid = %d", *f.Slot.ActivePID)
-	}
-	found := finding("lagging", fmt.Sprintf("the relay is up to %s behind", seconds(*r.LagSeconds).Truncate(time.Second)), hint)
-	found.Next, found.Since = hint, r.At.Add(-seconds(*r.LagSeconds))
-	l.add(found)
-}
-
 // late reports events that wait for a relay that cannot be asked why.
 func (f *Facts) late(l *list) {
 	if f.WaitingSince.IsZero() || f.At.Sub(f.WaitingSince) <= farBehind {
 		return
 	}
-	const there = `"walpost status" tells it on that machine, and so does its log`
-	var found Finding
-	if f.Polls {
-		found = finding("lagging", "events wait, the oldest since "+Stamp(f.WaitingSince), "ask the relay that has the lease why, "+f.Owner.Name()+": "+there)
-	} else {
-		hint := "ask that relay why: "
-		if f.Relay != nil {
-			hint = "the instance that answers here only waits for the slot; ask the one that has it: "
-		}
-		hint += Holder(f.Slot) + ". " + there
-		if pid := f.Slot.ActivePID; pid != nil {
-			hint += ". If that relay has ended, " + slot.SilentSenderHint(*pid)
-		}
-		found = finding("lagging", fmt.Sprintf("events of slot %q wait: only what was committed before %s is known to be published", f.Name, Stamp(f.WaitingSince)), hint)
-	}
+	text, hint := f.Source.late(f)
+	found := finding("lagging", text, hint)
 	found.Since = f.WaitingSince
 	l.add(found)
 }

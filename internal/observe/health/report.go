@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/relay/guard"
 )
 
 // Report answers the questions of an incident. Findings is never nil, and begins with the one that the verdict names.
@@ -53,7 +52,7 @@ func Diagnose(f *Facts) Report {
 		}
 	}
 	return Report{
-		Verdict: f.verdict(found), Missing: f.missing(), WAL: f.walLimit(), Findings: found,
+		Verdict: f.verdict(found), Missing: f.missing(), WAL: f.Source.walLimit(f), Findings: found,
 		Parts: []PartState{f.postgresState(found), f.relayState(), f.kafkaState(found)},
 	}
 }
@@ -178,33 +177,6 @@ func (f *Facts) GapExtent(g checkpoint.Gap) string {
 	}
 	if !g.NotedAt.IsZero() {
 		text += ", noticed " + Stamp(g.NotedAt)
-	}
-	return text
-}
-
-// walLimit says how long the retained WAL can grow.
-func (f *Facts) walLimit() string {
-	v, i := &f.WAL, f.Slot
-	switch {
-	case f.Polls:
-		return "none: polling retains no WAL"
-	case f.Unreachable != nil:
-		return "unknown"
-	case v.Limit == "" && i.RetainedBytes == nil:
-		return "the slot retains no WAL"
-	case v.Limit == "" && i.LimitBytes == nil:
-		return "none is set, so an outage can fill the disk"
-	case v.Limit == "":
-		return "0 % used"
-	}
-	text := fmt.Sprintf("%.0f %% used, ", 100*v.Share)
-	if v.Left < 0 {
-		text += "no growth measured"
-	} else {
-		text += v.String()
-	}
-	if v.Stage > guard.Calm {
-		text += " (" + v.Stage.String() + ")"
 	}
 	return text
 }

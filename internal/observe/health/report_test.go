@@ -34,7 +34,8 @@ var (
 // healthyFacts are seen beside a relay that is publishing.
 func healthyFacts() *Facts {
 	return &Facts{
-		At: noon, Name: "s", Listen: ":8642", HadSlot: true, WAL: guard.Verdict{Left: -1}, LastActive: earlier,
+		Source: SlotSource{},
+		At:     noon, Name: "s", Listen: ":8642", HadSlot: true, WAL: guard.Verdict{Left: -1}, LastActive: earlier,
 		Slot:  &slot.Info{Name: "s", Exists: true, Active: true, ActivePID: new(int32(7)), HolderApplication: "walpost/s/abc", RetainedBytes: new(int64(1 << 20))},
 		Relay: &Instance{Instance: "abc", State: "streaming", At: noon, Since: noon.Add(-time.Hour), Streaming: true, PublishedSec: 120, Cluster: "k", KafkaContact: earlier},
 		Kafka: Probe{At: noon, Brokers: []string{"kafka:9092"}, Cluster: "k"},
@@ -134,10 +135,10 @@ func TestDiagnose(t *testing.T) {
 			f.Maintenance, f.Gaps = &checkpoint.Maintenance{}, []checkpoint.Gap{{ID: 3, Reason: checkpoint.SlotMoved, Detail: "the slot was moved"}}
 		}},
 		{"polling, late", "lagging", func(f *Facts) {
-			f.Polls, f.Slot, f.Relay, f.Cursor, f.WaitingSince = true, nil, nil, &checkpoint.Cursor{Held: true, Owner: "abc"}, noon.Add(-time.Hour)
+			f.Source, f.Slot, f.Relay, f.Cursor, f.WaitingSince = CursorSource{}, nil, nil, &checkpoint.Cursor{Held: true, Owner: "abc"}, noon.Add(-time.Hour)
 			f.Owner.Instance = "abc"
 		}},
-		{"polling, no lease", "no_relay", func(f *Facts) { f.Polls, f.Slot, f.Relay, f.Cursor = true, nil, nil, &checkpoint.Cursor{} }},
+		{"polling, no lease", "no_relay", func(f *Facts) { f.Source, f.Slot, f.Relay, f.Cursor = CursorSource{}, nil, nil, &checkpoint.Cursor{} }},
 	} {
 		f := healthyFacts()
 		c.change(f)

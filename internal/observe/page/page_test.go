@@ -19,7 +19,8 @@ func TestForeignTextStaysText(t *testing.T) {
 	t.Parallel()
 	const nasty = `</title><img src=x>" postgres://u:hunter2@db`
 	f := &health.Facts{
-		Slot: &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: new(nasty)},
+		Source: health.SlotSource{},
+		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &health.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: new(nasty)},
 		Quarantine:  &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Topic: nasty, Reason: nasty, Events: 1}}},
 		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
 		Maintenance: &checkpoint.Maintenance{Reason: nasty},

@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
 )
@@ -27,14 +26,9 @@ func (g *Gatherer) Decision(ctx context.Context) (d Decision, err error) {
 			d.Pending = relay.InDoubt(left) != nil
 		}
 		d.Gaps, _ = checkpoint.OpenGaps(ctx, conn, name) // the role may not read them
-		if g.Config.Source == config.SourcePoll {
-			cursor, err := checkpoint.ReadCursor(ctx, conn, name)
-			d.Pending = d.Pending || cursor == nil
-			return err
-		}
-		if d.Slot, err = slot.Inspect(ctx, conn, name); err == nil && slot.CheckSlot(d.Slot, conn.Config().Database) != nil {
-			d.Pending = true
-		}
+		var unusable bool
+		unusable, d.Slot, err = g.source().Unusable(ctx, conn)
+		d.Pending = d.Pending || unusable
 		return err
 	})
 	return d, err

@@ -10,10 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -46,14 +44,6 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 		}, nil
 	}
 	return nil, nil, nil
-}
-
-// OfSource gives gaps with what their hints say of the source.
-func OfSource(cfg *config.Config, gaps []checkpoint.Gap) []checkpoint.Gap {
-	if cfg.Messages() {
-		return checkpoint.OfMessages(gaps)
-	}
-	return checkpoint.OfMarks(gaps, source.MarksOf(cfg))
 }
 
 // countTime bounds the counting for all gaps together. "walpost recover --plan" is more patient.

@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -50,7 +51,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 	probing.Go(func() { probe = g.probe(ctx) })
 	f := g.newFacts()
 	var left *checkpoint.Checkpoint
-	conn, err := g.connect(ctx, at)
+	conn, err := g.source().Connect(ctx, at, g.application())
 	if err == nil {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 		left, err = g.query(ctx, conn, at, f)
@@ -62,13 +63,7 @@ func (g *Gatherer) Gather(ctx context.Context) (*health.Facts, error) {
 		f.Kafka = probe
 		return f, nil
 	}
-	if f.Kafka = probe; last != nil && !f.Polls && !Relays(last, f.Slot) {
-		last = nil
-	}
-	f.Relay = LiveFrom(last)
-	if !f.Polls {
-		f.WAL = judgeWAL(g.Config, f.Slot, left, last)
-	}
+	f.Kafka, f.Relay = probe, LiveFrom(g.source().Reconcile(f, left, last))
 	if id := f.ActiveInstance(); id == "" && f.Clone == nil && probe.Err == nil && !probe.At.IsZero() {
 		f.Clone = g.findClone(ctx, conn, left)
 	} else if id != "" && (f.Relay == nil || !f.Relay.Streaming) {
@@ -82,27 +77,20 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *health.Facts {
 	f := g.newFacts()
 	if f.Unreachable, f.Relay = cause, LiveFrom(last); last != nil {
 		g.fromInstance(f, last)
-	} else if !f.Polls {
-		f.Slot = &slot.Info{Name: f.Name}
 	}
+	g.source().Recall(f, last)
 	return f
 }
 
+func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
+
 func (g *Gatherer) newFacts() *health.Facts {
-	c := g.Config
-	return &health.Facts{At: time.Now(), Name: c.Postgres.Slot, Polls: c.Source == config.SourcePoll, Messages: c.Messages(), Listen: c.Admin.Listen}
+	f := g.source().NewFacts()
+	f.At, f.Listen = time.Now(), g.Config.Admin.Listen
+	return f
 }
 
 func (g *Gatherer) application() string { return "walpost/" + g.Config.Postgres.Slot + "/status" }
-
-// connect opens a connection to the server that has the slot or cursor.
-func (g *Gatherer) connect(ctx context.Context, at *pgx.ConnConfig) (*pgx.Conn, error) {
-	name := g.Config.Postgres.Slot
-	if g.Config.Source == config.SourcePoll {
-		name = ""
-	}
-	return pg.Connect(ctx, pg.Newest(ctx, at, name, g.application()), g.application())
-}
 
 // withConn runs f on a connection of its own.
 func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error {
@@ -110,7 +98,7 @@ func (g *Gatherer) withConn(ctx context.Context, f func(*pgx.Conn) error) error 
 	if err != nil {
 		return err
 	}
-	conn, err := g.connect(ctx, at)
+	conn, err := g.source().Connect(ctx, at, g.application())
 	if err != nil {
 		return err
 	}
@@ -138,11 +126,9 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	if f.Clone, f.HadSlot = relay.InDoubt(left), left != nil; left.Known() {
 		f.LastActive = left.SavedAt
 	}
-	if f.Polls {
-		err = g.queryCursor(ctx, conn, f)
-	} else {
-		err = g.querySlot(ctx, conn, at, f)
-	}
+	err = g.source().Gather(ctx, conn, source.StatusQuery{
+		Hosts: at, Application: g.application(), Tables: g.Tables, Select: g.Select, IDColumn: g.IDColumn, Connector: g.Connector,
+	}, f)
 	if err == nil {
 		err = g.queryStore(ctx, conn, f)
 	}
@@ -176,7 +162,7 @@ func (g *Gatherer) queryStore(ctx context.Context, conn *pgx.Conn, f *health.Fac
 	if f.Gaps, f.GapsDenied, err = OpenGaps(ctx, conn, f.Name); err != nil {
 		return err
 	}
-	OfSource(g.Config, f.Gaps)
+	g.source().DescribeGaps(f.Gaps)
 	if i := f.Slot; i != nil && (!i.Exists || len(f.Gaps) > 0 && !i.Active) {
 		f.Locked = slot.SnapshotLocked(ctx, conn, f.Name)
 	}
@@ -200,9 +186,3 @@ func (g *Gatherer) queryStore(ctx context.Context, conn *pgx.Conn, f *health.Fac
 
 // failed is false for a table of walpost that is missing or unreadable.
 func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.ErrNoStore) }
-
-// unanswered tells a failed query from a definite answer that something is wrong.
-func unanswered(err error) bool {
-	_, definite := errors.AsType[*slot.Error](err)
-	return err != nil && !definite
-}

@@ -6,10 +6,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
-	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/internal/source"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -50,24 +53,25 @@ func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
 	return &s
 }
 
-// Relays says whether an instance speaks of the slot that PostgreSQL shows here.
-func Relays(s *admin.Status, info *slot.Info) bool {
-	if id := text(s.Slot.SystemID); id != "" && info.SystemID != "" && id != info.SystemID {
-		return false
-	}
-	if !s.Slot.Streaming || !info.Active || info.HolderApplication == "" {
-		return true
-	}
-	name := s.Slot.Name + "/" + s.Instance
-	return strings.HasPrefix("walpost/"+name, info.HolderApplication) || strings.HasPrefix(slot.Printer+name, info.HolderApplication) // the server cuts long names off
-}
-
 // FetchLive is AskInstance as facts. It is also nil for an instance that relays a slot of that name on another server.
 func FetchLive(ctx context.Context, listen string, info *slot.Info) *health.Instance {
-	if s := AskInstance(ctx, listen, info.Name); s != nil && Relays(s, info) {
-		return LiveFrom(s)
+	return LiveFrom(askRelayOf(ctx, listen, info))
+}
+
+func askRelayOf(ctx context.Context, listen string, info *slot.Info) *admin.Status {
+	if s := AskInstance(ctx, listen, info.Name); s != nil && s.Relays(info) {
+		return s
 	}
 	return nil
+}
+
+// GuardInput says how near the WAL limit is, for a command that has not asked the instance yet.
+func GuardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Input {
+	stored, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
+	if err != nil {
+		stored = nil
+	}
+	return source.GuardInput(cfg, info, stored, func() *admin.Status { return askRelayOf(ctx, cfg.Admin.Listen, info) })
 }
 
 // LiveFrom converts an instance's status, which may be nil.
@@ -116,54 +120,9 @@ func (g *Gatherer) fromInstance(f *health.Facts, last *admin.Status) {
 		f.Maintenance = &checkpoint.Maintenance{Since: m.Since, Until: m.Until, Reason: m.Reason, By: m.By}
 	}
 	for _, told := range last.Gaps {
-		f.Gaps = append(f.Gaps, gapFrom(told))
+		f.Gaps = append(f.Gaps, told.Recorded())
 	}
-	OfSource(g.Config, f.Gaps)
-	for i := range f.Gaps {
-		f.Gaps[i].Polled = f.Polls
-	}
-	if !f.Polls {
-		f.Slot = infoFrom(&last.Slot.Slot)
-	} else if c := last.Cursor; c != nil {
-		f.Cursor = &checkpoint.Cursor{Outbox: c.Table, Held: c.Held, LeaseUntil: c.LeaseUntil, Windows: c.Windows}
-		if c.Held {
-			f.Cursor.Owner = last.Instance
-		}
-	}
-}
-
-// infoFrom is the slot as the instance saw it last.
-func infoFrom(s *admin.Slot) *slot.Info {
-	is := func(b *bool) bool { return b != nil && *b }
-	i := &slot.Info{
-		Name: s.Name, Exists: is(s.Exists), Active: is(s.Active), ActivePID: s.ActivePID, HolderApplication: text(s.HolderApplication), HolderAddress: text(s.HolderAddress),
-		WALStatus: text(s.WALStatus), InvalidationCause: text(s.InvalidationCause), RestartLSN: position(s.RestartLSN), ConfirmedFlushLSN: position(s.ConfirmedLSN),
-		LagBytes: s.LagBytes, RetainedBytes: s.RetainedBytes, SafeWALBytes: s.SafeWALBytes, LimitBytes: s.LimitBytes, SystemID: text(s.SystemID),
-	}
-	if at := position(s.CurrentLSN); at != nil {
-		i.CurrentLSN = *at
-	}
-	return i
-}
-
-// gapFrom is a gap as the instance has told of it.
-func gapFrom(g admin.Gap) checkpoint.Gap {
-	gap := checkpoint.Gap{ID: g.ID, Reason: g.Reason, Detail: g.Detail, Tables: g.Tables, Dropped: g.Gone, NotedAt: g.Since}
-	if at := position(&g.From); at != nil {
-		gap.From = *at
-	}
-	if to := position(g.To); to != nil {
-		gap.To = *to
-	}
-	return gap
-}
-
-func position(s *string) *pglogrepl.LSN {
-	at, err := pglogrepl.ParseLSN(text(s))
-	if err != nil {
-		return nil
-	}
-	return &at
+	g.source().DescribeGaps(f.Gaps)
 }
 
 func text(s *string) string {

@@ -52,7 +52,7 @@ func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege
 			list = append(list, p)
 		}
 	}
-	reads := opt.Polls || opt.LaterSlot || opt.Deletes
+	reads := opt.ReadsRows()
 	schemas := []string{"walpost"}
 	for _, t := range opt.Tables {
 		schemas = append(schemas, t.Schema)
@@ -96,3 +96,6 @@ func Lacking(ctx context.Context, conn *pgx.Conn, opt Options) (list []Privilege
 	}
 	return list, nil
 }
+
+// ReadsRows reports whether the relay queries the outbox in normal operation, and not only for a backfill.
+func (opt Options) ReadsRows() bool { return opt.Polls || opt.LaterSlot || opt.Deletes }

@@ -15,19 +15,19 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
 // Options configure a Follower. All fields are required.
 type Options struct {
 	Config      *config.Config
+	Source      source.Failover
 	Translation *rows.Translation
 	Hosts       *pg.Hosts
 	Store       *checkpoint.Store
-	Application string   // application_name
-	ReadOnly    bool     // the relay confirms nothing, and so records no gaps
-	Key         poll.Key // of a polled table
+	Application string // application_name
+	ReadOnly    bool   // the relay confirms nothing, and so records no gaps
 	Log         *zap.Logger
 
 	NoteGap     func(checkpoint.Gap)  // hands a gap to the relay
@@ -154,11 +154,7 @@ func (f *Follower) Streams(at *pgx.ConnConfig, s Session) {
 // Watch checks periodically, and on lookNow, that the DSN still leads to the session's server, and ends the
 // session if not. It also compares old primaries. It runs until ctx ends.
 func (f *Follower) Watch(ctx context.Context) {
-	every := f.Config.Postgres.PollInterval
-	if f.Config.Source == config.SourcePoll {
-		every *= 3 // each look makes some transactions, and a relay with nothing to do is to make few
-	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(f.Source.WatchInterval())
 	defer tick.Stop()
 	for {
 		select {

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,11 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -94,12 +90,9 @@ func (f *Follower) lookAtStale(ctx context.Context) {
 // diverged.
 func (f *Follower) noteStale(ctx context.Context) {
 	for timeline, gap := range f.staleGaps {
-		if f.Config.Source != config.SourcePoll {
-			limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
-			end, _ := slot.TimelineEnd(limited, f.Hosts.Config(), f.Application, timeline) // without an answer, all counts
-			cancel()
-			gap.From = max(gap.From, end)
-		}
+		limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
+		gap.From = max(gap.From, f.Source.TimelineEnd(limited, f.Hosts.Config(), f.Application, timeline))
+		cancel()
 		if gap.To > gap.From && timeline != f.Timeline() { // else the newest primary had come back before the look
 			f.noteOldPrimary(ctx, gap)
 		}
@@ -142,18 +135,9 @@ func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.Conn
 		return gap, pg.Describe(err)
 	}
 	server := fmt.Sprintf("the old primary at %s (timeline %d)", old.Address, old.Timeline)
-	var events int
-	diverged := !old.InRecovery
-	if f.Config.Source == config.SourcePoll {
-		events, err = f.countInTable(limited, conn, ours, &gap)
-	} else if allWaiting {
-		events, err = f.countInSlot(limited, old, conn, &gap)
-	} else if from, is, failed := slot.Diverged(limited, ours, old.Config, f.Application); is {
-		gap.From, diverged = max(gap.From, from), true
-		events, err = f.countInSlot(limited, old, conn, &gap)
-	} else {
-		err = failed
-	}
+	events, diverged, err := f.Source.CountStranded(limited, source.OldPrimary{
+		Config: old.Config, Conn: conn, Current: ours, AllPending: allWaiting, Application: f.Application, Translation: f.Translation,
+	}, &gap)
 	switch {
 	case events > 0 && allWaiting:
 		gap.Detail = fmt.Sprintf("a second primary at %s (timeline %d) has at least %d unpublished events that this server may lack", old.Address, old.Timeline, events)
@@ -162,72 +146,8 @@ func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.Conn
 	case err == nil:
 	case ctx.Err() != nil, limited.Err() == nil && slot.IsPassing(err):
 		return gap, err
-	case diverged: // else it may be a standby like any other
+	case diverged || !old.InRecovery: // else it may be a standby like any other
 		gap.To, gap.Detail = walEnd, fmt.Sprintf("nothing tells whether %s has events that this server lacks: %v", server, err)
 	}
 	return gap, nil
-}
-
-// countInSlot reads a copy of the old primary's slot, and counts the unpublished events that were committed after
-// the timelines diverged. Quarantined events count too, though the slot has passed them.
-func (f *Follower) countInSlot(ctx context.Context, old pg.OldPrimary, conn *pgx.Conn, gap *checkpoint.Gap) (events int, err error) {
-	cfg := f.Config
-	aside, end, err := checkpoint.AsideSince(ctx, conn, cfg.Postgres.Slot, gap.From)
-	if err != nil {
-		return 0, err
-	}
-	gap.To = end
-	from := gap.From
-	if c, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot); err == nil && c != nil { // after a crash the slot is older
-		from = max(from, c.LSN)
-	}
-	d := decoder.New()
-	read, err := slot.Preview(ctx, slot.PreviewOptions{
-		Config: old.Config, Application: f.Application, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Messages: f.Translation.Messages,
-		LongMessage: 1 << 20, // no value is needed
-	}, func(m *slot.Message) (bool, error) {
-		c, err := rows.Decode(d, m)
-		if err == nil && (c.Kind == decoder.KindInsert || c.Kind == decoder.KindMessage) && c.Transaction != nil && c.Transaction.CommitLSN >= from {
-			events++
-			gap.To = max(gap.To, c.Transaction.CommitLSN+1)
-		}
-		return err == nil, err
-	})
-	if err == nil && !read.All {
-		err = errors.New("its slot was not read to the end in time")
-	}
-	if err == nil && end > 0 && len(aside) == 0 {
-		err = errors.New("a gap is open there")
-	}
-	return max(events, len(aside)), err // the slot may have those in quarantine, too
-}
-
-// countInTable is countInSlot for a polling relay. There the gap's end is not a WAL position; it only grows with
-// each event.
-func (f *Follower) countInTable(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, gap *checkpoint.Gap) (int, error) {
-	name, t := f.Config.Postgres.Slot, f.Translation
-	var ours *pgx.Conn // nil: all that waits counts
-	if at != nil {
-		var err error
-		if ours, err = pg.Connect(ctx, at, f.Application); err != nil {
-			return 0, err
-		}
-		defer func() { _ = ours.Close(context.WithoutCancel(ctx)) }()
-	}
-	aside, _, err := checkpoint.AsideSince(ctx, conn, name, 0)
-	if err != nil {
-		return 0, err
-	}
-	if len(aside) > 0 && ours != nil {
-		here, _, err := rows.Known(ctx, ours, name, t.Tables, t.IDColumn, aside)
-		if err != nil {
-			return 0, err
-		}
-		aside = slices.DeleteFunc(aside, func(id string) bool { return here[id] })
-	}
-	rows, highest, err := poll.OnlyThere(ctx, conn, ours, name, t.Tables[0], f.Key)
-	if n := rows + len(aside); n > 0 {
-		gap.To = gap.From + pglogrepl.LSN(max(highest, 0)) + pglogrepl.LSN(n)
-	}
-	return max(rows, len(aside)), err
 }

@@ -1,0 +1,51 @@
+package health
+
+import (
+	"cmp"
+
+	"github.com/walpost/walpost/checkpoint"
+)
+
+// CursorSource is the Source of a relay that polls.
+type CursorSource struct{}
+
+func (CursorSource) addFaults(f *Facts, l *list, _ []Finding) bool {
+	if f.Cursor == nil {
+		l.addErr(sourceCode(f.CursorErr), f.CursorErr)
+		return true
+	}
+	l.addErr(Clone, f.Clone)
+	l.addErr(sourceCode(f.CursorErr), f.CursorErr)
+	if t, told := f.Owner.Troubles[f.Name]; told && len(*l) == 0 && f.Cursor.Held && !f.besideActive() {
+		l.add(finding(t.Reason, f.Owner.Name()+" has the lease, and is not ready: "+t.Detail, t.Hint))
+	}
+	return false
+}
+
+func (CursorSource) addLag(*Facts, *list) {}
+
+func (CursorSource) addWALFindings(*Facts, *list) {}
+
+func (CursorSource) relayExplainsQuarantine(*Facts) bool { return false }
+
+func (CursorSource) inactive(_ *Facts, relayHint string) (text, hint string) {
+	return "no relay has the lease of the cursor: nothing is published",
+		cmp.Or(relayHint, `start "walpost run --source poll"; if it runs, its log says why it does not poll`)
+}
+
+func (CursorSource) late(f *Facts) (text, hint string) {
+	return "events wait, the oldest since " + Stamp(f.WaitingSince), "ask the relay that has the lease why, " + f.Owner.Name() + ": " + askThere
+}
+
+func (CursorSource) olderRows() (noun, hint string) { return "cursor", checkpoint.OlderPolledHint }
+
+func (CursorSource) kafkaOnlyText(f *Facts) string {
+	return f.KafkaOnly.String() + "; or their rows are in a table that was the outbox before a swap"
+}
+
+func (CursorSource) walLimit(*Facts) string { return "none: polling retains no WAL" }
+
+func (CursorSource) checkReplication(*CheckPostgresFacts, *checkWriter) {}
+
+// runsWithoutTables is false because the cursor is in one of them.
+func (CursorSource) runsWithoutTables() bool { return false }

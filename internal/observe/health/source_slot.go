@@ -1,0 +1,189 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// SlotSource is the Source of a relay that streams from a replication slot. It needs Facts.Slot.
+type SlotSource struct{}
+
+func (SlotSource) addFaults(f *Facts, l *list, reported []Finding) bool {
+	l.addErr(Clone, f.Clone) // no other hint is right for a clone
+	if f.NoStandby != nil {  // no other hint helps until it is back
+		l.addErr(StandbyMissing, f.NoStandby)
+	}
+	if list(reported).has(StandbyMissing) {
+		l.merge(reported)
+	}
+	l.addSlotErr(TwoPrimaries, f.TwoPrimaries)
+	l.addErr("wrong_source", f.WrongSource) // the slot may be lost all the same
+	if f.SlotErr != nil {
+		l.add(f.slotFault())
+	}
+	l.addErr(sourceCode(f.PublicationErr), f.PublicationErr)
+	l.addErr(TableUnpublished, f.Unpublished)
+	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
+		if err := f.Published.ChangedSince(r.Publication); err != nil {
+			l.add(finding("publication_changed", err.Error(), "the relay sees it at its next look (postgres.poll_interval), and notes what may be missing"))
+		}
+	}
+	if other := f.otherKafka(); other != nil && f.Relay.reason() != sink.Moved { // else the relay says it, with the fix
+		l.add(*other)
+	}
+	l.addSlotErr(OnlyPrinted, slot.OnlyPrinted(f.Slot))
+	l.addSlotErr(AnotherProgram, slot.Stranger(f.Slot))
+	if f.Locked != nil {
+		locked := findingOf(TableLocked, f.Locked)
+		locked.Planned = false
+		l.add(locked)
+	}
+	return false
+}
+
+func (f *Facts) slotFault() Finding {
+	found := findingOf(sourceCode(f.SlotErr), f.SlotErr)
+	switch {
+	case found.Code == SlotMissing && !f.HadSlot:
+		found.Next, found.Role = "walpost init", byOwner
+	case found.Code == SlotMissing, found.Code == SlotLost:
+		if !f.Messages {
+			found.Next = "walpost recover"
+		}
+		if f.Relay == nil {
+			found.Hint += `. A relay ends without its slot: start it again while recover waits for it. With --offline, recover needs no relay`
+			if !f.Messages {
+				found.Next = "walpost recover --offline"
+			}
+		}
+	}
+	return found
+}
+
+// addLag names the side that the events wait for.
+func (SlotSource) addLag(f *Facts, l *list) {
+	r := f.Relay
+	if r.Reason != nil || r.LagSeconds == nil || seconds(*r.LagSeconds) <= farBehind {
+		return
+	}
+	hint := fmt.Sprintf("it publishes %.0f events a second: nothing, if the lag shrinks; else look at the load of the brokers, and at the network", r.PublishedSec)
+	if r.InFlight == 0 && f.Slot.ActivePID != nil {
+		hint = fmt.Sprintf("no event waits for Kafka now. PostgreSQL may be reading much WAL, as of a large transaction, which ends by itself. "+
+			"This tells what it waits for: select wait_event from pg_stat_activity where pid = %d", *f.Slot.ActivePID)
+	}
+	found := finding("lagging", fmt.Sprintf("the relay is up to %s behind", seconds(*r.LagSeconds).Truncate(time.Second)), hint)
+	found.Next, found.Since = hint, r.At.Add(-seconds(*r.LagSeconds))
+	l.add(found)
+}
+
+func (SlotSource) addWALFindings(f *Facts, l *list) {
+	i := f.Slot
+	if i.SyncStandby {
+		l.add(finding(SynchronousStandby, slot.SyncStandbyText, slot.SyncStandbyHint))
+	}
+	if i.WALStatus == "unreserved" {
+		l.add(finding(WALNearLimit, fmt.Sprintf("slot %q holds more WAL than max_slot_wal_keep_size allows, and may be lost at the next checkpoint", i.Name),
+			"raise max_slot_wal_keep_size and reload the server, then let the relay catch up"))
+	}
+	if f.WAL.Stage >= guard.Urgent && (i.WALStatus != "unreserved" || f.WAL.ByOther()) {
+		near := finding(WALNearLimit, WALText(i, &f.WAL), f.WAL.Hint(i))
+		if f.WAL.Fault == guard.Transaction && i.RestartPinner != nil {
+			near.Next = i.RestartPinner.End()
+		} else if f.WAL.Fault == guard.Ours && i.Active {
+			near.Next = f.WAL.RaiseLimit() // a fault of the relay is a finding of its own
+		}
+		l.add(near)
+	}
+	for _, s := range f.Standbys {
+		if !s.Wrong() { // a failover that loses the slot is no fault unless an operator has set up something else
+			continue
+		}
+		text := "standby " + s.Address + ": " + s.Text
+		if !s.Usable && !s.Refuses {
+			text += "; a failover to it would lose the slot"
+		}
+		found := finding("standby_slot", text, s.HintText)
+		found.Planned = !s.HoldsWAL && !s.Refuses
+		l.add(found)
+	}
+}
+
+func (SlotSource) relayExplainsQuarantine(f *Facts) bool {
+	reason := f.Relay.reason()
+	return reason == Misnamed || reason == sink.NotKept && f.backfills()
+}
+
+func (SlotSource) inactive(f *Facts, relayHint string) (text, hint string) {
+	hint = cmp.Or(relayHint, `start "walpost run"; if it runs, its log says why it does not stream`)
+	if f.backfills() {
+		hint = "nothing while a relay fills the gap: it takes the slot after that; else " + hint
+	}
+	return fmt.Sprintf("slot %q is not active: nothing is relayed, and the WAL it holds grows", f.Name), hint
+}
+
+func (SlotSource) late(f *Facts) (text, hint string) {
+	hint = "ask that relay why: "
+	if f.Relay != nil {
+		hint = "the instance that answers here only waits for the slot; ask the one that has it: "
+	}
+	hint += Holder(f.Slot) + ". " + askThere
+	if pid := f.Slot.ActivePID; pid != nil {
+		hint += ". If that relay has ended, " + slot.SilentSenderHint(*pid)
+	}
+	return fmt.Sprintf("events of slot %q wait: only what was committed before %s is known to be published", f.Name, Stamp(f.WaitingSince)), hint
+}
+
+func (SlotSource) olderRows() (noun, hint string) { return "slot", checkpoint.OlderHint }
+
+func (SlotSource) kafkaOnlyText(f *Facts) string { return f.KafkaOnly.String() }
+
+func (SlotSource) walLimit(f *Facts) string {
+	v, i := &f.WAL, f.Slot
+	switch {
+	case f.Unreachable != nil:
+		return "unknown"
+	case v.Limit == "" && i.RetainedBytes == nil:
+		return "the slot retains no WAL"
+	case v.Limit == "" && i.LimitBytes == nil:
+		return "none is set, so an outage can fill the disk"
+	case v.Limit == "":
+		return "0 % used"
+	}
+	text := fmt.Sprintf("%.0f %% used, ", 100*v.Share)
+	if v.Left < 0 {
+		text += "no growth measured"
+	} else {
+		text += v.String()
+	}
+	if v.Stage > guard.Calm {
+		text += " (" + v.Stage.String() + ")"
+	}
+	return text
+}
+
+func (SlotSource) checkReplication(f *CheckPostgresFacts, w *checkWriter) {
+	if item := w.item("replication", "").by(checkAdministrator); item.outcome(f.Replication) {
+		item.pass("role %q can open a replication connection", f.Role)
+	}
+	if item := w.item("slot_capacity", "").by(checkAdministrator); item.outcome(f.Capacity) {
+		item.pass("max_replication_slots has room for the slot")
+	}
+	switch item := w.item("wal_limit", "").by(checkAdministrator); {
+	case !item.outcome(f.WALLimit):
+	case f.SlotLimit != "":
+		item.pass("max_slot_wal_keep_size is %s", f.SlotLimit)
+	case f.Budget != "":
+		item.pass("max_slot_wal_keep_size is unlimited, and guard.wal_budget is %s", f.Budget)
+	default:
+		item.add(Warn, "max_slot_wal_keep_size is unlimited and guard.wal_budget is unset, so a stopped relay can fill the disk; choose a limit that fits the disk",
+			"alter system set max_slot_wal_keep_size = '50GB'; select pg_reload_conf()")
+	}
+}
+
+func (SlotSource) runsWithoutTables() bool { return true }

@@ -1,0 +1,174 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/slot"
+)
+
+// Commands has the checks, actions and hints of the operator commands that depend on the source.
+type Commands interface {
+	// CheckSupported returns a usage error if the source does not support a top-level command, such as "drain".
+	// givesUp says that the command is "recover --give-up".
+	CheckSupported(command string, givesUp bool) error
+	// CheckKnown returns a warning if the configuration names a source that this database has never had, or nil. A
+	// command would report on it as if all were well.
+	CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error
+	// CheckBeforeCleanup refuses to delete rows from tables that the source was not created for.
+	CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error
+
+	// SetupOptions returns opt with the fields set that select the source in package setup.
+	SetupOptions(opt setup.Options) setup.Options
+	// Init creates what the source needs and the database lacks.
+	Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error)
+	// InitSQL returns the statements that Init would run in an empty database.
+	InitSQL(opt setup.Options) (string, error)
+	// WarningsAfterInit reports what Init leaves as it is although a relay will refuse it.
+	WarningsAfterInit(ctx context.Context, conn *pgx.Conn) []*problem.Error
+
+	// NoGapAnswer is what recover prints if no gap is open. It is empty if the caller must check the slot and its
+	// relay first.
+	NoGapAnswer(ctx context.Context, conn *pgx.Conn) (string, error)
+	// PendingHint names the command that publishes the pending events. If it calls connect, it closes that connection.
+	PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) string
+}
+
+func (slotSource) CheckSupported(string, bool) error { return nil }
+
+func (c cursorSource) CheckSupported(command string, givesUp bool) error {
+	var hint string
+	switch {
+	case c.cfg.Postgres.MarkColumn != "" && slices.Contains([]string{"verify", "replay", "cleanup"}, command):
+		return cli.UsageError("walpost "+command+" cannot tell when a row was written that has a mark: the mark changes the row",
+			`see "A table that may not be altered" in docs/polling.md`)
+	case command == "slot", command == "guard":
+		hint = `"walpost status" shows the cursor, which holds no WAL back`
+	case command == "drain":
+		hint = `"walpost run" publishes what waits, and "walpost status" tells when nothing does; SIGTERM ends it`
+	case command == "peek":
+		hint = `"walpost run --sink stdout" shows what comes, and takes nothing`
+	case command == "recover" && !givesUp:
+		hint = `"walpost status" says why a relay does not poll. For each gap it says how to publish the events. Only after that, "walpost recover --source poll --give-up REASON" closes the gap`
+	default:
+		return nil
+	}
+	return cli.UsageError("walpost "+command+" needs a replication slot, and source poll has none", hint)
+}
+
+func (s slotSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error {
+	return checkKnown(ctx, conn, s.name(), tables)
+}
+
+// CheckKnown first looks for a cursor of the same name with another number of shares.
+func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error {
+	first := c.shares()[0]
+	name, _, configured := checkpoint.ShareOf(first)
+	all, _ := checkpoint.Cursors(ctx, conn) // the command itself reports a server that does not answer
+	for _, other := range all {
+		if otherName, _, created := checkpoint.ShareOf(other); otherName == name && created != configured && !slices.Contains(all, first) {
+			return &slot.Error{
+				Kind: slot.ErrNotFound, Text: fmt.Sprintf("cursor %q was made with --shares %d, and not %d", name, created, configured),
+				HintText: fmt.Sprintf("give --shares %d", created),
+			}
+		}
+	}
+	return checkKnown(ctx, conn, first, tables)
+}
+
+func checkKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Table) *slot.Error {
+	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, name, tables)); ok && unknown.Kind == slot.ErrNotFound {
+		return unknown
+	}
+	return nil
+}
+
+func (s slotSource) CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+	return CheckOwner(ctx, conn, s.cfg, tables)
+}
+
+// CheckBeforeCleanup has nothing to check: a cursor names its table, and the cleanup finds the cursors by that name.
+func (cursorSource) CheckBeforeCleanup(context.Context, *pgx.Conn, []slot.Table) error { return nil }
+
+func (slotSource) SetupOptions(opt setup.Options) setup.Options { return opt }
+
+func (c cursorSource) SetupOptions(opt setup.Options) setup.Options {
+	opt.Polls, opt.Marks, opt.Shares = true, c.cfg.Postgres.MarkColumn, c.cfg.Postgres.Shares
+	return opt
+}
+
+func (slotSource) Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error) {
+	return setup.Run(ctx, at, opt)
+}
+
+func (cursorSource) Init(ctx context.Context, at *pgx.ConnConfig, opt setup.Options) (*setup.Result, error) {
+	result, err := setup.Poll(ctx, at, opt)
+	if err == nil && len(result.Gaps) > 0 {
+		result.Older = 0 // the gap's hint covers these rows; a snapshot would repeat published events and close no gap
+	}
+	return result, err
+}
+
+func (slotSource) InitSQL(opt setup.Options) (string, error) { return setup.SQL(opt) }
+
+func (cursorSource) InitSQL(opt setup.Options) (string, error) { return setup.PollSQL(opt) }
+
+func (slotSource) WarningsAfterInit(context.Context, *pgx.Conn) []*problem.Error { return nil }
+
+// WarningsAfterInit reports the cursors that were created in another database.
+func (c cursorSource) WarningsAfterInit(ctx context.Context, conn *pgx.Conn) (warnings []*problem.Error) {
+	for _, share := range c.shares() {
+		err := CheckCursor(ctx, conn, c.cfg.ForShare(share))
+		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
+			warnings = append(warnings, &problem.Error{Text: "a relay will not start: " + refused.Error(), HintText: refused.Hint()})
+		}
+	}
+	return warnings
+}
+
+func (slotSource) NoGapAnswer(context.Context, *pgx.Conn) (string, error) { return "", nil }
+
+func (c cursorSource) NoGapAnswer(ctx context.Context, conn *pgx.Conn) (string, error) {
+	if err := CheckCursor(ctx, conn, c.cfg); relay.NeedsDecision(err) {
+		return "", &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err)}
+	}
+	return `no gap is open, so nothing is given up; "walpost status" tells whether events wait`, nil
+}
+
+// PendingHint names drain if the slot cannot be inspected, because drain checks the slot itself.
+func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, error)) string {
+	conn, err := connect()
+	if err != nil {
+		return drainHint(nil)
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	info, err := s.Inspect(ctx, conn)
+	if err != nil {
+		return drainHint(nil)
+	}
+	return drainHint(slot.CheckSlot(info, conn.Config().Database))
+}
+
+// drainHint names drain, unless broken says why no relay can stream from the slot.
+func drainHint(broken error) string {
+	switch {
+	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
+		return "walpost recover"
+	case broken != nil:
+		return "walpost status, which says why no relay can use the slot"
+	}
+	return "walpost drain"
+}
+
+func (cursorSource) PendingHint(context.Context, func() (*pgx.Conn, error)) string {
+	return "walpost run, if no relay runs: it publishes what waits"
+}

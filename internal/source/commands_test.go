@@ -1,0 +1,34 @@
+package source
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestPendingHintOfABrokenSlot: drain refuses each of these slots.
+func TestPendingHintOfABrokenSlot(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
+		if hint := drainHint(&slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
+			t.Errorf("%v: %s", kind, hint)
+		}
+	}
+}
+
+// TestPendingHintNamesASupportedCommand: a polling relay has no slot that could be drained.
+func TestPendingHintNamesASupportedCommand(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{config.SourceSlot, config.SourcePoll} {
+		src := Of(&config.Config{Source: kind})
+		hint := src.PendingHint(t.Context(), func() (*pgx.Conn, error) { return nil, errors.New("unreachable") })
+		if drains := src.CheckSupported("drain", false) == nil; strings.Contains(hint, "drain") != drains || drains != (kind == config.SourceSlot) {
+			t.Errorf("source %s: drain is supported: %t; hint: %s", kind, drains, hint)
+		}
+	}
+}

@@ -1,0 +1,256 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/poll"
+	"github.com/walpost/walpost/slot"
+)
+
+// Status supplies the facts of "walpost status" that depend on the source.
+type Status interface {
+	// NewFacts returns facts that name the source and have nothing else.
+	NewFacts() *health.Facts
+	// Connect connects to the newest server among the hosts of at, and prefers one that has the slot.
+	Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error)
+	// Gather adds what PostgreSQL knows of the source. It returns an error only if a query fails.
+	Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) error
+	// Reconcile completes the gathered facts with the checkpoint and the status of the local instance; both may be
+	// nil. It returns that status, or nil if the instance relays another source of the same name.
+	Reconcile(f *health.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status
+	// Recall takes the place of Gather while PostgreSQL is unreachable: it adds what the local instance, which may be
+	// nil, saw last.
+	Recall(f *health.Facts, local *admin.Status)
+	// Unusable reports whether a relay would stop at once because the source is missing or lost. It also returns the
+	// slot, if the source is one.
+	Unusable(ctx context.Context, conn *pgx.Conn) (bool, *slot.Info, error)
+}
+
+// StatusQuery is what Gather needs besides the configuration.
+type StatusQuery struct {
+	Hosts       *pgx.ConnConfig // all hosts of the DSN
+	Application string
+	Tables      []slot.Table                   // those that the configuration names
+	Select      slot.Selector                  // finds those that it selects by pattern; may be nil
+	IDColumn    func(*decoder.Relation) string // nil skips the check for reused ids
+	Connector   bool                           // the publication is a Debezium connector's, which may filter rows
+}
+
+func (s slotSource) NewFacts() *health.Facts {
+	return &health.Facts{Name: s.name(), Source: health.SlotSource{}, Messages: s.cfg.Messages()}
+}
+
+func (c cursorSource) NewFacts() *health.Facts {
+	return &health.Facts{Name: c.name(), Source: health.CursorSource{}}
+}
+
+func (s slotSource) Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error) {
+	return pg.Connect(ctx, pg.Newest(ctx, at, s.name(), application), application)
+}
+
+func (cursorSource) Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error) {
+	return pg.Connect(ctx, pg.Newest(ctx, at, "", application), application)
+}
+
+// topicsShown is how long a change of the topic template is shown.
+const topicsShown = 7 * 24 * time.Hour
+
+// Gather inspects the slot, its publication and the standbys.
+func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+	if f.Slot, err = slot.Inspect(ctx, conn, f.Name); err != nil {
+		return err
+	}
+	f.NoStandby = pg.MissingStandbys(ctx, conn)
+	if f.Slot.InRecovery {
+		queryPrimary(ctx, q, f)
+	}
+	if f.SlotErr = slot.CheckSlot(f.Slot, q.Hosts.Database); f.Messages {
+		f.SlotErr = slot.WithoutTable(f.SlotErr)
+	}
+	if err := s.queryPublication(ctx, conn, q, f); err != nil {
+		return err
+	}
+	var began bool
+	if f.WaitingSince, began, err = checkpoint.Late(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if !began && (f.Slot.LagBytes == nil || *f.Slot.LagBytes < muchLag) {
+		f.WaitingSince = time.Time{}
+	}
+	if f.RelayCluster, err = checkpoint.KafkaInUse(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.TopicChange, err = checkpoint.LastTopicChange(ctx, conn, f.Name); failed(err) {
+		return pg.Describe(err)
+	}
+	if f.TopicChange != nil && f.At.Sub(f.TopicChange.At) > topicsShown {
+		f.TopicChange = nil
+	}
+	if !f.Slot.Exists {
+		if !q.Connector {
+			f.WrongSource = ForgottenSource(ctx, conn, s.cfg)
+		}
+		f.TwoPrimaries = slot.OnOlderPrimary(ctx, q.Hosts, f.Name, q.Application)
+		return nil
+	}
+	f.Standbys = slot.LookAtStandbys(ctx, q.Hosts, q.Application, f.Slot)
+	var since *time.Time
+	if !f.Slot.Active && conn.QueryRow(ctx, inactiveSince, f.Name).Scan(&since) == nil && since != nil {
+		f.LastActive = *since
+	}
+	return nil
+}
+
+// inactiveSince is null before PostgreSQL 17.
+const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz from pg_replication_slots s where slot_name = $1`
+
+// queryPublication resolves the outbox tables and checks what depends on them.
+func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *health.Facts) (err error) {
+	if f.Tables = q.Tables; q.Select != nil {
+		var matches slot.Matches
+		matches, err = q.Select(ctx, conn, false)
+		if f.Tables = slices.Concat(q.Tables, matches.Tables); err == nil && len(f.Tables) == 0 {
+			err = matches.Err
+		} else {
+			f.Unpublished = matches.Err
+		}
+	}
+	if err == nil {
+		f.Published, err = slot.CheckPublication(ctx, conn, s.cfg.Postgres.Publication, f.Tables)
+	}
+	if err == nil && !q.Connector {
+		err = slot.CheckComplete(ctx, conn, f.Published, f.Tables)
+	}
+	if unanswered(err) {
+		return err
+	}
+	if f.PublicationErr = err; f.Tables == nil {
+		return nil
+	}
+	if f.SlotErr == nil {
+		if f.SlotErr = CheckOwner(ctx, conn, s.cfg, f.Tables); unanswered(f.SlotErr) {
+			return f.SlotErr
+		}
+	}
+	if len(f.Tables) > 0 {
+		f.Deleting, _ = verify.DeletingTables(ctx, conn, f.Name, f.Tables) // only advice
+	}
+	if q.IDColumn == nil {
+		return nil
+	}
+	switch err := rows.Reused(ctx, conn, f.Name, f.Tables, q.IDColumn); {
+	case pg.IsNotPlain(err):
+		f.Skipped = append(f.Skipped, fmt.Errorf("it is not checked whether ids are given again: %w", err))
+	case unanswered(err):
+		return err
+	default:
+		f.Reused = err
+	}
+	return nil
+}
+
+// queryPrimary counts the lag of a slot on a standby from the end of the primary's WAL, where the DSN names
+// both. It also checks the primary's synchronous standbys and its oldest transaction.
+func queryPrimary(ctx context.Context, q StatusQuery, f *health.Facts) {
+	conn, err := pg.Connect(ctx, pg.Primary(q.Hosts), q.Application)
+	if err != nil {
+		return
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	f.NoStandby = pg.MissingStandbys(ctx, conn)
+	_ = f.Slot.FindOpenTransaction(ctx, conn) // without it, status only names none
+	if end, _, err := slot.Ended(ctx, conn); err == nil {
+		f.Slot.Follow(end)
+	}
+}
+
+// failed is false for a table of walpost that is missing or unreadable.
+func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.ErrNoStore) }
+
+// unanswered tells a failed query from a definite answer that something is wrong.
+func unanswered(err error) bool {
+	_, definite := errors.AsType[*slot.Error](err)
+	return err != nil && !definite
+}
+
+// Gather inspects the cursor and counts the pending rows.
+func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, _ StatusQuery, f *health.Facts) (err error) {
+	f.Tables = rows.SlotTables(c.cfg.Postgres.Tables)
+	if f.Cursor, err = checkpoint.ReadCursor(ctx, conn, f.Name); err != nil {
+		return pg.Describe(err)
+	}
+	if f.Cursor == nil {
+		f.CursorErr = poll.Missing(ctx, conn, f.Name)
+		return nil
+	}
+	if _, _, of := checkpoint.ShareOf(f.Name); of > 1 {
+		f.Owner, _ = checkpoint.ReadWorker(ctx, conn, f.Cursor.Owner) // without it, events that wait for long show a fault
+	}
+	if f.Owner.Instance = f.Cursor.Owner; f.Clone != nil {
+		return nil
+	}
+	if !f.Cursor.Held { // else a relay has accepted table and cursor, and its configuration may differ
+		err = CheckCursor(ctx, conn, c.cfg)
+	}
+	if err == nil {
+		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], KeyOf(c.cfg), health.MostWaiting)
+	}
+	if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
+		f.CursorErr, err = err, nil
+	}
+	return err
+}
+
+func (s slotSource) Reconcile(f *health.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+	if local != nil && !local.Relays(f.Slot) {
+		local = nil
+	}
+	f.WAL = judgeWAL(s.cfg, f.Slot, stored, local)
+	return local
+}
+
+func (cursorSource) Reconcile(_ *health.Facts, _ *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+	return local
+}
+
+func (s slotSource) Recall(f *health.Facts, local *admin.Status) {
+	f.Slot = &slot.Info{Name: s.name()}
+	if local != nil {
+		f.Slot = local.Slot.Info()
+	}
+}
+
+func (cursorSource) Recall(f *health.Facts, local *admin.Status) {
+	if local == nil || local.Cursor == nil {
+		return
+	}
+	c := local.Cursor
+	f.Cursor = &checkpoint.Cursor{Outbox: c.Table, Held: c.Held, LeaseUntil: c.LeaseUntil, Windows: c.Windows}
+	if c.Held {
+		f.Cursor.Owner = local.Instance
+	}
+}
+
+func (s slotSource) Unusable(ctx context.Context, conn *pgx.Conn) (bool, *slot.Info, error) {
+	info, err := s.Inspect(ctx, conn)
+	return err == nil && slot.CheckSlot(info, conn.Config().Database) != nil, info, err
+}
+
+func (c cursorSource) Unusable(ctx context.Context, conn *pgx.Conn) (bool, *slot.Info, error) {
+	cursor, err := checkpoint.ReadCursor(ctx, conn, c.name())
+	return cursor == nil, nil, err
+}
