@@ -306,7 +306,11 @@ func TestWhatFillsTheMemoryGoesAtOnce(t *testing.T) {
 			r.send(t, "t", 0, "x")
 			r.until(t, "the other partition", func() bool { return r.ackedTotal() == 1 })
 			if election {
-				full := func() bool { r.Kafka.mu.Lock(); defer r.Kafka.mu.Unlock(); return r.outage == nil && r.bufferFull() }
+				full := func() bool {
+					r.Kafka.mu.Lock()
+					defer r.Kafka.mu.Unlock()
+					return r.outage == nil && r.buffer.exhausted()
+				}
 				go func() {
 					for !full() && retry.Wait(r.ctx, time.Millisecond) == nil {
 					}

@@ -62,7 +62,7 @@ func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
 	}
 	level := zapcore.DebugLevel
 	if _, told := from.clock.now(clockShown); !told {
-		level = k.limitedLevel(wrongClock.reason, zapcore.WarnLevel)
+		level = k.limiter.level(wrongClock.reason, zapcore.WarnLevel)
 	}
 	from.clock = clock{at, now}
 	k.log.Log(level, "events are ahead of a broker's clock: they get its time",

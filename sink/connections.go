@@ -148,10 +148,10 @@ func (k *Kafka) isStuck() bool {
 			h.askedOther, k.askedOther, stuck = age, now, true
 		}
 	}
-	for l := range k.held {
+	for l := range k.holds.lanes {
 		look(l.hold)
 	}
-	if k.topicHolds > 0 {
+	if k.holds.topics > 0 {
 		for _, t := range k.topics {
 			if t.hold != nil {
 				look(t.hold)
@@ -235,7 +235,7 @@ func (k *Kafka) watchAddresses(ctx context.Context) error {
 			k.namedCluster = k.cluster
 		}
 		if err := k.moved(); err != nil {
-			k.log.Log(k.limitedLevel("moved", zap.WarnLevel), "kafka.brokers leads to another cluster now", zap.Error(err), zap.String("hint", err.HintText))
+			k.limiter.log("moved", zap.WarnLevel, "kafka.brokers leads to another cluster now", zap.Error(err), zap.String("hint", err.HintText))
 		}
 		k.mu.Unlock()
 	}
@@ -303,7 +303,7 @@ func (k *Kafka) findOurs(ctx context.Context) bool {
 		return ctx.Err() != nil
 	}
 	k.foreignSince = time.Time{}
-	k.log.Log(k.limitedLevel("foreign", zap.WarnLevel), "another Kafka cluster answers at a broker's address: walpost goes on with the other brokers of its cluster",
+	k.limiter.log("foreign", zap.WarnLevel, "another Kafka cluster answers at a broker's address: walpost goes on with the other brokers of its cluster",
 		zap.String("cluster", ours), zap.Strings("brokers", found))
 	k.transport.only(found)
 	return true

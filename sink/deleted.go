@@ -79,7 +79,7 @@ func (k *Kafka) noteDeleted(topics []string, ends map[Partition]bounds) {
 	}
 	for _, name := range topics {
 		if i, was := slices.BinarySearch(k.deleted, name); !was {
-			k.log.Log(k.limitedLevel("deleted", zap.WarnLevel), "a topic that had records is deleted, or walpost's principal has no right to it any more", zap.String("topic", name))
+			k.limiter.log("deleted", zap.WarnLevel, "a topic that had records is deleted, or walpost's principal has no right to it any more", zap.String("topic", name))
 			k.deleted = slices.Insert(slices.Clone(k.deleted), i, name)
 		}
 	}

@@ -18,3 +18,32 @@ func someOfEach(holds []Hold) []Hold {
 	}
 	return kept[:min(len(kept), MaxHolds)]
 }
+
+// holdSet tracks which lanes and topics are blocked, so that nobody has to search all of them. The
+// sink's mutex guards it.
+type holdSet struct {
+	lanes  map[*lane]struct{}
+	topics int // how many
+}
+
+func (s *holdSet) beginLane(l *lane, h *Hold) {
+	l.hold, s.lanes[l] = h, struct{}{}
+}
+
+// endLane ends a lane's hold, if it has one.
+func (s *holdSet) endLane(l *lane) {
+	if l.hold != nil {
+		delete(s.lanes, l)
+		l.hold = nil
+	}
+}
+
+func (s *holdSet) beginTopic(t *topic, h *Hold) {
+	t.hold = h
+	s.topics++
+}
+
+func (s *holdSet) endTopic(t *topic) {
+	t.hold = nil
+	s.topics--
+}

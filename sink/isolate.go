@@ -15,12 +15,12 @@ import (
 func (k *Kafka) quarantineBlocked() {
 	k.setWaitingAside()
 	q := &k.quarantine
-	if q.Keep == nil || q.TopicAfter == 0 || k.topicHolds == 0 && len(k.held) == 0 {
+	if q.Keep == nil || q.TopicAfter == 0 || k.holds.topics == 0 && len(k.holds.lanes) == 0 {
 		return
 	}
 	g := k.newFactGatherer()
 	decide := func(t *topic, l *lane, h *Hold) {
-		g.facts.Sink.BufferFull, g.facts.Others.BlockedTopics = k.bufferFull(), k.topicHolds
+		g.facts.Sink.BufferFull, g.facts.Others.BlockedTopics = k.buffer.exhausted(), k.holds.topics
 		switch isolation.Decide(g.gather(t, l, h)) {
 		case isolation.QuarantineTopic:
 			if k.quarantineTopic(t, h); k.topics[t.name] == t {
@@ -38,7 +38,7 @@ func (k *Kafka) quarantineBlocked() {
 		decide(t, nil, t.hold)
 		k.forgetMissing(t, hadRecords)
 	}
-	for l := range k.held {
+	for l := range k.holds.lanes {
 		decide(l.topic, l, l.hold)
 	}
 }
@@ -58,11 +58,6 @@ func (k *Kafka) topicFollowsEvent(t *topic) bool {
 	return isolation.Decide(&f) == isolation.QuarantineTopic
 }
 
-// bufferFull reports whether Submit waits for memory. The mutex is held.
-func (k *Kafka) bufferFull() bool {
-	return k.roomNeeded > 0 && k.pool.charged(k.roomNeeded, k.opt.LimitBytes) > k.opt.LimitBytes
-}
-
 // quarantinePartition moves a lane's records to the quarantine. Later records of their keys follow
 // them. Records of other keys are still tried, and are quarantined at their first failure. It returns
 // false if there is no quarantine. The mutex is held.
@@ -75,7 +70,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 	l.maybeStored, l.needsNewEpoch = 0, l.needsNewEpoch || frozen > 0
 	e, _ := errors.AsType[*DeliveryError](l.hold.Err)
 	keys := make(map[uint64][]byte)
-	k.takeOut(&l.queue, l.topic.name, func([]byte) bool { return true }, func(r *Record) {
+	k.buffer.takeOut(&l.queue, l.topic.name, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
 		name := q.name(l.topic.name, r.Key, false)
 		if _, more := keys[name]; !more {
@@ -93,10 +88,10 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		k.groupHeld(name, Behind)
 	}
 	if len(keys) > 0 {
-		k.lanes--
+		k.buffer.queues--
 	}
 	if !l.aside {
-		k.log.Log(k.limitedLevel("aside", zapcore.WarnLevel), "partition set aside: its events wait in quarantine", zap.String("topic", l.topic.name),
+		k.limiter.log("aside", zapcore.WarnLevel, "partition set aside: its events wait in quarantine", zap.String("topic", l.topic.name),
 			zap.Int32("partition", l.partition), zap.String("reason", l.hold.Reason), zap.String("hint", e.HintText))
 	}
 	l.aside = true
@@ -105,7 +100,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		l.state = idle
 	}
 	l.hold.loggedReason = "" // so that no "partition flows again" is logged
-	k.endHold(l)
+	k.holds.endLane(l)
 	return true
 }
 
@@ -137,11 +132,11 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 			k.bumpEpoch(l)
 		}
 		l.limit, l.attempts, l.headRefused = 0, 0, false
-		k.endHold(l)
+		k.holds.endLane(l)
 	}
 	if name := k.quarantine.name(t.name, nil, true); !k.quarantine.heldTopic(t.name) || k.quarantine.groups[name] != nil {
 		k.groupHeld(name, Topic)
-		k.log.Log(k.limitedLevel("aside", zapcore.WarnLevel), "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
+		k.limiter.log("aside", zapcore.WarnLevel, "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
 	}
 }
 
@@ -150,9 +145,9 @@ func (k *Kafka) takeTopic(q *queue, t *topic, hold *Hold, each func(*Record)) {
 	if q.count == 0 {
 		return
 	}
-	k.lanes--
+	k.buffer.queues--
 	e, _ := errors.AsType[*DeliveryError](hold.Err)
-	k.takeOut(q, t.name, func([]byte) bool { return true }, func(r *Record) {
+	k.buffer.takeOut(q, t.name, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
 		if e != nil {
 			set.Detail = explained(e)

@@ -27,14 +27,14 @@ type factGatherer struct {
 // newFactGatherer starts a pass with the facts that all partitions share. The mutex is held.
 func (k *Kafka) newFactGatherer() *factGatherer {
 	q, now := &k.quarantine, time.Now()
-	g := &factGatherer{now: now, quarantine: q, releasing: k.releasing, settledBytes: k.settledBytes, reasons: make(map[string]reasonFacts)}
+	g := &factGatherer{now: now, quarantine: q, releasing: k.releasing, settledBytes: k.buffer.settledBytes, reasons: make(map[string]reasonFacts)}
 	g.facts.Limits = isolation.Limits{Timeout: q.TopicAfter, Election: k.timing.election, Failover: k.timing.failover, BufferBytes: k.opt.LimitBytes}
 	g.facts.Sink = isolation.Sink{
 		Outage:            k.outage != nil,
 		ClusterUpFor:      now.Sub(k.answersSince),
 		HasAcked:          k.acked > 0,
 		SinceLastAck:      now.Sub(k.lastAck),
-		BufferFullAtStart: k.bufferFull(),
+		BufferFullAtStart: k.buffer.exhausted(),
 		PredecessorCommit: q.deliveredUpTo,
 		Settling:          q.settling,
 		Blocking:          q.blocking,

@@ -83,14 +83,16 @@ type Kafka struct {
 	kafkaClient
 	group *errgroup.Group
 
-	room    chan struct{} // a token when Submit may try again
 	refresh chan struct{} // a token asks for fresh metadata
 	wake    chan struct{} // a token tells the retry loop of a new due time
 
-	// mu guards the two structs below, and all topics, lanes and brokers. Exported methods take it.
+	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
 	// belongs to its sender, which reads its records and its sequence without the mutex.
-	mu sync.Mutex
+	mu      sync.Mutex
+	limiter *logLimiter
+	buffer  buffer
+	holds   holdSet
 	producerState
 	asideState
 }
@@ -98,9 +100,6 @@ type Kafka struct {
 // producerState is what delivery needs: queues, lanes, brokers, the producer id and what
 // recovery has found. Kafka.mu guards it.
 type producerState struct {
-	pool         pool
-	full         bool  // Submit waits for room
-	roomNeeded   int64 // bytes that Submit waits for
 	topics       topicMap
 	lookahead    lookahead
 	brokers      map[int32]*broker
@@ -111,11 +110,9 @@ type producerState struct {
 	producer     producer // new batches are written with it; not known until the cluster gave one
 	owned        producer // what the cluster has for our transactional id; its epoch may be newer
 	delayed      []*lane
-	held         map[*lane]struct{}   // lanes with a hold
-	loggedAt     map[string]time.Time // when a kind of message was last logged above debug level
-	outage       *Hold                // no broker answers, or none lets us in
-	registered   map[Partition]int64  // partitions that the next relay knows of, each with an offset after which all later records lie
-	foreignSince time.Time            // since when another cluster answers at the configured addresses; zero: ours does
+	outage       *Hold               // no broker answers, or none lets us in
+	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
+	foreignSince time.Time           // since when another cluster answers at the configured addresses; zero: ours does
 
 	// Since Recover:
 	transactional     string                                           // the transactional id; empty: none
@@ -150,17 +147,13 @@ type producerState struct {
 	producerHold      *Hold              // the producer id cannot be made durable
 	closed            bool
 
-	records      int // queued or under way
-	lanes        int // lanes that have records
 	acked        uint64
-	settledBytes int64 // of the records that are acked or in quarantine
 	lastAck      time.Time
 	lastAnswer   time.Time // of any broker
 	answersSince time.Time // since when the cluster answers
 	beat         time.Time // when the metadata loop last ran
 	askedOther   time.Time // when another broker was last asked for metadata because something was held
-	topicHolds   int
-	created      int // topics
+	created      int       // topics
 }
 
 // asideState tracks records that are set aside, and topics that have or may have lost records.
@@ -219,7 +212,7 @@ func New(opt Options) (*Kafka, error) {
 		}
 	})
 	transport.oauth = opt.Security.OAuth
-	return &Kafka{
+	k := &Kafka{
 		kafkaClient: kafkaClient{
 			opt:             opt,
 			log:             opt.Log,
@@ -230,20 +223,17 @@ func New(opt Options) (*Kafka, error) {
 			freezes:         sleeps,
 			client:          &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Transport: direct{transport}},
 		},
-		room:    make(chan struct{}, 1),
 		refresh: make(chan struct{}, 1),
 		wake:    make(chan struct{}, 1),
 		producerState: producerState{
 			topics:        make(topicMap),
 			lookahead:     newLookahead(),
 			brokers:       make(map[int32]*broker),
-			held:          make(map[*lane]struct{}),
 			ackedLanes:    make(map[*lane]struct{}),
 			sessionWanted: make(chan struct{}, 1),
 			fencing:       make(chan struct{}, 1),
 			unreadable:    make(map[string]bool),
 			producers:     producers{turn: make(chan struct{}, 1)},
-			loggedAt:      make(map[string]time.Time),
 			registered:    make(map[Partition]int64),
 		},
 		asideState: asideState{
@@ -251,7 +241,11 @@ func New(opt Options) (*Kafka, error) {
 			prechecks:  make(chan struct{}, 1),
 			quarantine: newQuarantine(),
 		},
-	}, nil
+	}
+	k.limiter = newLogLimiter(opt.Log)
+	k.buffer = newBuffer(opt.LimitBytes)
+	k.holds.lanes = make(map[*lane]struct{})
+	return k, nil
 }
 
 // Run implements Sink.
@@ -311,7 +305,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			extra = topicOverhead
 			need += extra
 		}
-		fits := need == 0 || k.pool.charged(need, k.opt.LimitBytes) <= k.opt.LimitBytes || k.records == 0
+		fits := need == 0 || k.buffer.admits(need)
 		if fits && (need <= maxKept || k.quarantine.admitsHuge()) {
 			if l != nil && k.isDelivered(r) {
 				k.mu.Unlock()
@@ -319,8 +313,8 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 				k.opt.Acked([]Ack{{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true}})
 				return nil
 			}
-			k.roomNeeded = 0
-			k.records++
+			k.buffer.roomNeeded = 0
+			k.buffer.records++
 			if toQuarantine {
 				k.divert(r.clone())
 				k.mu.Unlock()
@@ -329,7 +323,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			k.enqueue(q, l, r, body)
 			if l == nil {
 				q.tail.extra += extra
-				k.pool.used += extra
+				k.buffer.pool.used += extra
 				k.replay.rememberCommit(r)
 				if need > maxKept { // if its topic is missing, the next answer sets it aside, and makes room for the next huge one
 					k.askMetadata()
@@ -338,14 +332,10 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			k.mu.Unlock()
 			return nil
 		}
-		k.full, k.roomNeeded = true, need
-		k.mu.Unlock()
-		select {
-		case <-k.room:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := k.buffer.awaitRoom(ctx, &k.mu, need); err != nil {
+			k.mu.Unlock()
+			return err
 		}
-		k.mu.Lock()
 	}
 }
 
@@ -369,9 +359,9 @@ func (k *Kafka) queueFor(r *Record) (*queue, *lane) {
 // does not exist is refused at once, so that the later records of its key go behind it (I2). The mutex is held.
 func (k *Kafka) enqueue(q *queue, l *lane, r *Record, body int) {
 	if q.count == 0 {
-		k.lanes++
+		k.buffer.queues++
 	}
-	q.append(&k.pool, r, body)
+	q.append(&k.buffer.pool, r, body)
 	switch {
 	case l == nil:
 	case l.noPartition && l.hold == nil:
@@ -381,22 +371,14 @@ func (k *Kafka) enqueue(q *queue, l *lane, r *Record, body int) {
 	}
 }
 
-// freed wakes Submit when it waits for memory. The mutex is held.
-func (k *Kafka) freed() {
-	if k.full && k.pool.charged(0, k.opt.LimitBytes) < k.opt.LimitBytes {
-		k.full = false
-		signal(k.room)
-	}
-}
-
 // Status implements Sink.
 func (k *Kafka) Status() Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := Status{
-		InFlightRecords:    k.records,
-		InFlightBytes:      k.pool.used,
-		InFlightPartitions: k.lanes,
+		InFlightRecords:    k.buffer.records,
+		InFlightBytes:      k.buffer.pool.used,
+		InFlightPartitions: k.buffer.queues,
 		LimitBytes:         k.opt.LimitBytes,
 		LastAck:            k.lastAck,
 		LastContact:        k.lastAnswer,
@@ -431,7 +413,7 @@ func (k *Kafka) Status() Status {
 			}
 		}
 	}
-	if k.topicHolds > 0 {
+	if k.holds.topics > 0 {
 		for _, t := range k.topics {
 			if t.hold != nil && t.waits() {
 				s.Holds = append(s.Holds, *t.hold)
@@ -441,7 +423,7 @@ func (k *Kafka) Status() Status {
 	if k.quarantine.hold != nil {
 		s.Holds = append(s.Holds, *k.quarantine.hold)
 	}
-	for l := range k.held {
+	for l := range k.holds.lanes {
 		h := *l.hold
 		if k.outage != nil && h.Class == Passing {
 			h.Err = k.outage.Err // its own is older, and may say that the cluster answers
@@ -453,7 +435,7 @@ func (k *Kafka) Status() Status {
 		h.InQuarantine = h.Reason == RecordsLost || h.Class == Permanent && h.Topic != "" && k.quarantine.heldTopic(h.Topic)
 	}
 	s.HoldCount = len(s.Holds)
-	if s.HoldCount == 0 && k.records > 0 && time.Since(k.lastAck) > time.Second {
+	if s.HoldCount == 0 && k.buffer.records > 0 && time.Since(k.lastAck) > time.Second {
 		s.Unsent = k.whyNotSent()
 	}
 	sort.Slice(s.Holds, func(i, j int) bool {

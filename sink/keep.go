@@ -99,7 +99,7 @@ func (k *Kafka) unkept(err error) {
 	if h == nil {
 		h = &Hold{Partition: -1, Class: Permanent, Reason: NotKept, Since: time.Now()}
 		k.quarantine.hold = h
-		k.log.Log(k.limitedLevel("unkept", zapcore.ErrorLevel), "events that Kafka refuses cannot be set aside", zap.Error(err))
+		k.limiter.log("unkept", zapcore.ErrorLevel, "events that Kafka refuses cannot be set aside", zap.Error(err))
 	}
 	h.Attempts++
 	h.Err = err
@@ -111,14 +111,14 @@ func (k *Kafka) kept(list []unkept) {
 	k.mu.Lock()
 	k.quarantine.hold = nil
 	for i := range list {
-		k.pool.used -= list[i].charged()
-		k.pool.huge -= list[i].hugeCost()
-		k.settledBytes += list[i].charged()
+		k.buffer.pool.used -= list[i].charged()
+		k.buffer.pool.huge -= list[i].hugeCost()
+		k.buffer.settledBytes += list[i].charged()
 		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
 	}
 	k.quarantine.list = slices.Delete(k.quarantine.list, 0, len(list))
-	k.records -= len(list)
-	k.freed()
+	k.buffer.records -= len(list)
+	k.buffer.wakeCaller()
 	k.mu.Unlock()
 	k.opt.Acked(acks)
 }
@@ -141,5 +141,5 @@ func (k *Kafka) gather(ctx context.Context, d time.Duration) {
 // urgent says whether a record is to be kept without waiting for more: memory gets short, or the caller waits for it. The mutex is held.
 func (k *Kafka) urgent(u *unkept) bool {
 	q := &k.quarantine
-	return k.pool.used > k.opt.LimitBytes/8 || len(q.list) >= keepAtOnce || q.releases(u.Tag) || q.stopping || q.blocking || q.settling
+	return k.buffer.pool.used > k.opt.LimitBytes/8 || len(q.list) >= keepAtOnce || q.releases(u.Tag) || q.stopping || q.blocking || q.settling
 }

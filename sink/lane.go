@@ -219,7 +219,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	if l.aside {
 		l.aside, l.topic.partitionsBack = false, true
 	}
-	l.queue.free(&k.pool, b.end, b.n, b.body)
+	l.queue.free(&k.buffer.pool, b.end, b.n, b.body)
 	l.seq = (l.seq + int32(b.n)) & math.MaxInt32 // wraps to 0 as the broker does
 	if l.headRefused {
 		l.topic.maxBatch = 0 // what was refused passes now: the limits have changed
@@ -230,16 +230,16 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 		k.retryOthers(l.topic, l.hold.Reason)
 	}
 	if l.hold != nil && l.hold.loggedReason != "" { // only an ack shows that: a hold also ends when its records are set aside
-		k.log.Log(k.limitedLevel("flows", zapcore.InfoLevel), "partition flows again", zap.String("topic", l.hold.Topic), zap.Int32("partition", l.hold.Partition),
+		k.limiter.log("flows", zapcore.InfoLevel, "partition flows again", zap.String("topic", l.hold.Topic), zap.Int32("partition", l.hold.Partition),
 			zap.Duration("after", time.Since(l.hold.Since)))
 	}
-	k.endHold(l)
-	k.records -= b.n
+	k.holds.endLane(l)
+	k.buffer.records -= b.n
 	if l.queue.count == 0 {
-		k.lanes--
+		k.buffer.queues--
 	}
 	k.acked += uint64(b.n)
-	k.settledBytes += int64(b.body)
+	k.buffer.settledBytes += int64(b.body)
 	k.lastAck = time.Now()
 	l.topic.precheck.intactAt = k.lastAck
 	k.quarantine.delivered()
@@ -248,7 +248,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	if l.topic.repartitioning {
 		k.askMetadata() // the topic may have waited for this batch
 	}
-	k.freed()
+	k.buffer.wakeCaller()
 }
 
 // onBatchFailed decides what becomes of a batch that was not acked. The mutex is held.
@@ -375,15 +375,14 @@ func (k *Kafka) bumpEpoch(l *lane) {
 // holdLane notes why a lane does not move. The mutex is held.
 func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
 	if l.hold == nil {
-		l.hold = &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now(), settledBytes: k.settledBytes}
-		k.held[l] = struct{}{}
+		k.holds.beginLane(l, &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
 	h, v := l.hold, k.withAddresses(v)
 	if h.noteLogged(v, l.attempts) {
 		level := zapcore.WarnLevel
 		if v.class == Passing {
 			// A broker that stops takes thousands of partitions along.
-			level = k.limitedLevel(v.reason, level)
+			level = k.limiter.level(v.reason, level)
 		}
 		k.log.Log(level, "partition held", zap.String("topic", h.Topic), zap.Int32("partition", h.Partition),
 			zap.Stringer("class", v.class), zap.String("reason", v.reason), zap.String("detail", detail), zap.String("hint", v.hint))
@@ -410,24 +409,6 @@ func (h *Hold) noteLogged(v verdict, attempts int) bool {
 	}
 	h.loggedReason = v.reason
 	return true
-}
-
-// limitedLevel is level once in ten seconds for each kind of message, and debug in between. The mutex is held.
-func (k *Kafka) limitedLevel(kind string, level zapcore.Level) zapcore.Level {
-	if now := time.Now(); now.Sub(k.loggedAt[kind]) > 10*time.Second {
-		k.loggedAt[kind] = now
-		return level
-	}
-	return zapcore.DebugLevel
-}
-
-// endHold lets a lane move again. The mutex is held.
-func (k *Kafka) endHold(l *lane) {
-	if l.hold == nil {
-		return
-	}
-	delete(k.held, l)
-	l.hold = nil
 }
 
 // timing says when things are tried again. Only tests use another than

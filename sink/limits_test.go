@@ -45,7 +45,7 @@ func TestI7LimitBytes(t *testing.T) {
 			full := func() bool {
 				r.Kafka.mu.Lock()
 				defer r.Kafka.mu.Unlock()
-				return r.full
+				return r.buffer.full
 			}
 			r.until(t, "Submit waits", full)
 			if used := r.Status().InFlightBytes; used > limit+blockSize+blockOverhead || used < limit/2 {
@@ -73,7 +73,7 @@ func TestI7LimitBytes(t *testing.T) {
 			}
 			r.Kafka.mu.Lock()
 			defer r.Kafka.mu.Unlock()
-			if kept := freeBytes(&r.pool); kept > limit+9*(blockSize+blockOverhead) {
+			if kept := freeBytes(&r.buffer.pool); kept > limit+9*(blockSize+blockOverhead) {
 				t.Errorf("%d bytes of free blocks kept, limit %d", kept, limit)
 			}
 		})

@@ -52,7 +52,7 @@ const gone = -1
 // noteLost notes that a partition lacks records, with the offset from which the next relay has to read it.
 // The mutex is held.
 func (k *Kafka) noteLost(p Partition, offset int64) {
-	k.log.Log(k.limitedLevel("lost", zap.WarnLevel), "partition lacks records that it had acknowledged",
+	k.limiter.log("lost", zap.WarnLevel, "partition lacks records that it had acknowledged",
 		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", k.registered[p]), zap.Int64("ends_at", offset))
 	if k.lost == nil {
 		k.lost = make(map[Partition]int64)

@@ -24,9 +24,9 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 		return
 	}
 	age := time.Since(t.hold.Since) // the relay that has asked for the topic needs some time to see the answer
-	tooMany := k.topicHolds > keptMissing && (waited || age > shortly)
+	tooMany := k.holds.topics > keptMissing && (waited || age > shortly)
 	if tooMany || min(age, time.Since(t.asked)) > time.Minute {
-		k.topicHolds--
+		k.holds.topics--
 		delete(k.topics, t.name)
 		delete(k.quarantine.why, t.name)
 	}

@@ -174,7 +174,7 @@ func (k *Kafka) divert(r *Record) bool {
 	if !held {
 		return false
 	}
-	k.pool.used += r.Cost()
+	k.buffer.pool.used += r.Cost()
 	if rel != nil {
 		rel.waiting = append(rel.waiting, r)
 		return true
@@ -199,8 +199,8 @@ func (k *Kafka) keepHeld(r *Record, scope Scope) {
 func (k *Kafka) keep(r Quarantined) {
 	u := pack(r)
 	k.quarantine.list = append(k.quarantine.list, u)
-	k.pool.used += u.charged() - u.unpackedCost
-	k.pool.huge += u.hugeCost()
+	k.buffer.pool.used += u.charged() - u.unpackedCost
+	k.buffer.pool.huge += u.hugeCost()
 	signal(k.quarantine.work)
 	if k.urgent(&u) {
 		signal(k.quarantine.hurry)
@@ -247,7 +247,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 		k.bumpEpoch(l) // its sequence must not be used for other bytes
 	}
 	first := true
-	k.takeOut(&l.queue, l.topic.name, func(body []byte) bool {
+	k.buffer.takeOut(&l.queue, l.topic.name, func(body []byte) bool {
 		return first || !alone && string(bodyKey(body)) == string(key)
 	}, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
@@ -262,11 +262,11 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 		k.groupHeld(name, Behind)
 	}
 	if l.queue.count == 0 {
-		k.lanes--
+		k.buffer.queues--
 	}
 	l.limit, l.attempts, l.headRefused = 0, 0, false
-	k.endHold(l)
-	k.log.Log(k.limitedLevel("quarantine", zapcore.WarnLevel), "event refused, and set aside", zap.String("topic", l.topic.name),
+	k.holds.endLane(l)
+	k.limiter.log("quarantine", zapcore.WarnLevel, "event refused, and set aside", zap.String("topic", l.topic.name),
 		zap.Int32("partition", l.partition), zap.String("reason", v.reason), zap.String("hint", `"walpost quarantine list" shows it`))
 	return true
 }
@@ -277,20 +277,6 @@ func explained(e *DeliveryError) string {
 		return e.Error()
 	}
 	return e.Error() + "; " + e.HintText
-}
-
-// takeOut moves records out of a queue; the others keep their order. Their memory stays
-// charged. The mutex is held.
-func (k *Kafka) takeOut(q *queue, topic string, take func(body []byte) bool, each func(*Record)) {
-	q.deleteFunc(&k.pool, func(m meta, body []byte) bool {
-		if !take(body) {
-			return false
-		}
-		r := parse(topic, m, body)
-		k.pool.used += r.Cost()
-		each(r)
-		return true
-	})
 }
 
 // RowTooLarge is the reason of a row that was not read for its size.
@@ -315,18 +301,12 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 			return &InARowError{k.quarantine.InARow, reason}
 		}
 	}
-	for k.pool.charged(cost, k.opt.LimitBytes) > k.opt.LimitBytes && k.records > 0 {
-		k.full, k.roomNeeded = true, cost
-		k.mu.Unlock()
-		select {
-		case <-k.room:
-			k.mu.Lock()
-		case <-ctx.Done():
-			k.mu.Lock()
-			return context.Cause(ctx)
+	for !k.buffer.admits(cost) {
+		if err := k.buffer.awaitRoom(ctx, &k.mu, cost); err != nil {
+			return err
 		}
 	}
-	k.roomNeeded = 0
+	k.buffer.roomNeeded = 0
 	if err := k.flush(ctx, r); err != nil {
 		return err
 	}
@@ -334,8 +314,8 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	if r.Topic != "" {
 		k.groupHeld(name, Behind) // what waits for a release of its key is older
 	}
-	k.records++
-	k.pool.used += cost
+	k.buffer.records++
+	k.buffer.pool.used += cost
 	k.keep(set)
 	return nil
 }

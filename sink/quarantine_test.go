@@ -185,8 +185,8 @@ func TestHoldOfATopicInQuarantine(t *testing.T) { virtual(t, testHoldOfATopicInQ
 func testHoldOfATopicInQuarantine(t *testing.T) {
 	r := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil)
 	r.quarantine.begin(Quarantine{Keep: new(kept).keep, Groups: []Group{{Topic: "aside", All: true}}})
-	r.held[&lane{hold: &Hold{Topic: "aside", Class: Permanent}}] = struct{}{}
-	r.held[&lane{hold: &Hold{Topic: "waits", Class: Passing}}] = struct{}{}
+	r.holds.lanes[&lane{hold: &Hold{Topic: "aside", Class: Permanent}}] = struct{}{}
+	r.holds.lanes[&lane{hold: &Hold{Topic: "waits", Class: Passing}}] = struct{}{}
 	if h := r.Status().Holds; len(h) != 2 || h[0].Topic != "waits" || h[0].InQuarantine || !h[1].InQuarantine {
 		t.Errorf("holds: %+v", h)
 	}

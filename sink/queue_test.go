@@ -325,14 +325,14 @@ func TestDeleteFunc(t *testing.T) {
 // TestRefusalCopiesNoOtherRecord: with a copy of the queue for each refusal, a burst of large ones delayed all events.
 func TestRefusalCopiesNoOtherRecord(t *testing.T) {
 	t.Parallel()
-	var k Kafka
+	var b buffer
 	var q queue
 	for _, key := range []string{"refused", "other"} {
 		r := &Record{Key: []byte(key), Value: make([]byte, 2*maxKept)}
-		q.append(&k.pool, r, bodySize(r))
+		q.append(&b.pool, r, bodySize(r))
 	}
 	other := q.tail
-	k.takeOut(&q, "t", func(body []byte) bool { return string(bodyKey(body)) == "refused" }, func(*Record) {})
+	b.takeOut(&q, "t", func(body []byte) bool { return string(bodyKey(body)) == "refused" }, func(*Record) {})
 	if q.count != 1 || q.head != other {
 		t.Errorf("%d records are left, want the other one in its block", q.count)
 	}

@@ -31,9 +31,9 @@ func (k *Kafka) Release(list []*Record) error {
 	k.releasing, k.quarantine.tx = t.name, list[0].Tag.Tx
 	refused := make(map[string]bool) // keys with a record whose partition does not exist; the later ones may be for another partition
 	for _, r := range list {
-		k.records++
+		k.buffer.records++
 		if refused[string(r.Key)] {
-			k.pool.used += r.Cost()
+			k.buffer.pool.used += r.Cost()
 			k.keep(Quarantined{Record: r.clone(), Scope: Behind})
 			continue
 		}
@@ -102,10 +102,10 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 	var newer queue // what has waited for a place since then
 	if t != nil && len(rel.waiting) > 0 && t.waiting.count > 0 {
 		newer, t.waiting = t.waiting, queue{}
-		k.lanes--
+		k.buffer.queues--
 	}
 	for _, r := range rel.waiting {
-		k.pool.used -= r.Cost()
+		k.buffer.pool.used -= r.Cost()
 		if k.divert(r) {
 			continue
 		}
@@ -113,15 +113,15 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 		k.enqueue(q, l, r, bodySize(r))
 	}
 	if newer.count > 0 && t.waiting.count == 0 {
-		k.lanes++
+		k.buffer.queues++
 	}
 	for newer.count > 0 {
 		c := newer.first()
 		m, body := c.next()
-		t.waiting.appendRaw(&k.pool, m, body)
-		newer.free(&k.pool, c, 1, len(body))
+		t.waiting.appendRaw(&k.buffer.pool, m, body)
+		newer.free(&k.buffer.pool, c, 1, len(body))
 	}
-	k.freed()
+	k.buffer.wakeCaller()
 	return true
 }
 

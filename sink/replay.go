@@ -97,7 +97,7 @@ func (k *Kafka) settleKnown() {
 	found := k.alreadyThere
 	k.alreadyThere = nil
 	k.replay.release(k.topics)
-	k.freed()
+	k.buffer.wakeCaller()
 	k.mu.Unlock()
 	if len(found) > 0 {
 		k.observer.AlreadyThere(len(found))

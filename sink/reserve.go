@@ -22,7 +22,7 @@ func (k *Kafka) Reserve(ctx context.Context) {
 	defer k.mu.Unlock()
 	q := &k.quarantine
 	q.reserved = true
-	for began := time.Now(); k.pool.huge > 0 && !q.inVain && q.hold == nil && k.outage == nil; {
+	for began := time.Now(); k.buffer.pool.huge > 0 && !q.inVain && q.hold == nil && k.outage == nil; {
 		k.mu.Unlock()
 		err := retry.Wait(ctx, 5*time.Millisecond)
 		k.mu.Lock()
@@ -43,7 +43,7 @@ func (k *Kafka) Unreserve() {
 // unreserve wakes Submit. The mutex is held.
 func (k *Kafka) unreserve() {
 	k.quarantine.reserved = false
-	k.freed()
+	k.buffer.wakeCaller()
 }
 
 // admitsHuge says whether it is the turn of a huge record.

@@ -16,11 +16,11 @@ func TestI7ReleaseWaitsForASlowHugeRecord(t *testing.T) {
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
-			k.pool.huge = 2 * maxKept
+			k.buffer.pool.huge = 2 * maxKept
 			settles := time.AfterFunc(tt.takes, func() {
 				k.mu.Lock()
 				defer k.mu.Unlock()
-				k.pool.huge = 0
+				k.buffer.pool.huge = 0
 			})
 			defer settles.Stop()
 			began := time.Now()

@@ -425,7 +425,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			}
 			k.onBatchFailed(l, b, v, detail, bad)
 			if v.class == Fenced {
-				k.log.Log(k.limitedLevel("fenced", zapcore.ErrorLevel), "fenced by another producer", zap.String("topic", l.topic.name), zap.Int32("partition", l.partition))
+				k.limiter.log("fenced", zapcore.ErrorLevel, "fenced by another producer", zap.String("topic", l.topic.name), zap.Int32("partition", l.partition))
 				fatal = failure(l.topic.name, l.partition, v, detail)
 			}
 		}

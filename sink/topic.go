@@ -362,8 +362,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	}
 	if t.hold != nil && !t.heldForLoss() {
 		k.log.Info("topic usable", zap.String("topic", t.name))
-		k.topicHolds--
-		t.hold = nil
+		k.holds.endTopic(t)
 	}
 	t.tries, t.next, t.unknown, t.uncreatable = 0, time.Time{}, false, false
 	k.applyWait(t)
@@ -488,18 +487,18 @@ func (k *Kafka) repartition(t *topic) bool {
 	for _, l := range old {
 		queues = append(queues, l.queue)
 		if l.queue.count > 0 {
-			k.lanes--
+			k.buffer.queues--
 		}
 		l.queue = queue{}
 		l.limit, l.headRefused = 0, false
 		if l.state == delayed || l.state == ready {
 			l.state = idle
 		}
-		k.endHold(l)
+		k.holds.endLane(l)
 	}
 	queues = append(queues, t.waiting)
 	if t.waiting.count > 0 {
-		k.lanes--
+		k.buffer.queues--
 	}
 	t.waiting = queue{}
 	t.missingPartitions = nil
@@ -516,14 +515,14 @@ func (k *Kafka) repartition(t *topic) bool {
 			m, body := c.next()
 			l := t.lane(m.partition, bodyKey(body))
 			if i == len(queues)-1 && (k.replay.active() || len(k.quarantine.groups) > 0) && k.needsNoPlace(parse(t.name, m, body)) {
-				q.free(&k.pool, c, 1, len(body))
+				q.free(&k.buffer.pool, c, 1, len(body))
 				continue
 			}
 			if l.queue.count == 0 {
-				k.lanes++
+				k.buffer.queues++
 			}
-			l.queue.appendRaw(&k.pool, m, body)
-			q.free(&k.pool, c, 1, len(body))
+			l.queue.appendRaw(&k.buffer.pool, m, body)
+			q.free(&k.buffer.pool, c, 1, len(body))
 			if i == len(queues)-1 && l.noPartition && l.hold == nil && k.quarantine.Keep != nil {
 				k.holdMissingPartition(l) // at once, so that the later records of its key go behind it
 			}
@@ -543,7 +542,7 @@ func (k *Kafka) repartition(t *topic) bool {
 // The mutex is held.
 func (k *Kafka) needsNoPlace(r *Record) bool {
 	if k.isDelivered(r) {
-		k.records--
+		k.buffer.records--
 		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true})
 		return true
 	}
@@ -556,8 +555,8 @@ func (k *Kafka) placeWaiting(t *topic, key []byte) {
 	if t.waiting.count == 0 {
 		return
 	}
-	k.takeOut(&t.waiting, t.name, func(body []byte) bool { return string(bodyKey(body)) == string(key) }, func(r *Record) {
-		k.pool.used -= r.Cost()
+	k.buffer.takeOut(&t.waiting, t.name, func(body []byte) bool { return string(bodyKey(body)) == string(key) }, func(r *Record) {
+		k.buffer.pool.used -= r.Cost()
 		if k.needsNoPlace(r) {
 			return
 		}
@@ -565,7 +564,7 @@ func (k *Kafka) placeWaiting(t *topic, key []byte) {
 		k.enqueue(&l.queue, l, r, bodySize(r))
 	})
 	if t.waiting.count == 0 {
-		k.lanes--
+		k.buffer.queues--
 	}
 }
 
@@ -609,12 +608,11 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	}
 	if t.hold == nil {
 		level := zapcore.WarnLevel
-		if k.topicHolds >= MaxHolds { // the application's events decide how many topics there are
-			level = k.limitedLevel("topic held", level)
+		if k.holds.topics >= MaxHolds { // the application's events decide how many topics there are
+			level = k.limiter.level("topic held", level)
 		}
 		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.reason), zap.String("hint", v.hint))
-		t.hold = &Hold{Topic: t.name, Partition: -1, Since: time.Now(), settledBytes: k.settledBytes}
-		k.topicHolds++
+		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
 	if k.quarantine.heldTopic(t.name) { // its records go there from now on
 		k.quarantine.why[t.name] = v.reason

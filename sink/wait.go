@@ -84,13 +84,12 @@ func (k *Kafka) applyWait(t *topic) {
 	switch waits := k.waiting.has(t.name); {
 	case waits && t.hold == nil:
 		v := verdict{class: Permanent, reason: RecordsLost, hint: recordsLostHint}
-		t.hold = &Hold{Topic: t.name, Partition: -1, Class: v.class, Reason: v.reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)}
-		k.topicHolds++
-		k.log.Log(k.limitedLevel("waits", zap.WarnLevel), "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.hint))
+		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: v.class, Reason: v.reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
+		k.limiter.log("waits", zap.WarnLevel, "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.hint))
 		k.askMetadata() // its loop moves the queued records to quarantine
 	case !waits && t.heldForLoss():
-		t.hold, t.partitionsBack = nil, true
-		k.topicHolds--
+		k.holds.endTopic(t)
+		t.partitionsBack = true
 		for _, l := range t.lanes {
 			k.offer(l)
 		}
@@ -99,7 +98,7 @@ func (k *Kafka) applyWait(t *topic) {
 
 // setWaitingAside moves the records of the topics that wait to quarantine. The mutex is held.
 func (k *Kafka) setWaitingAside() {
-	if !k.waiting.on || k.topicHolds == 0 {
+	if !k.waiting.on || k.holds.topics == 0 {
 		return
 	}
 	for _, t := range k.topics {
