@@ -81,11 +81,11 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 			frozen--
 			k.doubted(l, r, h)
 		}
-		k.keep(set)
+		k.quarantine.writer.add(set)
 	})
 	for name, key := range keys {
-		k.keepWaiting(l.topic.name, key, Behind)
-		k.groupHeld(name, Behind)
+		k.quarantine.storeWaiting(l.topic.name, key, Behind)
+		k.quarantine.holdGroup(name, Behind)
 	}
 	if len(keys) > 0 {
 		k.buffer.queues--
@@ -115,14 +115,14 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 	h := dedup.NewHasher()
 	for _, l := range t.lanes {
 		frozen := l.maybeStored
-		k.takeTopic(&l.queue, t, hold, func(r *Record) {
+		k.quarantine.storeQueue(&l.queue, t.name, hold, func(r *Record) {
 			if frozen > 0 { // the last answer was lost: it may be there
 				frozen--
 				k.doubted(l, r, h)
 			}
 		})
 	}
-	k.takeTopic(&t.waiting, t, hold, func(*Record) {})
+	k.quarantine.storeQueue(&t.waiting, t.name, hold, func(*Record) {})
 	k.quarantine.why[t.name] = hold.Reason
 	for _, l := range t.lanes {
 		if l.state == ready || l.state == delayed {
@@ -135,27 +135,27 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.holds.endLane(l)
 	}
 	if name := k.quarantine.name(t.name, nil, true); !k.quarantine.heldTopic(t.name) || k.quarantine.groups[name] != nil {
-		k.groupHeld(name, Topic)
+		k.quarantine.holdGroup(name, Topic)
 		k.limiter.log("aside", zapcore.WarnLevel, "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
 	}
 }
 
-// takeTopic sets what a queue has aside, because its topic takes nothing. The mutex is held.
-func (k *Kafka) takeTopic(q *queue, t *topic, hold *Hold, each func(*Record)) {
-	if q.count == 0 {
+// storeQueue quarantines all records in a queue of a blocked topic, and shows each one to each.
+func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each func(*Record)) {
+	if records.count == 0 {
 		return
 	}
-	k.buffer.queues--
+	q.buffer.queues--
 	e, _ := errors.AsType[*DeliveryError](hold.Err)
-	k.buffer.takeOut(q, t.name, func([]byte) bool { return true }, func(r *Record) {
+	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
 		if e != nil {
 			set.Detail = explained(e)
 		}
-		if _, behind := k.quarantine.groups[k.quarantine.name(t.name, r.Key, false)]; behind {
+		if _, behind := q.groups[q.name(topic, r.Key, false)]; behind {
 			set.Scope = Behind
 		}
 		each(r)
-		k.keep(set)
+		q.writer.add(set)
 	})
 }

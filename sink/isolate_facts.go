@@ -16,7 +16,7 @@ type factGatherer struct {
 	facts        isolation.Facts
 	now          time.Time
 	quarantine   *quarantine
-	releasing    string
+	awaited      string
 	settledBytes int64
 	reasons      map[string]reasonFacts // a cache: thousands of holds share a few reasons
 
@@ -27,7 +27,7 @@ type factGatherer struct {
 // newFactGatherer starts a pass with the facts that all partitions share. The mutex is held.
 func (k *Kafka) newFactGatherer() *factGatherer {
 	q, now := &k.quarantine, time.Now()
-	g := &factGatherer{now: now, quarantine: q, releasing: k.releasing, settledBytes: k.buffer.settledBytes, reasons: make(map[string]reasonFacts)}
+	g := &factGatherer{now: now, quarantine: q, awaited: k.caller.topic, settledBytes: k.buffer.settledBytes, reasons: make(map[string]reasonFacts)}
 	g.facts.Limits = isolation.Limits{Timeout: q.TopicAfter, Election: k.timing.election, Failover: k.timing.failover, BufferBytes: k.opt.LimitBytes}
 	g.facts.Sink = isolation.Sink{
 		Outage:            k.outage != nil,
@@ -36,9 +36,9 @@ func (k *Kafka) newFactGatherer() *factGatherer {
 		SinceLastAck:      now.Sub(k.lastAck),
 		BufferFullAtStart: k.buffer.exhausted(),
 		PredecessorCommit: q.deliveredUpTo,
-		Settling:          q.settling,
-		Blocking:          q.blocking,
-		Stopping:          q.stopping,
+		Settling:          k.caller.settling,
+		Blocking:          k.caller.blocking,
+		Stopping:          k.caller.stopping,
 	}
 	g.facts.Others.TopicAccepts = k.predecessorsWrote
 	if k.acked > 0 {
@@ -81,8 +81,8 @@ func (g *factGatherer) gather(t *topic, l *lane, h *Hold) *isolation.Facts {
 		BrokerAnswered:       reason.errorCode,
 		TooFewReplicas:       reason.tooFewReplicas,
 		TopicQuarantined:     g.quarantine.heldTopic(h.Topic),
-		Awaited:              h.Topic == g.quarantine.awaited,
-		Releasing:            h.Topic == g.releasing,
+		Awaited:              h.Topic == g.awaited,
+		Releasing:            h.Topic == g.quarantine.releasing,
 		PartitionCountUnsure: t.countDoubted,
 		SettledSince:         g.settledBytes - h.settledBytes,
 	}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
@@ -89,10 +90,12 @@ type Kafka struct {
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
 	// belongs to its sender, which reads its records and its sequence without the mutex.
-	mu      sync.Mutex
-	limiter *logLimiter
-	buffer  buffer
-	holds   holdSet
+	mu         sync.Mutex
+	limiter    *logLimiter
+	buffer     buffer
+	holds      holdSet
+	quarantine quarantine
+	caller     callerWait
 	producerState
 	asideState
 }
@@ -159,13 +162,11 @@ type producerState struct {
 // asideState tracks records that are set aside, and topics that have or may have lost records.
 // Kafka.mu guards it.
 type asideState struct {
-	quarantine quarantine
-	releasing  string // the topic to which records are released from quarantine
-	suspects   map[Partition]suspected
-	doubts     chan struct{}       // has a token in it while there are new ones
-	lost       map[Partition]int64 // partitions that lack records which they had, see Lost
-	waiting    waiting             // topics that are held for a loss
-	prechecks  chan struct{}       // has a token in it while records wait for a check of their topic
+	suspects  map[Partition]suspected
+	doubts    chan struct{}       // has a token in it while there are new ones
+	lost      map[Partition]int64 // partitions that lack records which they had, see Lost
+	waiting   waiting             // topics that are held for a loss
+	prechecks chan struct{}       // has a token in it while records wait for a check of their topic
 }
 
 // New checks the options and connects to nothing yet.
@@ -237,14 +238,14 @@ func New(opt Options) (*Kafka, error) {
 			registered:    make(map[Partition]int64),
 		},
 		asideState: asideState{
-			doubts:     make(chan struct{}, 1),
-			prechecks:  make(chan struct{}, 1),
-			quarantine: newQuarantine(),
+			doubts:    make(chan struct{}, 1),
+			prechecks: make(chan struct{}, 1),
 		},
 	}
 	k.limiter = newLogLimiter(opt.Log)
 	k.buffer = newBuffer(opt.LimitBytes)
 	k.holds.lanes = make(map[*lane]struct{})
+	k.quarantine = newQuarantine(&k.buffer, k.topics, newQuarantineWriter(&k.mu, &k.buffer, &k.caller, k.limiter, opt.Acked))
 	return k, nil
 }
 
@@ -258,7 +259,9 @@ func (k *Kafka) Run(ctx context.Context) error {
 	group.Go(func() error { return k.retryLoop(ctx) })
 	group.Go(func() error { return k.sessions(ctx) })
 	group.Go(func() error { return k.runRegisterAhead(ctx) })
-	group.Go(func() error { return k.keepQuarantined(ctx) })
+	group.Go(func() error {
+		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.retryMin, Max: k.timing.retryMax})
+	})
 	group.Go(func() error { return k.watchRights(ctx) })
 	group.Go(func() error { return k.watchEnds(ctx) })
 	group.Go(func() error { return k.runPrechecks(ctx) })
@@ -316,7 +319,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 			k.buffer.roomNeeded = 0
 			k.buffer.records++
 			if toQuarantine {
-				k.divert(r.clone())
+				k.quarantine.divert(r.clone())
 				k.mu.Unlock()
 				return nil
 			}
@@ -420,8 +423,8 @@ func (k *Kafka) Status() Status {
 			}
 		}
 	}
-	if k.quarantine.hold != nil {
-		s.Holds = append(s.Holds, *k.quarantine.hold)
+	if k.quarantine.writer.hold != nil {
+		s.Holds = append(s.Holds, *k.quarantine.writer.hold)
 	}
 	for l := range k.holds.lanes {
 		h := *l.hold

@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -19,39 +20,67 @@ const (
 	keepBytes  = 1 << 20
 )
 
-// keepQuarantined makes durable what is set aside, and acks it.
-func (k *Kafka) keepQuarantined(ctx context.Context) error {
-	backoff := retry.Backoff{Min: k.timing.retryMin, Max: k.timing.retryMax}
+// quarantineWriter stores quarantined records in the background, in order, and acknowledges them once
+// they are durable (I1). Until then they stay charged to the buffer. run takes the sink's mutex; all
+// other methods need it held unless they say otherwise.
+type quarantineWriter struct {
+	mu      *sync.Mutex // the sink's
+	buffer  *buffer
+	caller  *callerWait
+	limiter *logLimiter
+	acked   func([]Ack)
+
+	store    func(context.Context, []Quarantined) error // Quarantine.Keep
+	interval time.Duration                              // Quarantine.Gather
+
+	pending   []unkept
+	releaseTx uint32 // the Tag.Tx of the records that are being released; 0: none
+	hold      *Hold  // why store fails
+
+	work  chan struct{} // pending has records
+	hurry chan struct{} // ends the pause between two calls of store
+	room  chan struct{} // a release may have made room in a full quarantine
+}
+
+func newQuarantineWriter(mu *sync.Mutex, b *buffer, caller *callerWait, limiter *logLimiter, acked func([]Ack)) quarantineWriter {
+	return quarantineWriter{
+		mu: mu, buffer: b, caller: caller, limiter: limiter, acked: acked,
+		work: make(chan struct{}, 1), hurry: make(chan struct{}, 1), room: make(chan struct{}, 1),
+	}
+}
+
+// run stores pending records until ctx ends, and retries failures for ever.
+func (w *quarantineWriter) run(ctx context.Context, backoff retry.Backoff) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.quarantine.work:
+		case <-w.work:
 		}
 		for {
-			k.mu.Lock()
-			list, keep, gather := k.quarantine.next(), k.quarantine.Keep, k.quarantine.Gather
-			if len(list) < len(k.quarantine.list) {
-				gather = 0
+			w.mu.Lock()
+			list, store, interval := w.nextBatch(), w.store, w.interval
+			if len(list) < len(w.pending) {
+				interval = 0
 			}
-			k.mu.Unlock()
+			w.mu.Unlock()
 			if len(list) == 0 {
 				break
 			}
-			err := keep(ctx, unpacked(list))
+			err := store(ctx, unpacked(list))
 			if err == nil {
 				backoff.Reset()
-				k.kept(list)
+				w.onStored(list)
 				failpoint.Hit("sink.after-kept")
-				k.gather(ctx, gather)
+				w.pause(ctx, interval)
 				continue
 			}
 			if ctx.Err() != nil {
 				return nil
 			}
-			k.unkept(err)
+			w.onFailed(err)
 			select {
-			case <-k.quarantine.room:
+			case <-w.room:
 			case <-time.After(backoff.Next()):
 			case <-ctx.Done():
 				return nil
@@ -60,17 +89,17 @@ func (k *Kafka) keepQuarantined(ctx context.Context) error {
 	}
 }
 
-// releases says whether a record comes out of quarantine now. That one is refused at once: its release
-// waits for it, and all other releases wait for that.
-func (q *quarantine) releases(tag Tag) bool { return q.tx != 0 && tag.Tx == q.tx }
+// isReleased reports whether a record is being released from the quarantine. If Kafka refuses it, it goes
+// back at once: its release waits for it, and all other releases wait for that one.
+func (w *quarantineWriter) isReleased(tag Tag) bool { return w.releaseTx != 0 && tag.Tx == w.releaseTx }
 
-// next gives what was to be released alone, and first: it needs no room where there is none, and its
-// release waits for it.
-func (q *quarantine) next() []unkept {
-	released := func(r unkept) bool { return q.releases(r.Tag) }
-	among := slices.ContainsFunc(q.list, released)
+// nextBatch returns the records for one call of store. Released records go first and alone: they need no
+// room in a full quarantine, and their release waits for them.
+func (w *quarantineWriter) nextBatch() []unkept {
+	released := func(r unkept) bool { return w.isReleased(r.Tag) }
+	among := slices.ContainsFunc(w.pending, released)
 	if among {
-		slices.SortStableFunc(q.list, func(a, b unkept) int {
+		slices.SortStableFunc(w.pending, func(a, b unkept) int {
 			switch {
 			case released(a) == released(b):
 				return 0
@@ -81,51 +110,49 @@ func (q *quarantine) next() []unkept {
 		})
 	}
 	n, bytes := 0, int64(0)
-	for n < min(len(q.list), keepAtOnce) && bytes < keepBytes && released(q.list[n]) == among {
-		bytes += q.list[n].unpackedCost
+	for n < min(len(w.pending), keepAtOnce) && bytes < keepBytes && released(w.pending[n]) == among {
+		bytes += w.pending[n].unpackedCost
 		n++
 	}
-	return q.list[:n:n]
+	return w.pending[:n:n]
 }
 
 // NotKept is the Reason of the hold while the quarantine takes nothing.
 const NotKept = "quarantine"
 
-// unkept shows why nothing can be kept: everything after it waits.
-func (k *Kafka) unkept(err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	h := k.quarantine.hold
-	if h == nil {
-		h = &Hold{Partition: -1, Class: Permanent, Reason: NotKept, Since: time.Now()}
-		k.quarantine.hold = h
-		k.limiter.log("unkept", zapcore.ErrorLevel, "events that Kafka refuses cannot be set aside", zap.Error(err))
+// onFailed records a hold for Status, because everything else waits behind these records. It takes the mutex.
+func (w *quarantineWriter) onFailed(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hold == nil {
+		w.hold = &Hold{Partition: -1, Class: Permanent, Reason: NotKept, Since: time.Now()}
+		w.limiter.log("unkept", zapcore.ErrorLevel, "events that Kafka refuses cannot be set aside", zap.Error(err))
 	}
-	h.Attempts++
-	h.Err = err
+	w.hold.Attempts++
+	w.hold.Err = err
 }
 
-// kept acks what is durable.
-func (k *Kafka) kept(list []unkept) {
+// onStored frees and acknowledges the first records of pending. It takes the mutex.
+func (w *quarantineWriter) onStored(list []unkept) {
 	acks := make([]Ack, 0, len(list))
-	k.mu.Lock()
-	k.quarantine.hold = nil
+	w.mu.Lock()
+	w.hold = nil
 	for i := range list {
-		k.buffer.pool.used -= list[i].charged()
-		k.buffer.pool.huge -= list[i].hugeCost()
-		k.buffer.settledBytes += list[i].charged()
+		w.buffer.pool.used -= list[i].charged()
+		w.buffer.pool.huge -= list[i].hugeCost()
+		w.buffer.settledBytes += list[i].charged()
 		acks = append(acks, Ack{Tx: list[i].Tag.Tx, N: 1, Topic: list[i].Topic, Quarantined: true})
 	}
-	k.quarantine.list = slices.Delete(k.quarantine.list, 0, len(list))
-	k.buffer.records -= len(list)
-	k.buffer.wakeCaller()
-	k.mu.Unlock()
-	k.opt.Acked(acks)
+	w.pending = slices.Delete(w.pending, 0, len(list))
+	w.buffer.records -= len(list)
+	w.buffer.wakeCaller()
+	w.mu.Unlock()
+	w.acked(acks)
 }
 
-// gather waits for more records after a call of Keep. Each call is a transaction that waits for the database's disk.
-// With one for each event of a held aggregate, the events of all others were slower, too.
-func (k *Kafka) gather(ctx context.Context, d time.Duration) {
+// pause lets records accumulate, without the mutex. Each call of store is a transaction that waits for the
+// database's disk, and one for each event of a quarantined key would slow down all other keys.
+func (w *quarantineWriter) pause(ctx context.Context, d time.Duration) {
 	if d == 0 {
 		return
 	}
@@ -133,13 +160,14 @@ func (k *Kafka) gather(ctx context.Context, d time.Duration) {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-k.quarantine.hurry:
+	case <-w.hurry:
 	case <-ctx.Done():
 	}
 }
 
-// urgent says whether a record is to be kept without waiting for more: memory gets short, or the caller waits for it. The mutex is held.
-func (k *Kafka) urgent(u *unkept) bool {
-	q := &k.quarantine
-	return k.buffer.pool.used > k.opt.LimitBytes/8 || len(q.list) >= keepAtOnce || q.releases(u.Tag) || q.stopping || q.blocking || q.settling
+// urgent reports whether a record must be stored without a pause: memory is short, a batch is full, or
+// the caller waits for it.
+func (w *quarantineWriter) urgent(u *unkept) bool {
+	callerWaits := w.isReleased(u.Tag) || w.caller.stopping || w.caller.blocking || w.caller.settling
+	return w.buffer.pool.used > w.buffer.limit/8 || len(w.pending) >= keepAtOnce || callerWaits
 }

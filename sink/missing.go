@@ -32,10 +32,11 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 	}
 }
 
-// whyNotMade is Kafka's refusal to make a topic, with the hint; empty: there is none. Each record that is set aside for the topic has
-// it: the first ones may leave the quarantine, and the reason alone would tell an operator to create the topic. The mutex is held.
-func (k *Kafka) whyNotMade(name string) string {
-	if t := k.topics[name]; t != nil && t.uncreatable && t.hold != nil {
+// creationFailure returns why Kafka refused to create a topic, with the hint, or "". Every record that is
+// quarantined for the topic carries it: the first ones may leave the quarantine, and the reason alone would
+// tell an operator to create the topic.
+func (m topicMap) creationFailure(name string) string {
+	if t := m[name]; t != nil && t.uncreatable && t.hold != nil {
 		if e, ok := errors.AsType[*DeliveryError](t.hold.Err); ok {
 			return explained(e)
 		}

@@ -14,7 +14,7 @@ func TestI2LongTopicIsHeldByItsHash(t *testing.T) {
 		sum := sha256.Sum256([]byte(topic))
 		return string(sum[:])
 	}
-	q := newQuarantine()
+	q := newQuarantine(nil, nil, quarantineWriter{})
 	q.begin(Quarantine{Groups: []Group{{Topic: hash(whole), All: true}, {Topic: hash(partly), Key: []byte("k")}}})
 	if !q.holds(&Record{Topic: whole}) || !q.holds(&Record{Topic: partly, Key: []byte("k")}) || q.holds(&Record{Topic: partly}) {
 		t.Error("other records are held than those of the groups")

@@ -74,7 +74,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		k.readEnds = nil
 	}
 	for l := range k.ackedLanes {
-		if l.topic.name == k.releasing || l.doubt != nil {
+		if l.topic.name == k.quarantine.releasing || l.doubt != nil {
 			continue // if we are killed now, our successor must find what was released, or may be there
 		}
 		if _, replaying := k.readEnds[Partition{l.topic.name, l.partition}]; replaying {

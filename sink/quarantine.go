@@ -62,28 +62,23 @@ type Quarantine struct {
 	WaitOnLoss bool
 }
 
-// quarantine is the state that the sink's mutex guards. Records that are to be kept
-// wait in list, with their memory charged.
+// quarantine tracks which keys and topics have quarantined records, so that their later records
+// follow them (I2). The sink's mutex guards it.
 type quarantine struct {
 	Quarantine
-	seed   maphash.Seed
-	groups map[uint64]*release // groups with records in quarantine
-	list   []unkept
-	tx     uint32            // of the records that are being released; 0: none are
-	work   chan struct{}     // a token when there is something in list
-	hurry  chan struct{}     // a token when it is not to wait for more; see gather
-	room   chan struct{}     // a token when a release may have made room for it
-	hold   *Hold             // why they cannot be kept
-	why    map[string]string // topics that take nothing, with the reason
+	buffer *buffer
+	topics topicMap
+	writer quarantineWriter
 
-	blocking bool   // see Blocking
-	settling bool   // see Settling
-	awaited  string // the topic of SettleTopic
-	stopping bool   // the relay waits for what is in flight
-	reserved bool   // see Reserve
-	inVain   bool   // Reserve has waited in vain, and no huge record has come since
+	seed      maphash.Seed
+	groups    map[uint64]*release // groups with records in quarantine
+	why       map[string]string   // the reason of each blocked topic
+	releasing string              // the topic to which records are being released
 
-	deliveredUpTo uint64 // the newest Tag.Commit of the records that a predecessor has delivered; see isolation.Sink.PredecessorCommit
+	reserved bool // see Reserve
+	inVain   bool // Reserve has waited in vain, and no huge record has come since
+
+	deliveredUpTo uint64 // see isolation.Sink.PredecessorCommit
 
 	reason     string              // of the last refusals
 	inARow     map[uint64]struct{} // keys of the records that were refused in a row
@@ -95,35 +90,38 @@ type quarantine struct {
 // that here. A group that is only held has none.
 type release struct{ waiting []*Record }
 
+func newQuarantine(b *buffer, topics topicMap, writer quarantineWriter) quarantine {
+	return quarantine{
+		buffer: b, topics: topics, writer: writer,
+		seed: maphash.MakeSeed(), groups: make(map[uint64]*release), why: make(map[string]string),
+	}
+}
+
 func (q *quarantine) begin(with Quarantine) {
 	q.Quarantine, q.groups, q.inARow, q.why = with, make(map[uint64]*release, len(with.Groups)), nil, make(map[string]string)
 	for _, g := range with.Groups {
 		q.groups[q.name(g.Topic, g.Key, g.All)] = nil
 	}
 	maps.Copy(q.why, with.Reasons)
-	q.deliveredUpTo = 0
+	q.deliveredUpTo, q.releasing = 0, ""
+	q.writer.store, q.writer.interval = with.Keep, with.Gather
 	q.Groups = nil // the list may be long, and is not needed any more
 }
 
-// keepWaiting keeps the records of a key that wait for the release of their whole topic. From
-// now on the key has a group of its own, and what comes next is kept at once: it must not
-// get before them. The mutex is held.
-func (k *Kafka) keepWaiting(topic string, key []byte, scope Scope) {
-	rel := k.quarantine.groups[k.quarantine.name(topic, nil, true)]
+// storeWaiting quarantines the records of a key that wait for the release of their whole topic. The key
+// is about to get a group of its own, whose records are stored at once and must not overtake these.
+func (q *quarantine) storeWaiting(topic string, key []byte, scope Scope) {
+	rel := q.groups[q.name(topic, nil, true)]
 	if rel == nil {
 		return
 	}
 	rel.waiting = slices.DeleteFunc(rel.waiting, func(r *Record) bool {
 		same := string(r.Key) == string(key)
 		if same {
-			k.keep(Quarantined{Record: r, Scope: scope, Reason: k.quarantine.why[topic], Detail: k.whyNotMade(topic)})
+			q.writer.add(Quarantined{Record: r, Scope: scope, Reason: q.why[topic], Detail: q.topics.creationFailure(topic)})
 		}
 		return same
 	})
-}
-
-func newQuarantine() quarantine {
-	return quarantine{seed: maphash.MakeSeed(), groups: make(map[uint64]*release), why: make(map[string]string), work: make(chan struct{}, 1), hurry: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 }
 
 // name is a group's place in the map. Two that fall together are as likely as two equal
@@ -167,60 +165,60 @@ func (q *quarantine) holds(r *Record) bool {
 	return held
 }
 
-// divert takes a record of a group that is in quarantine, and charges its memory. It is
-// false for others. The mutex is held.
-func (k *Kafka) divert(r *Record) bool {
-	scope, rel, held := k.quarantine.find(r)
+// divert takes a record whose group is quarantined, and charges its memory. It returns false for any
+// other record.
+func (q *quarantine) divert(r *Record) bool {
+	scope, rel, held := q.find(r)
 	if !held {
 		return false
 	}
-	k.buffer.pool.used += r.Cost()
+	q.buffer.pool.used += r.Cost()
 	if rel != nil {
 		rel.waiting = append(rel.waiting, r)
 		return true
 	}
-	k.keepHeld(r, scope)
+	q.storeFollower(r, scope)
 	return true
 }
 
-// keepHeld keeps a record that is not refused itself. One that waits for its topic gets the reason of that. The mutex is held.
-func (k *Kafka) keepHeld(r *Record, scope Scope) {
+// storeFollower quarantines a record that was not refused itself. If it follows its topic, it gets the
+// topic's reason.
+func (q *quarantine) storeFollower(r *Record, scope Scope) {
 	set := Quarantined{Record: r, Scope: scope}
 	if scope == Topic {
-		set.Reason, set.Detail = k.quarantine.why[r.Topic], k.whyNotMade(r.Topic)
+		set.Reason, set.Detail = q.why[r.Topic], q.topics.creationFailure(r.Topic)
 		if set.Reason == RecordsLost {
 			set.Detail = RecordsLostDetail
 		}
 	}
-	k.keep(set)
+	q.writer.add(set)
 }
 
-// keep hands a record over to be kept. Its memory is charged already. The mutex is held.
-func (k *Kafka) keep(r Quarantined) {
+// add queues a record to be stored. Its memory is charged already.
+func (w *quarantineWriter) add(r Quarantined) {
 	u := pack(r)
-	k.quarantine.list = append(k.quarantine.list, u)
-	k.buffer.pool.used += u.charged() - u.unpackedCost
-	k.buffer.pool.huge += u.hugeCost()
-	signal(k.quarantine.work)
-	if k.urgent(&u) {
-		signal(k.quarantine.hurry)
+	w.pending = append(w.pending, u)
+	w.buffer.pool.used += u.charged() - u.unpackedCost
+	w.buffer.pool.huge += u.hugeCost()
+	signal(w.work)
+	if w.urgent(&u) {
+		signal(w.hurry)
 	}
 }
 
-// groupHeld marks a group as one that has records in quarantine. What waits for its
-// release is kept too. The mutex is held.
-func (k *Kafka) groupHeld(name uint64, scope Scope) {
-	rel := k.quarantine.groups[name]
-	k.quarantine.groups[name] = nil
+// holdGroup marks a group as quarantined. Records that waited for its release are quarantined too.
+func (q *quarantine) holdGroup(name uint64, scope Scope) {
+	rel := q.groups[name]
+	q.groups[name] = nil
 	if rel == nil {
 		return
 	}
 	for _, r := range rel.waiting {
 		own := scope
-		if _, behind := k.quarantine.groups[k.quarantine.name(r.Topic, r.Key, false)]; behind {
+		if _, behind := q.groups[q.name(r.Topic, r.Key, false)]; behind {
 			own = Behind
 		}
-		k.keepHeld(r, own)
+		q.storeFollower(r, own)
 	}
 }
 
@@ -240,7 +238,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 		counted += uint64(-m.partition)
 	}
 	alone := unasked || isSpread(m.partition)
-	if !unasked && !q.releases(m.tag) && !q.countRefusal(counted, m.tag.Commit, v.reason) {
+	if !unasked && !q.writer.isReleased(m.tag) && !q.countRefusal(counted, m.tag.Commit, v.reason) {
 		return false
 	}
 	if l.maybeStored > 0 {
@@ -255,11 +253,11 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 			set.Scope, set.Reason, set.Detail = Refused, v.reason, explained(failure(l.topic.name, l.partition, v, detail))
 			first = false
 		}
-		k.keep(set)
+		k.quarantine.writer.add(set)
 	})
 	if !alone {
-		k.keepWaiting(l.topic.name, key, Behind)
-		k.groupHeld(name, Behind)
+		k.quarantine.storeWaiting(l.topic.name, key, Behind)
+		k.quarantine.holdGroup(name, Behind)
 	}
 	if l.queue.count == 0 {
 		k.buffer.queues--
@@ -310,25 +308,26 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	if err := k.flush(ctx, r); err != nil {
 		return err
 	}
-	k.keepWaiting(r.Topic, r.Key, Topic)
+	k.quarantine.storeWaiting(r.Topic, r.Key, Topic)
 	if r.Topic != "" {
-		k.groupHeld(name, Behind) // what waits for a release of its key is older
+		k.quarantine.holdGroup(name, Behind) // what waits for a release of its key is older
 	}
 	k.buffer.records++
 	k.buffer.pool.used += cost
-	k.keep(set)
+	k.quarantine.writer.add(set)
 	return nil
 }
 
-// unkeptOf says whether records of a group still wait to be stored in quarantine. The caller will wait for them. The mutex is held.
-func (k *Kafka) unkeptOf(g Group) bool {
-	waits := slices.ContainsFunc(k.quarantine.list, func(r unkept) bool {
+// flushGroup reports whether records of a group are still to be stored. If so, it hurries them, because
+// the caller will wait.
+func (w *quarantineWriter) flushGroup(g Group) (pending bool) {
+	pending = slices.ContainsFunc(w.pending, func(r unkept) bool {
 		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))
 	})
-	if waits {
-		signal(k.quarantine.hurry)
+	if pending {
+		signal(w.hurry)
 	}
-	return waits
+	return pending
 }
 
 func (q *quarantine) heldTopic(topic string) bool {

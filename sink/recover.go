@@ -176,7 +176,6 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		k.waiting.add(p.Topic)
 	}
 	k.applyWaits()
-	k.releasing = ""
 	k.wakeSenders()
 	for _, t := range k.topics {
 		for _, l := range t.lanes {

@@ -14,7 +14,7 @@ import (
 func (k *Kafka) Release(list []*Record) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	defer k.unreserve() // the pool counts the records now
+	defer k.quarantine.unreserve() // the pool counts the records now
 	t := k.topics[list[0].Topic]
 	if t == nil {
 		t = &topic{name: list[0].Topic}
@@ -28,13 +28,13 @@ func (k *Kafka) Release(list []*Record) error {
 	if err := k.refusal(t, each); err != nil {
 		return err
 	}
-	k.releasing, k.quarantine.tx = t.name, list[0].Tag.Tx
+	k.quarantine.releasing, k.quarantine.writer.releaseTx = t.name, list[0].Tag.Tx
 	refused := make(map[string]bool) // keys with a record whose partition does not exist; the later ones may be for another partition
 	for _, r := range list {
 		k.buffer.records++
 		if refused[string(r.Key)] {
 			k.buffer.pool.used += r.Cost()
-			k.keep(Quarantined{Record: r.clone(), Scope: Behind})
+			k.quarantine.writer.add(Quarantined{Record: r.clone(), Scope: Behind})
 			continue
 		}
 		l := t.lane(r.Partition, r.Key)
@@ -50,11 +50,11 @@ func (k *Kafka) Release(list []*Record) error {
 // Recover has to find them.
 func (k *Kafka) Released(noted bool) {
 	k.mu.Lock()
-	if k.quarantine.tx = 0; noted {
-		k.releasing = ""
+	if k.quarantine.writer.releaseTx = 0; noted {
+		k.quarantine.releasing = ""
 	}
 	k.mu.Unlock()
-	signal(k.quarantine.room)
+	signal(k.quarantine.writer.room)
 }
 
 // HoldBack makes new records of a group wait in memory, because the last ones that are
@@ -66,7 +66,7 @@ func (k *Kafka) HoldBack(g Group) bool {
 	if k.quarantine.groups[name] == nil {
 		k.quarantine.groups[name] = &release{}
 	}
-	return !k.unkeptOf(g)
+	return !k.quarantine.writer.flushGroup(g)
 }
 
 // Hold puts a group back whose release did not come to its end.
@@ -77,7 +77,7 @@ func (k *Kafka) Hold(g Group) {
 	if g.All {
 		scope = Topic
 	}
-	k.groupHeld(k.quarantine.name(g.Topic, g.Key, g.All), scope)
+	k.quarantine.holdGroup(k.quarantine.name(g.Topic, g.Key, g.All), scope)
 }
 
 // Free lets a group go on: nothing of it is in quarantine any more. It is false when
@@ -106,7 +106,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 	}
 	for _, r := range rel.waiting {
 		k.buffer.pool.used -= r.Cost()
-		if k.divert(r) {
+		if k.quarantine.divert(r) {
 			continue
 		}
 		q, l := k.queueFor(r)
@@ -132,7 +132,7 @@ func (k *Kafka) Settled(g Group) bool {
 	if t := k.topics[g.Topic]; t != nil && t.waiting.count > 0 && t.hold == nil && k.outage == nil {
 		return false // its partitions are not known yet
 	}
-	return !k.unkeptOf(g)
+	return !k.quarantine.writer.flushGroup(g)
 }
 
 // KnowsTopic says whether Release can tell what becomes of records for a topic: one that is new

@@ -22,7 +22,7 @@ func (k *Kafka) Reserve(ctx context.Context) {
 	defer k.mu.Unlock()
 	q := &k.quarantine
 	q.reserved = true
-	for began := time.Now(); k.buffer.pool.huge > 0 && !q.inVain && q.hold == nil && k.outage == nil; {
+	for began := time.Now(); k.buffer.pool.huge > 0 && !q.inVain && q.writer.hold == nil && k.outage == nil; {
 		k.mu.Unlock()
 		err := retry.Wait(ctx, 5*time.Millisecond)
 		k.mu.Lock()
@@ -37,13 +37,13 @@ func (k *Kafka) Reserve(ctx context.Context) {
 func (k *Kafka) Unreserve() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.unreserve()
+	k.quarantine.unreserve()
 }
 
-// unreserve wakes Submit. The mutex is held.
-func (k *Kafka) unreserve() {
-	k.quarantine.reserved = false
-	k.buffer.wakeCaller()
+// unreserve lets Submit take huge records again.
+func (q *quarantine) unreserve() {
+	q.reserved = false
+	q.buffer.wakeCaller()
 }
 
 // admitsHuge says whether it is the turn of a huge record.

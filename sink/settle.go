@@ -7,6 +7,14 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 )
 
+// callerWait says whether the caller has stopped submitting until records are settled. The sink's mutex guards it.
+type callerWait struct {
+	blocking bool   // see Blocking
+	settling bool   // see Settling
+	stopping bool   // see SetAside
+	topic    string // see SettleTopic
+}
+
 // SetAside gives up at once what takes nothing. It is for a stop, which would wait for it. A partition
 // whose broker has just come back gets time for an election: all that waited would go else.
 // What predecessors have delivered does not count there: an operator who has started us with a
@@ -15,7 +23,7 @@ func (k *Kafka) SetAside() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.predecessorsWrote = false
-	k.quarantine.stopping = true
+	k.caller.stopping = true
 	k.quarantineBlocked()
 }
 
@@ -24,7 +32,7 @@ func (k *Kafka) SetAside() {
 // by time alone.
 func (k *Kafka) Blocking(on bool) {
 	k.mu.Lock()
-	k.quarantine.blocking = on
+	k.caller.blocking = on
 	k.mu.Unlock()
 	k.askMetadata()
 }
@@ -33,7 +41,7 @@ func (k *Kafka) Blocking(on bool) {
 // holds for all topics.
 func (k *Kafka) Settling(on bool) {
 	k.mu.Lock()
-	k.quarantine.settling = on
+	k.caller.settling = on
 	k.mu.Unlock()
 	k.askMetadata()
 }
@@ -44,8 +52,8 @@ func (k *Kafka) Settling(on bool) {
 func (k *Kafka) SettleTopic(ctx context.Context, name string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.quarantine.awaited = name
-	defer func() { k.quarantine.awaited = "" }()
+	k.caller.topic = name
+	defer func() { k.caller.topic = "" }()
 	for t := k.topics[name]; t != nil && t.waits(); t = k.topics[name] {
 		k.mu.Unlock()
 		err := retry.Wait(ctx, 5*time.Millisecond)
@@ -61,7 +69,7 @@ func (k *Kafka) SettleTopic(ctx context.Context, name string) error {
 // look as if it came after this one. It does not wait until partitions are added: while one of the old ones
 // takes nothing, that lasts, and nothing else would be delivered. While the topic's name may be wrong, it waits.
 func (k *Kafka) flush(ctx context.Context, r *Record) error {
-	defer func() { k.quarantine.awaited = "" }()
+	defer func() { k.caller.topic = "" }()
 	for k.topics[r.Topic] != nil { // else nothing waits for it
 		switch t := k.topics[r.Topic]; {
 		case t.hold != nil && !t.waits():
@@ -70,7 +78,7 @@ func (k *Kafka) flush(ctx context.Context, r *Record) error {
 			k.quarantineTopic(t, t.hold)
 			return nil
 		case t.hold != nil:
-			k.quarantine.awaited = t.name
+			k.caller.topic = t.name
 		case len(t.lanes) > 0:
 			k.placeWaiting(t, r.Key)
 			return nil

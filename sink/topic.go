@@ -546,7 +546,7 @@ func (k *Kafka) needsNoPlace(r *Record) bool {
 		k.alreadyThere = append(k.alreadyThere, Ack{Tx: r.Tag.Tx, N: 1, Topic: r.Topic, AlreadyInKafka: true, Replay: true})
 		return true
 	}
-	return k.divert(r)
+	return k.quarantine.divert(r)
 }
 
 // placeWaiting gives the records of a key that wait for new partitions to the old ones, which repartition empties first.
