@@ -139,23 +139,3 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.limiter.log("aside", zapcore.WarnLevel, "topic set aside: its events wait in quarantine", zap.String("topic", t.name), zap.String("reason", hold.Reason))
 	}
 }
-
-// storeQueue quarantines all records in a queue of a blocked topic, and shows each one to each.
-func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each func(*Record)) {
-	if records.count == 0 {
-		return
-	}
-	q.buffer.queues--
-	e, _ := errors.AsType[*DeliveryError](hold.Err)
-	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
-		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
-		if e != nil {
-			set.Detail = explained(e)
-		}
-		if _, behind := q.groups[q.name(topic, r.Key, false)]; behind {
-			set.Scope = Behind
-		}
-		each(r)
-		q.writer.add(set)
-	})
-}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -194,18 +195,6 @@ func (q *quarantine) storeFollower(r *Record, scope Scope) {
 	q.writer.add(set)
 }
 
-// add queues a record to be stored. Its memory is charged already.
-func (w *quarantineWriter) add(r Quarantined) {
-	u := pack(r)
-	w.pending = append(w.pending, u)
-	w.buffer.pool.used += u.charged() - u.unpackedCost
-	w.buffer.pool.huge += u.hugeCost()
-	signal(w.work)
-	if w.urgent(&u) {
-		signal(w.hurry)
-	}
-}
-
 // holdGroup marks a group as quarantined. Records that waited for its release are quarantined too.
 func (q *quarantine) holdGroup(name uint64, scope Scope) {
 	rel := q.groups[name]
@@ -318,19 +307,27 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 	return nil
 }
 
-// flushGroup reports whether records of a group are still to be stored. If so, it hurries them, because
-// the caller will wait.
-func (w *quarantineWriter) flushGroup(g Group) (pending bool) {
-	pending = slices.ContainsFunc(w.pending, func(r unkept) bool {
-		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))
-	})
-	if pending {
-		signal(w.hurry)
-	}
-	return pending
-}
-
 func (q *quarantine) heldTopic(topic string) bool {
 	_, held := q.groups[q.name(topic, nil, true)]
 	return held
+}
+
+// storeQueue quarantines all records in a queue of a blocked topic, and shows each one to each.
+func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each func(*Record)) {
+	if records.count == 0 {
+		return
+	}
+	q.buffer.queues--
+	e, _ := errors.AsType[*DeliveryError](hold.Err)
+	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
+		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
+		if e != nil {
+			set.Detail = explained(e)
+		}
+		if _, behind := q.groups[q.name(topic, r.Key, false)]; behind {
+			set.Scope = Behind
+		}
+		each(r)
+		q.writer.add(set)
+	})
 }

@@ -171,3 +171,27 @@ func (w *quarantineWriter) urgent(u *unkept) bool {
 	callerWaits := w.isReleased(u.Tag) || w.caller.stopping || w.caller.blocking || w.caller.settling
 	return w.buffer.pool.used > w.buffer.limit/8 || len(w.pending) >= keepAtOnce || callerWaits
 }
+
+// add queues a record to be stored. Its memory is charged already.
+func (w *quarantineWriter) add(r Quarantined) {
+	u := pack(r)
+	w.pending = append(w.pending, u)
+	w.buffer.pool.used += u.charged() - u.unpackedCost
+	w.buffer.pool.huge += u.hugeCost()
+	signal(w.work)
+	if w.urgent(&u) {
+		signal(w.hurry)
+	}
+}
+
+// flushGroup reports whether records of a group are still to be stored. If so, it hurries them, because
+// the caller will wait.
+func (w *quarantineWriter) flushGroup(g Group) (pending bool) {
+	pending = slices.ContainsFunc(w.pending, func(r unkept) bool {
+		return r.Topic == g.Topic && (g.All || string(r.Key) == string(g.Key))
+	})
+	if pending {
+		signal(w.hurry)
+	}
+	return pending
+}
