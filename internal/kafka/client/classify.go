@@ -1,0 +1,164 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/responsecheck"
+)
+
+// Class is what can be done about a failure. The exported sink.Class has the same values.
+type Class uint8
+
+// The classes of failures.
+const (
+	Passing   Class = iota + 1 // transient: retry
+	Poison                     // the record is refused until it or a setting changes
+	Permanent                  // needs a change of configuration or ACLs
+	Unknown                    // unclassified; treated as Permanent
+	Fenced                     // another producer has taken over
+)
+
+// Verdict is the meaning of one failed request.
+type Verdict struct {
+	Class  Class
+	Reason string // a short, stable name for metrics and readiness
+	Hint   string // what an operator can do
+
+	StaleMetadata  bool // refresh the metadata before the retry
+	MaybeStored    bool // the broker may have stored the batch, so a retry must send the same records
+	TooLarge       bool // a smaller batch may succeed
+	SequenceLost   bool // the broker expects another sequence number: bump the epoch
+	ReplicaTrouble bool // the partition's replicas are at fault: keep it out of other partitions' requests
+
+	timedOut       bool   // a connection failed because the broker did not respond
+	remedy         string // Hint without its opening condition, if it has one
+	followerFormat string // Hint with %s for the partition's followers, if it mentions them
+}
+
+// Reasons for failures that have no Kafka error code.
+const (
+	ReasonConnection     = "connection" // closed or timed out
+	ReasonRefused        = "connection_refused"
+	ReasonDNS            = "dns"
+	ReasonAnotherCluster = "another_kafka"
+	ReasonTokenService   = "token_service"
+	ReasonThrottled      = "THROTTLED"
+)
+
+var twoClusters = Verdict{Class: Permanent, Reason: "two_clusters", Hint: "name the brokers of one cluster in kafka.brokers"}
+
+// Classify interprets an error of a request. After a transport error the outcome is unknown, unless the
+// request cannot have been sent.
+func Classify(err error) Verdict {
+	var code kafka.Error
+	var dns *net.DNSError
+	var quota *QuotaError
+	var malformed *responsecheck.Error
+	var foreign *foreignError
+	var certificate *certificateError
+	var noToken *tokenError
+	var refusedToken *tokenRefusedError
+	switch {
+	case errors.As(err, &noToken):
+		return noToken.verdict()
+	case errors.As(err, &refusedToken):
+		v := ClassifyCode(kafka.SASLAuthenticationFailed)
+		v.Hint = refusedToken.hint
+		return v
+	case errors.As(err, &foreign):
+		return Verdict{Class: Passing, Reason: ReasonAnotherCluster, StaleMetadata: true,
+			Hint: "make the name lead to the cluster again; where a new one takes its place for good, stop the old one, and wait: walpost publishes there soon, and shows what is missing"}
+	case errors.Is(err, ErrNoProducers):
+		return Verdict{Class: Permanent, Reason: "no_idempotent_producers",
+			Hint: "use a Kafka, or a tier of the service, that has idempotent producers: walpost needs them"}
+	case errors.As(err, &malformed):
+		return Verdict{Class: Passing, Reason: "wrong_answer", MaybeStored: true, StaleMetadata: true,
+			Hint: "check that kafka.brokers and the broker's advertised.listeners lead to a broker, with nothing between that changes its answers; please report it if they do"}
+	case errors.As(err, &quota):
+		return Verdict{Class: Passing, Reason: ReasonThrottled,
+			Hint: "raise the quota of walpost's principal or client id: consumer_byte_rate, or request_percentage"}
+	case errors.As(err, &code):
+		return ClassifyCode(code)
+	case errors.Is(err, errNoBrokers):
+		return Verdict{Class: Passing, Reason: "no_brokers", StaleMetadata: true,
+			Hint: "nothing if it has just started; else its controller does not reach it: check advertised.listeners of that broker, and look at the controller's log"}
+	case errors.As(err, &certificate):
+		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true, Hint: certificate.Hint()}
+	case isTLS(err):
+		return Verdict{Class: Permanent, Reason: "tls", MaybeStored: true,
+			Hint: "check kafka.tls: the CA, the server name and the listener's port; after \"remote error\" the broker may want a client certificate: kafka.tls.cert_file and key_file, from an issuer that its truststore has"}
+	case errors.As(err, &dns):
+		return Verdict{Class: Passing, Reason: ReasonDNS, StaleMetadata: true,
+			Hint: "make the name known here, or correct it: it stands in kafka.brokers or in the broker's advertised.listeners"}
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return Verdict{Class: Passing, Reason: ReasonRefused, StaleMetadata: true,
+			Hint: "check that the broker runs, and that kafka.brokers and the broker's advertised.listeners name a listener of it; if it has left for good, name other brokers in kafka.brokers, and restart walpost"}
+	}
+	v := Verdict{Class: Passing, Reason: ReasonConnection, MaybeStored: true, StaleMetadata: true, remedy: wrongListener + connectionLimit}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		v.timedOut, v.remedy = true, silentBroker+"; if it has never answered, "+wrongListener
+	}
+	v.Hint = "if this lasts, " + v.remedy
+	return v
+}
+
+// ClassifyCode interprets one of Kafka's error codes.
+func ClassifyCode(code kafka.Error) Verdict {
+	if v, ok := codes[int16(code)]; ok {
+		return v
+	}
+	return Verdict{Class: Unknown, Reason: "KAFKA_ERROR_" + strconv.Itoa(int(code)), MaybeStored: true,
+		Hint: "look at the broker's log for this answer, and please report it"}
+}
+
+// IsCode reports whether reason names one of Kafka's error codes, which proves that a broker responded.
+func IsCode(reason string) bool {
+	for _, v := range codes {
+		if v.Reason == reason {
+			return true
+		}
+	}
+	return false
+}
+
+// IsDialFailure reports whether reason means that no connection was established.
+func IsDialFailure(reason string) bool { return reason == ReasonDNS || reason == ReasonRefused }
+
+// ClosedByBroker reports whether the broker closed the connection.
+func ClosedByBroker(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+}
+
+// IsDenied reports whether the principal lacks an ACL on a topic or on the cluster.
+func IsDenied(err error) bool {
+	return errors.Is(err, kafka.TopicAuthorizationFailed) || errors.Is(err, kafka.ClusterAuthorizationFailed)
+}
+
+// NoCoordinator reports whether a request found no group or transaction coordinator that serves it.
+func NoCoordinator(err error) bool {
+	return errors.Is(err, kafka.GroupLoadInProgress) || errors.Is(err, kafka.GroupCoordinatorNotAvailable) || errors.Is(err, kafka.NotCoordinatorForGroup)
+}
+
+func isTLS(err error) bool {
+	var verification *tls.CertificateVerificationError
+	var authority x509.UnknownAuthorityError
+	var host x509.HostnameError
+	var record tls.RecordHeaderError
+	var alert tls.AlertError
+	var op *net.OpError
+	return errors.As(err, &verification) || errors.As(err, &authority) || errors.As(err, &host) ||
+		errors.As(err, &record) || errors.As(err, &alert) ||
+		errors.As(err, &op) && op.Op == "remote error" ||
+		strings.Contains(err.Error(), "expecting TLS") // kafka-go has no type for this
+}

@@ -1,0 +1,73 @@
+package client
+
+import "fmt"
+
+// codes classifies Kafka's error codes ("Error Codes" in the protocol guide). A code that is not listed is Unknown.
+// kafka-go's Error.Temporary is too coarse: it is true for a corrupt batch, and false for some transient errors.
+// The quarantine stores reasons, so they must not change.
+//
+// After 3, 6 and 56 the batch may be stored, although these errors usually precede the append. With acks=all a
+// broker also returns them if it loses the partition, its leadership or its disk while the appended batch
+// waits for the followers (DelayedProduce.tryComplete), and the new leader may have that batch.
+var codes = map[int16]Verdict{
+	2:   {Class: Permanent, Reason: "CORRUPT_MESSAGE", Hint: "the broker found a wrong checksum: look for a faulty network device between here and the broker"},
+	3:   {Class: Passing, Reason: "UNKNOWN_TOPIC_OR_PARTITION", MaybeStored: true, StaleMetadata: true, Hint: "create the topic if it does not exist; else wait until all brokers know how many partitions it has"},
+	5:   {Class: Passing, Reason: "LEADER_NOT_AVAILABLE", StaleMetadata: true, Hint: "start the broker that leads the partition. " + NoLeaderAdvice},
+	6:   Verdict{Class: Passing, Reason: "NOT_LEADER_OR_FOLLOWER", MaybeStored: true, StaleMetadata: true}.ifLasting("look whether the address of its leader (advertised.listeners) leads to another broker, and at the leader's log"),
+	7:   Verdict{Class: Passing, Reason: "REQUEST_TIMED_OUT", MaybeStored: true, ReplicaTrouble: true}.aboutFollowers("look at %s: they do not copy it in time"),
+	8:   {Class: Passing, Reason: "BROKER_NOT_AVAILABLE", StaleMetadata: true, Hint: "start the broker, or wait until another one leads the partition"},
+	9:   Verdict{Class: Passing, Reason: "REPLICA_NOT_AVAILABLE", StaleMetadata: true}.aboutFollowers("start %s"),
+	10:  {Class: Poison, Reason: "MESSAGE_TOO_LARGE", TooLarge: true, Hint: "raise max.message.bytes of the topic, or make the event smaller at its source"},
+	13:  {Class: Passing, Reason: "NETWORK_EXCEPTION", MaybeStored: true, StaleMetadata: true, Hint: "look at the log of the broker: it cannot reach another one"},
+	14:  {Class: Passing, Reason: "COORDINATOR_LOAD_IN_PROGRESS", Hint: "nothing: the coordinator is starting"},
+	15:  {Class: Passing, Reason: "COORDINATOR_NOT_AVAILABLE", Hint: "look at the partitions of __transaction_state; one broker needs transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"},
+	16:  Verdict{Class: Passing, Reason: "NOT_COORDINATOR"}.ifLasting("look at the partitions of __transaction_state"),
+	17:  {Class: Permanent, Reason: "INVALID_TOPIC_EXCEPTION", Hint: "change the topic template or the aggregate type"},
+	18:  {Class: Poison, Reason: "RECORD_LIST_TOO_LARGE", TooLarge: true, Hint: "raise segment.bytes of the topic"},
+	19:  Verdict{Class: Passing, Reason: "NOT_ENOUGH_REPLICAS", ReplicaTrouble: true, StaleMetadata: true}.aboutFollowers(tooFewReplicas),
+	20:  Verdict{Class: Passing, Reason: "NOT_ENOUGH_REPLICAS_AFTER_APPEND", MaybeStored: true, ReplicaTrouble: true, StaleMetadata: true}.aboutFollowers(tooFewReplicas),
+	26:  {Class: Permanent, Reason: "INVALID_SESSION_TIMEOUT", Hint: "set group.min.session.timeout.ms of the brokers to 10000 or less, and group.max.session.timeout.ms to 10000 or more, and restart them"},
+	29:  {Class: Permanent, Reason: "TOPIC_AUTHORIZATION_FAILED", Hint: "grant WRITE and DESCRIBE on the topic to walpost's principal"},
+	31:  {Class: Permanent, Reason: "CLUSTER_AUTHORIZATION_FAILED", Hint: "grant WRITE on a topic, or IDEMPOTENT_WRITE on the cluster, to walpost's principal"},
+	32:  {Class: Poison, Reason: "INVALID_TIMESTAMP", Hint: "the record is too old or too new for the topic: raise its message.timestamp.before.max.ms or message.timestamp.after.max.ms; brokers before Kafka 3.6 have message.timestamp.difference.max.ms instead"},
+	33:  {Class: Permanent, Reason: "UNSUPPORTED_SASL_MECHANISM", Hint: "set kafka.sasl.mechanism to one that the broker enables"},
+	34:  {Class: Permanent, Reason: "ILLEGAL_SASL_STATE", Hint: "this listener does not use SASL: use the SASL listener's port, or remove kafka.sasl"},
+	35:  {Class: Permanent, Reason: "UNSUPPORTED_VERSION", Hint: "where the brokers are Kafka 2.8 or later, raise their inter.broker.protocol.version to 2.8 or later, and restart them; else upgrade them"},
+	36:  {Class: Permanent, Reason: "TOPIC_ALREADY_EXISTS", Hint: "nothing if it passes, as on a slow broker. If it lasts, start the brokers that are away: Kafka deletes the topic, and cannot end that without them; then walpost makes it"},
+	37:  {Class: Permanent, Reason: "INVALID_PARTITIONS", Hint: "correct topics.partitions"},
+	38:  {Class: Permanent, Reason: "INVALID_REPLICATION_FACTOR", Hint: "correct topics.replication_factor: it may not exceed the number of brokers"},
+	39:  {Class: Permanent, Reason: "INVALID_REPLICA_ASSIGNMENT", Hint: "correct topics.replication_factor and topics.partitions, or create the topic by hand"},
+	40:  {Class: Permanent, Reason: "INVALID_CONFIG", Hint: "correct topics.configs"},
+	41:  Verdict{Class: Passing, Reason: "NOT_CONTROLLER", StaleMetadata: true}.ifLasting("the cluster has no controller, so look at the log of the brokers"),
+	42:  {Class: Permanent, Reason: "INVALID_REQUEST", Hint: "create the topic by hand; if it is there, please report this, with the broker's log"},
+	43:  {Class: Permanent, Reason: "UNSUPPORTED_FOR_MESSAGE_FORMAT", Hint: "raise message.format.version of the topic to 0.11 or later; where the topic does not set it, log.message.format.version of the brokers"},
+	44:  {Class: Permanent, Reason: "POLICY_VIOLATION", Hint: "the cluster's create.topic.policy refuses the topic: create it by hand"},
+	45:  {Class: Permanent, Reason: "OUT_OF_ORDER_SEQUENCE_NUMBER", SequenceLost: true, Hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	46:  {Class: Permanent, Reason: "DUPLICATE_SEQUENCE_NUMBER", SequenceLost: true, Hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	47:  {Class: Fenced, Reason: "INVALID_PRODUCER_EPOCH", Hint: "another relay of the same slot has taken over"},
+	48:  {Class: Permanent, Reason: "INVALID_TXN_STATE", SequenceLost: true, Hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	49:  {Class: Permanent, Reason: "INVALID_PRODUCER_ID_MAPPING", SequenceLost: true, Hint: "nothing: walpost goes on with a new producer id, or a new epoch; please report it if it comes again"},
+	51:  Verdict{Class: Passing, Reason: "CONCURRENT_TRANSACTIONS"}.ifLasting("start the brokers that have the partitions of the last transaction, or lower min.insync.replicas of their topics to the number of replicas that are left"),
+	53:  {Class: Permanent, Reason: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", Hint: "grant WRITE on walpost's TransactionalId to its principal"},
+	54:  {Class: Permanent, Reason: "SECURITY_DISABLED", Hint: "the broker has no authorizer: create the topic by hand"},
+	55:  {Class: Permanent, Reason: "OPERATION_NOT_ATTEMPTED", Hint: "another request has to succeed first: see the broker's log"},
+	56:  {Class: Passing, Reason: "KAFKA_STORAGE_ERROR", MaybeStored: true, StaleMetadata: true, Hint: "look at the disk of the broker that leads the partition"},
+	58:  {Class: Permanent, Reason: "SASL_AUTHENTICATION_FAILED", Hint: "check kafka.sasl.username and the password, and that the user has a password for kafka.sasl.mechanism: each SCRAM mechanism has its own; a relay that runs reads a password file again within a minute, and needs a restart for any other change"},
+	59:  {Class: Permanent, Reason: "UNKNOWN_PRODUCER_ID", SequenceLost: true, Hint: "nothing: a new epoch of the producer begins; please report it if it comes again"},
+	70:  {Class: Passing, Reason: "FETCH_SESSION_ID_NOT_FOUND", Hint: "nothing: it is asked again"},
+	71:  {Class: Passing, Reason: "INVALID_FETCH_SESSION_EPOCH", Hint: "nothing: it is asked again"},
+	72:  {Class: Passing, Reason: "LISTENER_NOT_FOUND", StaleMetadata: true, Hint: "give the broker that leads the partition a listener of the name that this one has"},
+	74:  {Class: Passing, Reason: "FENCED_LEADER_EPOCH", StaleMetadata: true, Hint: "nothing: the leader has changed"},
+	75:  {Class: Passing, Reason: "UNKNOWN_LEADER_EPOCH", StaleMetadata: true, Hint: "nothing: the leader has changed"},
+	76:  {Class: Permanent, Reason: "UNSUPPORTED_COMPRESSION_TYPE", Hint: "set kafka.compression to one that the topic accepts, such as none or gzip"},
+	77:  {Class: Passing, Reason: "STALE_BROKER_EPOCH", StaleMetadata: true, Hint: "nothing: a broker is starting"},
+	78:  Verdict{Class: Passing, Reason: "OFFSET_NOT_AVAILABLE"}.ifLasting(fmt.Sprintf(tooFewReplicas, anyFollowers)).aboutFollowers(unlessItLasts + tooFewReplicas), // a new leader has not heard from its followers yet
+	80:  {Class: Passing, Reason: "PREFERRED_LEADER_NOT_AVAILABLE", StaleMetadata: true, Hint: "start the broker that leads the partition"},
+	83:  {Class: Passing, Reason: "ELIGIBLE_LEADERS_NOT_AVAILABLE", StaleMetadata: true, Hint: "start the brokers that have the partition"},
+	87:  {Class: Poison, Reason: "INVALID_RECORD", Hint: "a compacted topic refuses records without a key: give each event an aggregate id"},
+	89:  {Class: Passing, Reason: "THROTTLING_QUOTA_EXCEEDED", Hint: "raise the quota controller_mutation_rate, or wait"},
+	90:  {Class: Fenced, Reason: "PRODUCER_FENCED", Hint: "another relay of the same slot has taken over"},
+	100: {Class: Passing, Reason: "UNKNOWN_TOPIC_ID", StaleMetadata: true, Hint: "nothing: the topic was made anew"},
+	103: {Class: Passing, Reason: "INCONSISTENT_TOPIC_ID", StaleMetadata: true, Hint: "nothing: the topic was made anew"},
+	106: {Class: Passing, Reason: "FETCH_SESSION_TOPIC_ID_ERROR", StaleMetadata: true, Hint: "nothing: the topic was made anew"},
+}

@@ -1,0 +1,139 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+)
+
+var (
+	// ErrNoTopic means that a topic to be read does not exist.
+	ErrNoTopic = errors.New("the topic does not exist")
+	// ErrNoProducers means that the cluster does not support idempotent producers.
+	ErrNoProducers = errors.New("the broker does not know the request InitProducerId")
+	// ErrPartitionOmitted means that a response lacks a partition of the request.
+	ErrPartitionOmitted = errors.New("the broker's answer does not mention the partition")
+	// errNoBrokers comes from a broker that has not heard from its controller yet, and so reports every topic as unknown.
+	errNoBrokers = errors.New("the broker that answers knows no broker, not even itself")
+)
+
+// Error is a classified failure of the cluster, a topic or a partition. The sink exports it as DeliveryError.
+type Error struct {
+	Topic     string // empty for the whole cluster
+	Partition int32  // -1 for the whole topic
+	Verdict   Verdict
+	Detail    string // see ErrorText
+	// Pending is set by Reach if the time ran out before any request had failed.
+	Pending bool
+}
+
+func clusterError(v Verdict, detail string) *Error {
+	return &Error{Partition: -1, Verdict: v, Detail: detail}
+}
+
+func (e *Error) Error() string {
+	where := "kafka"
+	switch {
+	case e.Topic != "" && e.Partition >= 0:
+		where = fmt.Sprintf("topic %q partition %d", e.Topic, e.Partition)
+	case e.Topic != "":
+		where = fmt.Sprintf("topic %q", e.Topic)
+	}
+	if e.Detail == "" || e.Detail == e.Verdict.Reason {
+		return where + ": " + e.Verdict.Reason
+	}
+	return where + ": " + e.Detail + " (" + e.Verdict.Reason + ")"
+}
+
+// Hint returns what to do.
+func (e *Error) Hint() string { return e.Verdict.Hint }
+
+// QuotaError reports a fetch that a quota left empty. The broker ignores the connection for Wait.
+type QuotaError struct{ Wait time.Duration }
+
+func (e *QuotaError) Error() string { return "a quota of Kafka lets walpost read too little" }
+
+// QuotaWait returns how long a quota requires the next attempt after err to wait, or 0.
+func QuotaWait(err error) time.Duration {
+	if quota, ok := errors.AsType[*QuotaError](err); ok {
+		return quota.Wait
+	}
+	return 0
+}
+
+// StalledError reports a Passing error that has lasted longer than a leader election takes.
+type StalledError struct{ Err error }
+
+func (e *StalledError) Error() string { return ErrorText(e.Err) }
+
+// Unwrap returns the cause.
+func (e *StalledError) Unwrap() error { return e.Err }
+
+// Hint returns what to do. It does not advise waiting, because the error has already lasted.
+func (e *StalledError) Hint() string {
+	v := Classify(e.Err)
+	if v.Reason != ReasonConnection && v.remedy != "" {
+		return v.remedy
+	}
+	return v.Hint
+}
+
+// codeTexts replace kafka-go's descriptions where those only restate the protocol or do not fit walpost's requests.
+var codeTexts = map[kafka.Error]string{
+	kafka.UnknownTopicOrPartition:            "the topic does not exist, or a broker does not know it yet",
+	kafka.LeaderNotAvailable:                 "no broker leads the partition",
+	kafka.NotLeaderForPartition:              "another broker leads the partition",
+	kafka.RequestTimedOut:                    "the brokers that follow the partition did not copy it in time",
+	kafka.BrokerNotAvailable:                 "no connection to the broker could be made",
+	kafka.GroupLoadInProgress:                "the coordinator is starting",
+	kafka.GroupCoordinatorNotAvailable:       "the cluster has no coordinator for this",
+	kafka.NotCoordinatorForGroup:             "another broker is the coordinator",
+	kafka.TopicAuthorizationFailed:           "walpost's principal has no right to do this with the topic",
+	kafka.GroupAuthorizationFailed:           "walpost's principal has no right to the consumer group",
+	kafka.ClusterAuthorizationFailed:         "walpost's principal has no right to do this with the cluster",
+	kafka.TransactionalIDAuthorizationFailed: "walpost's principal has no right to the transactional id",
+	kafka.SASLAuthenticationFailed:           "the broker does not accept user name and password",
+	kafka.ConcurrentTransactions:             "the last transaction has not ended yet",
+	kafka.NotEnoughReplicas:                  "fewer replicas are in sync than min.insync.replicas demands",
+	kafka.NotEnoughReplicasAfterAppend:       "fewer replicas are in sync than min.insync.replicas demands",
+	kafka.OffsetNotAvailable:                 "the new leader does not know yet how far its followers are",
+}
+
+// libraryPrefix matches the method name that kafka-go puts before its errors.
+var libraryPrefix = regexp.MustCompile(`kafka\.\(\*\w+\)\.\w+: `)
+
+// ErrorText returns err's message for an operator, with plain words in place of kafka-go's and Go's terms.
+func ErrorText(err error) string {
+	text := libraryPrefix.ReplaceAllString(err.Error(), "")
+	if code, ok := errors.AsType[kafka.Error](err); ok {
+		return reword(text, code, cmp.Or(codeTexts[code], code.Description(), fmt.Sprintf("the broker answers with error %d", int(code))))
+	}
+	for _, w := range []struct {
+		cause error
+		words string
+	}{
+		{context.DeadlineExceeded, "no answer in time"},
+		{os.ErrDeadlineExceeded, "no answer in time"},
+		{io.ErrUnexpectedEOF, "the broker closed the connection"},
+		{io.EOF, "the broker closed the connection"},
+	} {
+		if errors.Is(err, w.cause) {
+			return strings.Replace(text, w.cause.Error(), w.words, 1)
+		}
+	}
+	return text
+}
+
+// reword replaces kafka-go's message for an error code in text. The library wraps codes with fmt.Errorf,
+// so its context around the message is available only as text.
+func reword(text string, code kafka.Error, words string) string {
+	return strings.ReplaceAll(text, code.Error(), words)
+}

@@ -1,0 +1,154 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol/metadata"
+
+	"github.com/walpost/walpost/internal/base/retry"
+)
+
+// TopicsPerRequest limits the topics in one metadata request. A response is decoded as a whole, and is larger
+// in memory than on the wire.
+const TopicsPerRequest = 50
+
+// ChunkTopics splits names into lists for one request each. Without names it returns one empty list, which
+// still requests the brokers.
+func ChunkTopics(names []string) [][]string {
+	if len(names) == 0 {
+		return [][]string{{}}
+	}
+	return slices.Collect(slices.Chunk(names, TopicsPerRequest))
+}
+
+// Metadata requests the brokers and these topics, and verifies the cluster's id. A nil list requests all topics
+// that the principal may describe. A topic that the broker omits is returned as unknown. The result is the
+// protocol's type, because kafka-go's own repeats the brokers in every partition.
+func (c *Client) Metadata(ctx context.Context, topics []string) (*metadata.Response, error) {
+	response, err := uncached{c.conns}.RoundTrip(ctx, nil, &metadata.Request{TopicNames: topics})
+	if err != nil {
+		return nil, fmt.Errorf("metadata: %w", err)
+	}
+	cluster, ok := response.(*metadata.Response)
+	if !ok {
+		return nil, fmt.Errorf("metadata: unexpected answer %T", response)
+	}
+	if len(cluster.Brokers) == 0 {
+		return nil, errNoBrokers
+	}
+	cluster.ClusterID = clusterID(cluster)
+	if err := c.checkCluster(ctx, cluster.ClusterID); err != nil {
+		return nil, err
+	}
+	for _, name := range topics {
+		if !slices.ContainsFunc(cluster.Topics, func(t metadata.ResponseTopic) bool { return t.Name == name }) {
+			cluster.Topics = append(cluster.Topics, metadata.ResponseTopic{Name: name, ErrorCode: int16(kafka.UnknownTopicOrPartition)})
+		}
+	}
+	return cluster, nil
+}
+
+// Reach retries until the cluster responds, and returns its id. After the timeout it returns an *Error.
+func (c *Client) Reach(ctx context.Context, timeout time.Duration) (id string, err error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var last *Error
+	ignoredLast := false
+	for attempt := 1; limited.Err() == nil; attempt++ {
+		err := c.Timeout.AskSeveral(limited, func(call context.Context) error {
+			cluster, err := c.Metadata(call, []string{})
+			if err == nil {
+				id = cluster.ClusterID
+			}
+			return err
+		})
+		if err == nil {
+			return id, nil
+		}
+		if limited.Err() != nil {
+			break
+		}
+		v := Classify(err)
+		disconnected := v.Reason == ReasonConnection && ClosedByBroker(err)
+		if disconnected {
+			v = v.AsRoutineDisconnect()
+		}
+		// Brokers close old connections routinely, so a single disconnect must not hide a more specific failure.
+		ignoredLast = disconnected && !ignoredLast && last != nil && (IsDialFailure(last.Verdict.Reason) || IsCode(last.Verdict.Reason))
+		if !ignoredLast {
+			last = clusterError(v, ErrorText(err))
+		}
+		_ = retry.Wait(limited, c.Timing.Backoff(v.Class, attempt))
+	}
+	cause := context.Cause(limited)
+	if ctx.Err() != nil {
+		return "", cause
+	}
+	if last == nil {
+		last = clusterError(Classify(cause), ErrorText(cause))
+		last.Pending = true
+	}
+	return "", last
+}
+
+// UnknownTopics returns those of the topics that do not exist. A topic that the principal may not describe is
+// not among them, because a command may have fewer ACLs than the relay.
+func (c *Client) UnknownTopics(ctx context.Context, names []string) (unknown []string, err error) {
+	for _, chunk := range ChunkTopics(names) {
+		cluster, err := c.Metadata(ctx, chunk)
+		if err != nil {
+			return nil, err
+		}
+		for i := range cluster.Topics {
+			if t := &cluster.Topics[i]; kafka.Error(t.ErrorCode) == kafka.UnknownTopicOrPartition {
+				unknown = append(unknown, t.Name)
+			}
+		}
+	}
+	return unknown, nil
+}
+
+// HasBroker reports whether the broker with this id is listed. A partition without a leader reports -1, or
+// briefly a broker that has left.
+func HasBroker(brokers []metadata.ResponseBroker, id int32) bool {
+	return slices.ContainsFunc(brokers, func(b metadata.ResponseBroker) bool { return b.NodeID == id })
+}
+
+// Addresses returns the brokers' addresses as host:port.
+func Addresses(brokers []metadata.ResponseBroker) []string {
+	addrs := make([]string, len(brokers))
+	for i, b := range brokers {
+		addrs[i] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	return addrs
+}
+
+// leaderOf returns the broker that leads a partition, or a kafka.Error.
+func leaderOf(cluster *metadata.Response, p Partition) (int32, error) {
+	for i := range cluster.Topics {
+		t := &cluster.Topics[i]
+		switch {
+		case t.Name != p.Topic:
+			continue
+		case t.ErrorCode != 0:
+			return -1, kafka.Error(t.ErrorCode)
+		}
+		for j := range t.Partitions {
+			switch id := t.Partitions[j].LeaderID; {
+			case t.Partitions[j].PartitionIndex != p.Number:
+				continue
+			case !HasBroker(cluster.Brokers, id):
+				return -1, kafka.LeaderNotAvailable
+			default:
+				return id, nil
+			}
+		}
+	}
+	return -1, kafka.UnknownTopicOrPartition
+}
