@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -107,7 +108,7 @@ func testOldLoginIsNoOutage(t *testing.T) {
 	if !since(1).Equal(began) {
 		t.Error("the time begins again after one closed connection")
 	}
-	if !since(10 * quietFailures).After(began) {
+	if !since(10 * client.QuietFailures).After(began) {
 		t.Error("the time goes on after an outage")
 	}
 }

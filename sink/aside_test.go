@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -558,7 +559,7 @@ func testStoredWithTooFewReplicas(t *testing.T) {
 	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		ask := req.(*kmsg.ListOffsetsRequest)
-		if !few.Load() || ask.ReplicaID != -1 || ask.Topics[0].Partitions[0].Timestamp != latest {
+		if !few.Load() || ask.ReplicaID != -1 || ask.Topics[0].Partitions[0].Timestamp != client.Latest {
 			return nil, nil, false
 		}
 		resp := ask.ResponseKind().(*kmsg.ListOffsetsResponse)

@@ -4,34 +4,36 @@ import (
 	"fmt"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Some error codes mean something else in the answer to Produce than elsewhere.
 var (
 	// produceThrottled is how Azure Event Hubs answers a request that it would have to delay beyond its timeout.
-	produceThrottled = verdict{class: Passing, reason: "POLICY_VIOLATION", maybeStored: true,
-		hint: "nothing if it passes; else raise the service's capacity, such as the throughput units of an Event Hubs namespace, and check its other quotas"}
+	produceThrottled = client.Verdict{Class: client.Passing, Reason: "POLICY_VIOLATION", MaybeStored: true,
+		Hint: "nothing if it passes; else raise the service's capacity, such as the throughput units of an Event Hubs namespace, and check its other quotas"}
 	// unexplainedDuplicate is for a batch that the broker claims to have, although it was sent only once. The
 	// batch goes again as it is. If the answer stays the same, the sequence counts as lost.
-	unexplainedDuplicate = verdict{class: Passing, reason: "DUPLICATE_SEQUENCE_NUMBER", maybeStored: true, hint: "nothing: the batch is sent again"}
+	unexplainedDuplicate = client.Verdict{Class: client.Passing, Reason: "DUPLICATE_SEQUENCE_NUMBER", MaybeStored: true, Hint: "nothing: the batch is sent again"}
 )
 
 // explainsDuplicate reports whether an earlier attempt may have stored the lane's batch. Only then does
 // DUPLICATE_SEQUENCE_NUMBER speak of these records, and not of others with the same sequence (I1). The mutex is held.
 func (l *lane) explainsDuplicate() bool {
-	return l.maybeStored > 0 && (l.hold == nil || l.hold.Reason != unexplainedDuplicate.reason)
+	return l.maybeStored > 0 && (l.hold == nil || l.hold.Reason != unexplainedDuplicate.Reason)
 }
 
 // classifyProduce is classify for a partition's error code in the answer to Produce. text describes the error. The mutex is held.
-func (k *Kafka) classifyProduce(l *lane, code kafka.Error) (v verdict, text string) {
-	v, text = classify(code), errorText(code)
+func (k *Kafka) classifyProduce(l *lane, code kafka.Error) (v client.Verdict, text string) {
+	v, text = client.Classify(code), client.ErrorText(code)
 	switch codec := k.opt.Compression; {
 	case code == kafka.PolicyViolation:
 		return produceThrottled, "the service throttles walpost"
 	case code == kafka.DuplicateSequenceNumber && l.maybeStored == 0:
 		return unexplainedDuplicate, text
 	case code == kafka.UnsupportedForMessageFormat && codec != "" && codec != "none":
-		v.hint = "set kafka.compression to none: a service that lacks a codec answers like this, and Event Hubs has at most gzip. On Kafka itself, " + v.hint
+		v.Hint = "set kafka.compression to none: a service that lacks a codec answers like this, and Event Hubs has at most gzip. On Kafka itself, " + v.Hint
 		text = fmt.Sprintf("the broker does not accept the message format, with compression %s", codec)
 	}
 	return v, text

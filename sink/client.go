@@ -1,27 +1,31 @@
 package sink
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
+	"time"
 
-	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
-// kafkaClient is the part of Kafka that sends requests: its options, connections and timeouts.
-// Its methods need neither Run nor Kafka.mu.
+// kafkaClient is the part of Kafka that sends requests. Its methods need neither Run nor Kafka.mu.
 type kafkaClient struct {
-	opt             Options
-	log             *zap.Logger
-	observer        Observer
-	timing          timing
-	client          *kafka.Client // of Kafka as it is now
-	transport       *connections  // the library's own
-	freezes         *freezes
-	responseTimeout *kafkawire.ResponseTimeout // to all requests but those with records
-	runEnded        atomic.Bool                // Run has returned
+	opt      Options
+	log      *zap.Logger
+	observer Observer
+	timing   timing
+	client   *client.Client
+	freezes  freezes
+	runEnded atomic.Bool // Run has returned
+}
+
+// forClient returns the options that say how to connect.
+func (o *Options) forClient() client.Options {
+	return client.Options{Brokers: o.Brokers, ClientID: o.ClientID, Security: o.Security.forClient(), RequestTimeout: o.RequestTimeout, Log: o.Log, Dial: o.Dial}
 }
 
 // String names the brokers; it holds no credentials.
@@ -31,9 +35,56 @@ func (k *kafkaClient) String() string { return "kafka " + strings.Join(k.opt.Bro
 // defer it: their requests may open connections after Run has closed its own.
 func (k *kafkaClient) disconnect() {
 	if k.runEnded.Load() {
-		k.transport.CloseIdleConnections()
+		k.client.CloseIdle()
 	}
 }
 
 // CloseIdle ends the connections of a Kafka that was asked, and does not Run.
-func (k *kafkaClient) CloseIdle() { k.transport.CloseIdleConnections() }
+func (k *kafkaClient) CloseIdle() { k.client.CloseIdle() }
+
+// Inspect serves "walpost check". It connects to every configured and advertised broker, then calls wanted and
+// queries those topics and ACLs. It changes nothing in the cluster, and the sink need not run.
+func (k *Kafka) Inspect(ctx context.Context, wanted func() kafkafacts.Wanted) kafkafacts.Cluster {
+	return k.client.Inspect(ctx, wanted, k.opt.Topics.Ask)
+}
+
+// GroupMembers lists the members of a group by the names that they gave to StayInGroup. The
+// cluster may have to choose a coordinator for the group first. So GroupMembers asks until there
+// is one, or until the cluster has answered other requests for as long as limit says. While the
+// cluster does not answer at all, GroupMembers waits.
+func (k *Kafka) GroupMembers(ctx context.Context, group string, limit time.Duration) (members []string, err error) {
+	defer k.disconnect()
+	patience := &patience{k: k, limit: limit}
+	var failed time.Time
+	members, err = k.client.GroupMembers(ctx, group, func() bool { return patience.over(&failed) })
+	if err != nil {
+		spent := patience.failing(&failed)
+		k.mu.Lock()
+		k.startWaited = spent
+		k.mu.Unlock()
+	}
+	return members, err
+}
+
+// ExplainGroupError says why the members of a group cannot be seen, and what to do about it.
+func (k *Kafka) ExplainGroupError(ctx context.Context, group string, err error) string {
+	cause, hint := k.client.ExplainGroupError(ctx, group, err)
+	return cause + "; " + hint
+}
+
+// CallMembers makes the members of a group join it again. It gives the names of those that do, and
+// whether their PostgreSQL servers answer. It takes as long as the cluster needs to forget members
+// that were killed. caller is the name of this relay.
+func (k *kafkaClient) CallMembers(ctx context.Context, group, caller string) (serves map[string]bool, err error) {
+	defer k.disconnect()
+	return k.client.CallMembers(ctx, group, caller)
+}
+
+// StayInGroup makes this relay a member of the group until ctx ends. Another member of the same name
+// takes its place. The name may have the characters that a topic's name can have. serves says
+// whether the PostgreSQL server that the relay streams from answers: Call asks for that. tell
+// gets nil when the relay is a member, and else the reason why it is none.
+func (k *kafkaClient) StayInGroup(ctx context.Context, group, name string, serves func(context.Context) bool, tell func(error)) {
+	defer k.disconnect()
+	k.client.StayInGroup(ctx, group, name, serves, tell)
+}

@@ -8,6 +8,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // A record's time is the commit's, or that of sending: PostgreSQL's clock or this machine's. A
@@ -39,7 +41,7 @@ func (c *clock) now(last time.Duration) (now time.Time, known bool) {
 
 // wrongClock is the refusal of a timestamp that the application has not chosen. The records have
 // got another one.
-var wrongClock = verdict{class: Passing, reason: "wrong_clock", hint: `nothing: the records get the broker's time; "walpost status" names the clock that is wrong`}
+var wrongClock = client.Verdict{Class: client.Passing, Reason: "wrong_clock", Hint: `nothing: the records get the broker's time; "walpost status" names the clock that is wrong`}
 
 // retime gives the records of a refused batch the broker's time, where theirs is in its future. It is
 // false where there is none, or the application has chosen the time. The mutex is held.
@@ -62,7 +64,7 @@ func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
 	}
 	level := zapcore.DebugLevel
 	if _, told := from.clock.now(clockShown); !told {
-		level = k.limiter.level(wrongClock.reason, zapcore.WarnLevel)
+		level = k.limiter.level(wrongClock.Reason, zapcore.WarnLevel)
 	}
 	from.clock = clock{at, now}
 	k.log.Log(level, "events are ahead of a broker's clock: they get its time",

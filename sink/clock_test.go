@@ -85,7 +85,7 @@ func TestClockAhead(t *testing.T) {
 					t.Errorf("a record has the time %s, the broker's was %s", at, began)
 				}
 			}
-			if n := r.counts.failures(wrongClock.reason); n != 1 {
+			if n := r.counts.failures(wrongClock.Reason); n != 1 {
 				t.Errorf("%d refusals, want one", n)
 			}
 			if ahead := r.Status().ClockAhead; ahead == nil || (*ahead+test.broker).Abs() > time.Minute {

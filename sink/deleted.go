@@ -8,6 +8,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // A start doubts for long that a topic is deleted, see doubt. The next start gives that topic only the time of one that
@@ -32,18 +34,18 @@ func (t *tail) deleted() []string {
 }
 
 // stillUnknown are those of the partitions whose topics were deleted, and show no sign of being back.
-func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) (unknown []Partition) {
+func stillUnknown(l client.Leaders, partitions map[Partition]int64, deleted []string) (unknown []Partition) {
 	topics := make(map[string]bool, len(deleted))
 	for _, name := range deleted {
 		topics[name] = true
 	}
-	for _, led := range l.lead {
+	for _, led := range l.ByBroker {
 		for _, p := range led {
 			delete(topics, p.Topic)
 		}
 	}
-	for p, o := range l.none {
-		if !errors.Is(o.err, kafka.UnknownTopicOrPartition) {
+	for p, err := range l.Leaderless {
+		if !errors.Is(err, kafka.UnknownTopicOrPartition) {
 			delete(topics, p.Topic)
 		}
 	}
@@ -58,22 +60,11 @@ func (l leaders) stillUnknown(partitions map[Partition]int64, deleted []string) 
 // UnknownTopics gives those of the topics that do not exist. It is for commands, whose principal may have fewer rights than
 // the relay's: a topic that we may not describe is not among them.
 func (k *Kafka) UnknownTopics(ctx context.Context, names []string) (unknown []string, err error) {
-	for _, piece := range pieces(names) {
-		cluster, err := k.metadata(ctx, piece)
-		if err != nil {
-			return nil, err
-		}
-		for i := range cluster.Topics {
-			if t := &cluster.Topics[i]; kafka.Error(t.ErrorCode) == kafka.UnknownTopicOrPartition {
-				unknown = append(unknown, t.Name)
-			}
-		}
-	}
-	return unknown, nil
+	return k.client.UnknownTopics(ctx, names)
 }
 
 // noteDeleted notes what a look of the running sink has found: topics that are deleted, and the ends of others. The mutex is held.
-func (k *Kafka) noteDeleted(topics []string, ends map[Partition]bounds) {
+func (k *Kafka) noteDeleted(topics []string, ends map[Partition]client.Bounds) {
 	for p := range ends {
 		k.notDeleted(p.Topic)
 	}

@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,86 +9,13 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
-	"github.com/segmentio/kafka-go/protocol"
-	"github.com/segmentio/kafka-go/protocol/fetch"
-	"github.com/segmentio/kafka-go/protocol/listoffsets"
-	"github.com/segmentio/kafka-go/protocol/rawproduce"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
-
-// TestLeaderRequestsAreTheLibrarys: byte for byte, in every version that the library
-// may choose.
-func TestLeaderRequestsAreTheLibrarys(t *testing.T) {
-	t.Parallel()
-	const to leader = 7
-	records := func() protocol.RawRecordSet {
-		return protocol.RawRecordSet{Reader: bytes.NewReader([]byte("a batch"))}
-	}
-	produce := func() []rawproduce.RequestTopic {
-		return []rawproduce.RequestTopic{{Topic: "t", Partitions: []rawproduce.RequestPartition{{Partition: 3, RecordSet: records()}}}}
-	}
-	offsets := []listoffsets.RequestTopic{{Topic: "t", Partitions: []listoffsets.RequestPartition{{Partition: 3, CurrentLeaderEpoch: 4, Timestamp: 5}}}}
-	fetches := []fetch.RequestTopic{{Topic: "t", Partitions: []fetch.RequestPartition{
-		{Partition: 3, CurrentLeaderEpoch: 4, FetchOffset: 5, LogStartOffset: 6, PartitionMaxBytes: 7},
-	}}}
-	forgotten := []fetch.RequestForgottenTopic{{Topic: "f", Partitions: []int32{1, 2}}}
-	for name, tt := range map[string]struct {
-		first, last int16
-		library     func() protocol.Message
-		ours        func() protocol.Message
-	}{
-		"produce": {
-			0, 8,
-			func() protocol.Message {
-				return &rawproduce.Request{TransactionalID: "x", Acks: -1, Timeout: 9, Topics: produce()}
-			},
-			func() protocol.Message {
-				return &produceRequest{TransactionalID: "x", Acks: -1, Timeout: 9, Topics: produce(), leader: to}
-			},
-		},
-		"list offsets": {
-			1, 5,
-			func() protocol.Message {
-				return &listoffsets.Request{ReplicaID: -1, IsolationLevel: 1, Topics: offsets}
-			},
-			func() protocol.Message {
-				return &offsetsRequest{ReplicaID: -1, IsolationLevel: 1, Topics: offsets, leader: to}
-			},
-		},
-		"fetch": {
-			0, 11,
-			func() protocol.Message {
-				return &fetch.Request{
-					ReplicaID: -1, MaxWaitTime: 1, MinBytes: 2, MaxBytes: 3, IsolationLevel: 1, SessionID: 8, SessionEpoch: 9,
-					Topics: fetches, ForgottenTopics: forgotten, RackID: "r",
-				}
-			},
-			func() protocol.Message {
-				return &fetchRequest{
-					ReplicaID: -1, MaxWaitTime: 1, MinBytes: 2, MaxBytes: 3, IsolationLevel: 1, SessionID: 8, SessionEpoch: 9,
-					Topics: fetches, ForgottenTopics: forgotten, RackID: "r", leader: to,
-				}
-			},
-		},
-	} {
-		for version := tt.first; version <= tt.last; version++ {
-			var library, ours bytes.Buffer
-			if err := protocol.WriteRequest(&library, version, 1, "client", tt.library()); err != nil {
-				t.Errorf("%s %d: the library's: %v", name, version, err)
-			}
-			if err := protocol.WriteRequest(&ours, version, 1, "client", tt.ours()); err != nil {
-				t.Errorf("%s %d: ours: %v", name, version, err)
-			}
-			if !bytes.Equal(ours.Bytes(), library.Bytes()) {
-				t.Errorf("%s %d: %x, want %x", name, version, ours.Bytes(), library.Bytes())
-			}
-		}
-	}
-}
 
 // TestForeignTopicsAreNotAskedFor: a cluster may have a hundred thousand partitions
 // that are none of ours.
@@ -130,12 +56,14 @@ func ledByNewBroker(t *testing.T, c *kfake.Cluster) {
 	must.OK(t, c.MoveTopicPartition("t", 0, id))
 }
 
+// withHourlyCache makes kafka-go refresh its metadata cache only once an hour, which is half the request timeout.
+func withHourlyCache(o *Options) { o.RequestTimeout = 2 * time.Hour }
+
 // TestNewBrokerIsMetAtOnce: the library does not look by itself for an hour here.
 func TestNewBrokerIsMetAtOnce(t *testing.T) { virtual(t, testNewBrokerIsMetAtOnce) }
 func testNewBrokerIsMetAtOnce(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil)
-	r.transport.now.Load().MetadataTTL = time.Hour
+	r := newRig(t, c, withHourlyCache)
 	r.start(t)
 	r.send(t, "t", 0, "")
 	r.drained(t)
@@ -155,13 +83,13 @@ func testFetchFollowsTheLeader(t *testing.T) {
 	r.drained(t)
 	for _, unknown := range []int32{0, 1, 2} {
 		must.OK(t, c.MoveTopicPartition("t", 0, (unknown+1)%3))
-		p := &ledPartition{Partition: Partition{"t", 0}, leader: unknown}
+		p := &client.Cursor{Partition: Partition{"t", 0}, Leader: unknown}
 		read := 0
 		count := func(*codec.Record) error { read++; return nil }
-		if _, err := r.fetch(r.ctx, p, 0, count); !errors.Is(err, kafka.NotLeaderForPartition) {
+		if _, err := r.client.Fetch(r.ctx, p, 0, count); !errors.Is(err, kafka.NotLeaderForPartition) {
 			t.Errorf("broker %d: error %v, want %v", unknown, err, kafka.NotLeaderForPartition)
 		}
-		if next, err := r.fetch(r.ctx, p, 0, count); err != nil || next != 1 || read != 1 {
+		if next, err := r.client.Fetch(r.ctx, p, 0, count); err != nil || next != 1 || read != 1 {
 			t.Errorf("again: %d records, next %d, %v; want 1, 1", read, next, err)
 		}
 	}
@@ -172,8 +100,7 @@ func testFetchFollowsTheLeader(t *testing.T) {
 func TestFirstLookInVain(t *testing.T) { virtual(t, testFirstLookInVain) }
 func testFirstLookInVain(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil)
-	r.transport.now.Load().MetadataTTL = time.Hour
+	r := newRig(t, c, withHourlyCache)
 	r.network.setDown(true)
 	r.start(t)
 	r.send(t, "t", 0, "")
@@ -187,12 +114,11 @@ func testFirstLookInVain(t *testing.T) {
 func TestControllerGone(t *testing.T) { virtual(t, testControllerGone) }
 func testControllerGone(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil)
-	r.transport.now.Load().MetadataTTL = time.Hour
+	r := newRig(t, c, withHourlyCache)
 	r.start(t)
 	r.send(t, "t", 0, "")
 	r.drained(t)
-	cluster, err := r.metadata(r.ctx, []string{"t"})
+	cluster, err := r.client.Metadata(r.ctx, []string{"t"})
 	must.OK(t, err)
 	ledByNewBroker(t, c)
 	must.OK(t, c.RemoveNode(cluster.ControllerID))
@@ -221,16 +147,16 @@ func testTopicThatIsLeftOut(t *testing.T) {
 func TestManyTopics(t *testing.T) { virtual(t, testManyTopics) }
 func testManyTopics(t *testing.T) {
 	var names []string
-	for i := range 3*describeAtOnce + 1 {
+	for i := range 3*client.TopicsPerRequest + 1 {
 		names = append(names, fmt.Sprint("t", i))
 	}
 	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(1, names...))
 	var cuts atomic.Int32
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		if n := len(req.(*kmsg.MetadataRequest).Topics); n > describeAtOnce {
-			t.Errorf("%d topics in a request, want %d at most", n, describeAtOnce)
-		} else if n == describeAtOnce && cuts.Add(1) == 2 {
+		if n := len(req.(*kmsg.MetadataRequest).Topics); n > client.TopicsPerRequest {
+			t.Errorf("%d topics in a request, want %d at most", n, client.TopicsPerRequest)
+		} else if n == client.TopicsPerRequest && cuts.Add(1) == 2 {
 			return nil, errors.New("cut"), true
 		}
 		return nil, nil, false

@@ -45,7 +45,7 @@
 // next one of the same partition; and it hides which attempt failed how. The
 // library still does connections, TLS, SASL, metadata and the wire format of
 // requests. Not records: its decoder copies them, and trusts their lengths. Of the
-// relay's packages, only this one, kafkawire and responsecheck use the library.
+// relay's packages, only this one and those in internal/kafka use the library.
 //
 // Why not the producer of franz-go, which the tests use: the fence needs one producer id
 // for a transaction and for the plain batches after it, and the checkpoint needs each id

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/responsecheck"
 	"github.com/walpost/walpost/internal/testkit/recordset"
@@ -24,8 +25,8 @@ func TestAnswersWithoutRecords(t *testing.T) {
 		times    int
 		want     []int64
 	}{
-		"slow at the beginning": {0, 0, 2 * emptyAnswers, []int64{0, 1, 2, 3, 4}},
-		"slow at the end":       {2, 4, 2 * (emptyAnswers - 1), []int64{0, 1, 2, 3, 4}},
+		"slow at the beginning": {0, 0, 2 * client.MaxEmptyFetches, []int64{0, 1, 2, 3, 4}},
+		"slow at the end":       {2, 4, 2 * (client.MaxEmptyFetches - 1), []int64{0, 1, 2, 3, 4}},
 		"none at the end":       {2, 4, 1 << 30, []int64{0, 1}},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -92,7 +93,7 @@ func testWrongFetches(t *testing.T) {
 			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 3, RecordBatches: records}}}}
 			return resp, nil, true
 		})
-		_, err := r.fetch(r.ctx, &ledPartition{Partition: Partition{"t", 0}, leader: -1}, 0, func(*codec.Record) error { return nil })
+		_, err := r.client.Fetch(r.ctx, &client.Cursor{Partition: Partition{"t", 0}, Leader: -1}, 0, func(*codec.Record) error { return nil })
 		wrong, ok := errors.AsType[*responsecheck.Error](err)
 		if !ok || wrong.Broker != c.ListenAddrs()[0] || !strings.Contains(wrong.Text, "answer to Fetch") {
 			t.Errorf("%s: %v", name, err)

@@ -40,7 +40,7 @@ func elsewhere(t *testing.T) (r *rig, away func(bool)) {
 	})
 	return r, func(is bool) {
 		gone.Store(is)
-		r.transport.CloseIdleConnections()
+		r.client.CloseIdle()
 	}
 }
 
@@ -51,7 +51,7 @@ func TestNameLeadsElsewhere(t *testing.T) {
 	for _, idle := range []bool{false, true} {
 		runVirtual(t, fmt.Sprintf("idle=%t", idle), func(t *testing.T) {
 			r, away := elsewhere(t)
-			r.timing.foreign = time.Hour
+			r.timing.Foreign = time.Hour
 			r.start(t)
 			r.send(t, "t", ByKey, "k")
 			r.drained(t)
@@ -104,7 +104,7 @@ func TestAddressLeadsElsewhere(t *testing.T) {
 			predecessor(t, theirs, 40) // a few records more
 			send(3)
 			gone.Store(true)
-			r.transport.CloseIdleConnections()
+			r.client.CloseIdle()
 			if told {
 				r.send(t, "t", 0, "")
 				r.holdOf(t, "t", 0, "another_kafka")
@@ -115,7 +115,7 @@ func TestAddressLeadsElsewhere(t *testing.T) {
 			}
 			send(2)
 			gone.Store(false)
-			r.transport.CloseIdleConnections()
+			r.client.CloseIdle()
 			predecessor(t, ours, 80)
 			send(1)
 			r.until(t, "the loss", func() bool { return len(r.Lost(r.ctx)) > 0 })
@@ -152,8 +152,8 @@ func testOneOfOursIsLeft(t *testing.T) {
 	r.send(t, "t", 0, "k")
 	r.drained(t)
 	gone.Store(true)
-	r.transport.CloseIdleConnections()
-	r.until(t, "the broker that is left", func() bool { return !slices.Contains(r.transport.now.Load().Addrs, name) })
+	r.client.CloseIdle()
+	r.until(t, "the broker that is left", func() bool { return !slices.Contains(r.client.Bootstrap(), name) })
 	r.send(t, "t", 0, "k")
 	r.until(t, "the next event", func() bool { return r.ackedTotal() == r.sent })
 	r.check(t, "t")
@@ -188,7 +188,7 @@ func testI9MovedWhileOursRuns(t *testing.T) {
 		must.OK(t, r.Status().Moved)
 		moved.Store(true)
 		if renewed {
-			r.transport.CloseIdleConnections()
+			r.client.CloseIdle()
 		}
 		r.until(t, "word of the move", func() bool { return r.Status().Moved != nil })
 		if text := r.Status().Moved.Error(); !strings.Contains(text, "to the cluster theirs") || !strings.Contains(text, "publishing to ours") {
@@ -200,22 +200,6 @@ func testI9MovedWhileOursRuns(t *testing.T) {
 		r.until(t, "the end of it", func() bool { return r.Status().Moved == nil })
 	}
 	r.check(t, "t")
-}
-
-// TestNoTimeToFindOurs: another cluster answers, and the time of the call ends before our brokers can. That does not
-// show that ours is away.
-func TestNoTimeToFindOurs(t *testing.T) { virtual(t, testNoTimeToFindOurs) }
-func testNoTimeToFindOurs(t *testing.T) {
-	r := newRig(t, newCluster(t, kfake.ClusterID("ours"), kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), nil)
-	r.timing.foreign = 0
-	must.OK(t, r.identify(t.Context(), "ours"))
-	over, cancel := context.WithCancel(t.Context())
-	cancel()
-	for range 2 {
-		if err := r.identify(over, "theirs"); err == nil || r.Kafka.cluster != "ours" || !r.foreignSince.IsZero() {
-			t.Errorf("identify() = %v, cluster %q, another one since %v", err, r.Kafka.cluster, r.foreignSince)
-		}
-	}
 }
 
 // TestMovedForGood: another cluster takes the place of ours. Its partitions are shorter, and have lost nothing.
@@ -240,7 +224,7 @@ func testMovedForGood(t *testing.T) {
 		r.drained(t)
 	}
 	moved.Store(true)
-	r.transport.CloseIdleConnections()
+	r.client.CloseIdle()
 	r.send(t, "t", 0, "")
 	r.drained(t)
 	if n := len(readTopic(t, theirs, "t")[0]); n != 1 {

@@ -14,25 +14,27 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // TestEveryErrorHasAHint: whatever holds records says what to do about it.
 func TestEveryErrorHasAHint(t *testing.T) {
 	t.Parallel()
-	verdicts := []verdict{noLeader, noAnswer, noProducers, noSuchPartition, notRegistered, throttled, throttledReads}
+	verdicts := []client.Verdict{noLeader, noAnswer, noSuchPartition, notRegistered, throttled}
 	for code := -1; code <= 150; code++ { // Kafka has 134 by now
 		if code != 0 {
-			verdicts = append(verdicts, classify(kafka.Error(code)))
+			verdicts = append(verdicts, client.Classify(kafka.Error(code)))
 		}
 	}
-	for _, err := range []error{io.ErrUnexpectedEOF, syscall.ECONNREFUSED, &net.DNSError{}, x509.UnknownAuthorityError{}, errors.New("?")} {
-		verdicts = append(verdicts, classify(err))
+	for _, err := range []error{client.ErrNoProducers, &client.QuotaError{}, io.ErrUnexpectedEOF, syscall.ECONNREFUSED, &net.DNSError{}, x509.UnknownAuthorityError{}, errors.New("?")} {
+		verdicts = append(verdicts, client.Classify(err))
 	}
 	for _, v := range verdicts {
 		if hint := failure("t", 0, v, "").Hint(); strings.TrimSpace(hint) == "" {
-			t.Errorf("%s has no hint", v.reason)
+			t.Errorf("%s has no hint", v.Reason)
 		} else if strings.Contains(hint, "delete the topic") {
-			t.Errorf("%s: who follows the hint loses events: %s", v.reason, hint)
+			t.Errorf("%s: who follows the hint loses events: %s", v.Reason, hint)
 		}
 	}
 }
@@ -40,7 +42,7 @@ func TestEveryErrorHasAHint(t *testing.T) {
 // TestTooFewReplicas: a broker that is gone for good cannot be started.
 func TestTooFewReplicas(t *testing.T) {
 	t.Parallel()
-	for _, hint := range []string{codes[19].hint, codes[20].hint, codes[51].hint, codes[78].hint, (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
+	for _, hint := range []string{client.ClassifyCode(19).Hint, client.ClassifyCode(20).Hint, client.ClassifyCode(51).Hint, client.ClassifyCode(78).Hint, (&noFenceError{err: kafka.ConcurrentTransactions}).Error()} {
 		if !strings.Contains(hint, "min.insync.replicas") || strings.Contains(hint, "delete") {
 			t.Errorf("the hint does not help: %s", hint)
 		}
@@ -52,18 +54,18 @@ func TestWayOut(t *testing.T) {
 	t.Parallel()
 	running := []metadata.ResponseBroker{{NodeID: 1}}
 	for name, c := range map[string]struct{ hint, want string }{
-		"the wait for a quota that is gone": {throttled.hint, "restart walpost"},
-		"a broker that hangs":               {classify(os.ErrDeadlineExceeded).hint, "hangs"},
-		"a request that gets no answer":     {classify(context.DeadlineExceeded).hint, "hangs"},
-		"the only replica is gone for good": {toLeader(Partition{"t", 2}, []int32{3}, running), "empty broker with the same id"},
-		"the last in sync is gone for good": {toLeader(Partition{"t", 2}, []int32{1, 3}, running), "--election-type unclean --topic t --partition 2"},
-		"the leader lacks the listener":     {toLeader(Partition{"t", 2}, []int32{3}, running), "a listener of the same name"},
-		"an empty broker does not lead":     {toLeader(Partition{"t", 2}, []int32{3}, running), "--election-type unclean --topic t --partition 2"},
-		"the broker is back, and empty":     {toLeader(Partition{"t", 2}, []int32{1}, running), "--election-type unclean --topic t --partition 2"},
-		"a limit of connections":            {classify(io.EOF).hint, "max.connections"},
-		"the other SCRAM mechanism":         {codes[58].hint, "kafka.sasl.mechanism"},
+		"the wait for a quota that is gone": {throttled.Hint, "restart walpost"},
+		"a broker that hangs":               {client.Classify(os.ErrDeadlineExceeded).Hint, "hangs"},
+		"a request that gets no answer":     {client.Classify(context.DeadlineExceeded).Hint, "hangs"},
+		"the only replica is gone for good": {client.LeaderHint(Partition{"t", 2}, []int32{3}, running), "empty broker with the same id"},
+		"the last in sync is gone for good": {client.LeaderHint(Partition{"t", 2}, []int32{1, 3}, running), "--election-type unclean --topic t --partition 2"},
+		"the leader lacks the listener":     {client.LeaderHint(Partition{"t", 2}, []int32{3}, running), "a listener of the same name"},
+		"an empty broker does not lead":     {client.LeaderHint(Partition{"t", 2}, []int32{3}, running), "--election-type unclean --topic t --partition 2"},
+		"the broker is back, and empty":     {client.LeaderHint(Partition{"t", 2}, []int32{1}, running), "--election-type unclean --topic t --partition 2"},
+		"a limit of connections":            {client.Classify(io.EOF).Hint, "max.connections"},
+		"the other SCRAM mechanism":         {client.ClassifyCode(58).Hint, "kafka.sasl.mechanism"},
 		"no way to the coordinator":         {(&noFenceError{err: syscall.ECONNREFUSED}).Error(), "advertised.listeners"},
-		"a password that was corrected":     {codes[58].hint, "reads a password file again"},
+		"a password that was corrected":     {client.ClassifyCode(58).Hint, "reads a password file again"},
 	} {
 		if !strings.Contains(c.hint, c.want) {
 			t.Errorf("%s: the hint lacks %q: %s", name, c.want, c.hint)
@@ -76,7 +78,7 @@ func TestRefusedTopicName(t *testing.T) { virtual(t, testRefusedTopicName) }
 func testRefusedTopicName(t *testing.T) {
 	k, tp := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka, &topic{name: "a.b", uncreatable: true}
 	k.holdTopic(tp, kafka.InvalidTopic)
-	if hint := hintOf(*tp.hold); hint != verdictOf(kafka.InvalidTopic).hint {
+	if hint := hintOf(*tp.hold); hint != client.ClassifyCode(kafka.InvalidTopic).Hint {
 		t.Errorf("hint %q", hint)
 	}
 }
@@ -86,14 +88,14 @@ func testRefusedTopicName(t *testing.T) {
 func TestClosedConnectionHidesNoReason(t *testing.T) { virtual(t, testClosedConnectionHidesNoReason) }
 func testClosedConnectionHidesNoReason(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
-	k.brokerAddrs = []string{"kafka:9092"}
+	k.client.SetAdvertised([]string{"kafka:9092"})
 	for i, step := range []struct {
 		err  error
 		want string
 	}{
 		{&net.DNSError{}, "dns"}, {io.EOF, "dns"}, {syscall.ECONNREFUSED, "connection_refused"}, {io.EOF, "connection_refused"}, {io.EOF, "connection"},
 	} {
-		if k.unreached(&k.sessionHold, classify(step.err), step.err); k.sessionHold.Reason != step.want {
+		if k.unreached(&k.sessionHold, client.Classify(step.err), step.err); k.sessionHold.Reason != step.want {
 			t.Errorf("failure %d: reason %s, want %s", i, k.sessionHold.Reason, step.want)
 		}
 	}
@@ -107,13 +109,13 @@ func testClosedConnectionHidesNoReason(t *testing.T) {
 func TestExpiredLogin(t *testing.T) { virtual(t, testExpiredLogin) }
 func testExpiredLogin(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
-	k.brokerAddrs = []string{"kafka:9092"}
+	k.client.SetAdvertised([]string{"kafka:9092"})
 	for _, err := range []error{kafka.UnknownTopicOrPartition, io.ErrUnexpectedEOF} {
-		if k.unreached(&k.sessionHold, classify(err), err); k.sessionHold.Reason != "UNKNOWN_TOPIC_OR_PARTITION" {
+		if k.unreached(&k.sessionHold, client.Classify(err), err); k.sessionHold.Reason != "UNKNOWN_TOPIC_OR_PARTITION" {
 			t.Errorf("after %v: reason %s", err, k.sessionHold.Reason)
 		}
 	}
-	k.unreached(&k.registerHold, classify(io.EOF), io.EOF)
+	k.unreached(&k.registerHold, client.Classify(io.EOF), io.EOF)
 	if hint := hintOf(*k.registerHold); !strings.HasPrefix(hint, "nothing if it passes") || !strings.Contains(hint, "connections.max.reauth.ms") {
 		t.Errorf("hint %q", hint)
 	}
@@ -123,8 +125,8 @@ func testExpiredLogin(t *testing.T) {
 func TestSilentBroker(t *testing.T) { virtual(t, testSilentBroker) }
 func testSilentBroker(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
-	k.brokerAddrs = []string{"kafka:9092"}
-	if hint := k.withAddresses(classify(os.ErrDeadlineExceeded)).hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
+	k.client.SetAdvertised([]string{"kafka:9092"})
+	if hint := k.withAddresses(client.Classify(os.ErrDeadlineExceeded)).Hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
 		t.Errorf("hint %q", hint)
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/segmentio/kafka-go"
-
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -162,12 +161,12 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 	k.mu.Unlock()
 	tail := newTail(k, &Recovery{MaxIDs: maxIDs})
 	tail.unawaited = true
-	var all map[Partition]offset
+	var all map[client.Partition]client.Offset
 	err := tail.again(ctx, func(call context.Context) (err error) {
-		all, err = k.listOffsets(call, []Partition{p}, stored)
+		all, err = k.client.ListOffsets(call, []client.Partition{p}, client.LogEnd)
 		return err
 	})
-	if end := all[p]; early && end.err == nil && end.at < from {
+	if end := all[p]; early && end.Err == nil && end.At < from {
 		from = 0 // else each partition of a topic that was made anew is doubted for some seconds, one after the other
 	}
 	if err == nil {
@@ -184,14 +183,12 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 			}
 		}
 	}
-	why := cmp.Or(tail.broken[p], all[p].err)
-	if why != nil && !errors.Is(why, errRemoved) && classify(why).class == Passing {
+	why := cmp.Or(tail.broken[p], all[p].Err)
+	if why != nil && !errors.Is(why, errRemoved) && client.Classify(why).Class == client.Passing {
 		return why
 	}
-	if end, known := tail.ends[p]; known && end < all[p].at {
-		v := verdictOf(kafka.NotEnoughReplicas)
-		v.hint = l.replicas.named(toHidden)
-		return failure(p.Topic, p.Number, v, "Kafka has stored events that it does not show yet")
+	if end, known := tail.ends[p]; known && end < all[p].At {
+		return failure(p.Topic, p.Number, client.HiddenRecords(l.replicas), "Kafka has stored events that it does not show yet")
 	}
 	d.read, d.stored = true, tail.there
 	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.Len() > 0

@@ -6,6 +6,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/isolation"
 )
 
@@ -61,7 +62,7 @@ func (g *factGatherer) addPartitions(t *topic) {
 		}
 		if t.hold == nil && !l.impaired() && l.endOffset > 0 {
 			g.healthyLeaders.add(l.leader)
-			if !l.replicas.alone {
+			if !l.replicas.LeaderOnly {
 				g.inSyncTopics.add(t)
 			}
 		}
@@ -91,7 +92,7 @@ func (g *factGatherer) gather(t *topic, l *lane, h *Hold) *isolation.Facts {
 		b.HugeRecord = records.hasHuge()
 	} else {
 		records, leader = &l.queue, l.leader
-		b.Nonexistent, b.Leaderless, b.ReplicaLags = l.noPartition, l.leader < 0, len(l.replicas.behind) > 0
+		b.Nonexistent, b.Leaderless, b.ReplicaLags = l.noPartition, l.leader < 0, len(l.replicas.Lagging) > 0
 		b.Sending, b.SinceLeaderChange = l.state == sending, g.now.Sub(l.leaderChanged)
 	}
 	if b.Queued = records.count > 0; b.Queued && !b.Sending {
@@ -110,7 +111,7 @@ type reasonFacts struct{ topicWide, errorCode, tooFewReplicas bool }
 func (g *factGatherer) reason(reason string) reasonFacts {
 	f, known := g.reasons[reason]
 	if !known {
-		f = reasonFacts{topicAtFault(reason), Answered(reason), reason == verdictOf(kafka.NotEnoughReplicas).reason}
+		f = reasonFacts{topicAtFault(reason), Answered(reason), reason == client.ClassifyCode(kafka.NotEnoughReplicas).Reason}
 		g.reasons[reason] = f
 	}
 	return f

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"sort"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Options of a Kafka sink. The zero value of a field is its default.
@@ -106,7 +105,6 @@ type producerState struct {
 	topics       topicMap
 	lookahead    lookahead
 	brokers      map[int32]*broker
-	brokerAddrs  []string // addresses of the brokers, as the cluster gave them last
 	cluster      string   // the cluster's id; empty: not known yet
 	certificate  error    // see Status.Certificate
 	namedCluster string   // the id of the cluster to which the configured addresses led last; empty: not known
@@ -115,7 +113,6 @@ type producerState struct {
 	delayed      []*lane
 	outage       *Hold               // no broker answers, or none lets us in
 	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
-	foreignSince time.Time           // since when another cluster answers at the configured addresses; zero: ours does
 
 	// Since Recover:
 	transactional     string                                           // the transactional id; empty: none
@@ -187,7 +184,7 @@ func New(opt Options) (*Kafka, error) {
 		opt.MaxRequestBytes = 1_000_000
 	}
 	if opt.RequestTimeout == 0 {
-		opt.RequestTimeout = 10 * time.Second
+		opt.RequestTimeout = client.DefaultRequestTimeout
 	}
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
@@ -198,34 +195,10 @@ func New(opt Options) (*Kafka, error) {
 	if _, err := newEncoder(opt.Compression); err != nil {
 		return nil, err
 	}
-	mechanism, err := opt.Security.current()
-	if err != nil {
-		return nil, err
-	}
-	sleeps := &freezes{}
-	dial := dialer(opt.Dial, opt.Security, sleeps)
-	transport := newConnections(opt.Brokers, opt.RequestTimeout, func(answer time.Duration) *kafka.Transport {
-		return &kafka.Transport{
-			ClientID: opt.ClientID, Dial: dial, SASL: mechanism,
-			DialTimeout:    max(answer/2, min(5*time.Second, answer)),
-			MetadataTTL:    max(answer/2, 5*time.Second),
-			MetadataTopics: []string{}, // none; nil would be all
-		}
-	})
-	transport.oauth = opt.Security.OAuth
 	k := &Kafka{
-		kafkaClient: kafkaClient{
-			opt:             opt,
-			log:             opt.Log,
-			observer:        opt.Observer,
-			timing:          usualTiming(),
-			transport:       transport,
-			responseTimeout: kafkawire.NewResponseTimeout(opt.RequestTimeout),
-			freezes:         sleeps,
-			client:          &kafka.Client{Addr: kafka.TCP(opt.Brokers...), Transport: direct{transport}},
-		},
-		refresh: make(chan struct{}, 1),
-		wake:    make(chan struct{}, 1),
+		kafkaClient: kafkaClient{opt: opt, log: opt.Log, observer: opt.Observer, timing: usualTiming()},
+		refresh:     make(chan struct{}, 1),
+		wake:        make(chan struct{}, 1),
 		producerState: producerState{
 			topics:        make(topicMap),
 			lookahead:     newLookahead(),
@@ -246,6 +219,12 @@ func New(opt Options) (*Kafka, error) {
 	k.buffer = newBuffer(opt.LimitBytes)
 	k.holds.lanes = make(map[*lane]struct{})
 	k.quarantine = newQuarantine(&k.buffer, k.topics, newQuarantineWriter(&k.mu, &k.buffer, &k.caller, k.limiter, opt.Acked))
+	connection := opt.forClient()
+	connection.Timing, connection.Freezes, connection.OnCluster = &k.timing.Timing, k.freezes.noteRunning, k.setCluster
+	var err error
+	if k.client, err = client.New(connection); err != nil {
+		return nil, err
+	}
 	return k, nil
 }
 
@@ -260,7 +239,7 @@ func (k *Kafka) Run(ctx context.Context) error {
 	group.Go(func() error { return k.sessions(ctx) })
 	group.Go(func() error { return k.runRegisterAhead(ctx) })
 	group.Go(func() error {
-		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.retryMin, Max: k.timing.retryMax})
+		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.RetryMin, Max: k.timing.RetryMax})
 	})
 	group.Go(func() error { return k.watchRights(ctx) })
 	group.Go(func() error { return k.watchEnds(ctx) })
@@ -268,7 +247,7 @@ func (k *Kafka) Run(ctx context.Context) error {
 	group.Go(func() error { return k.watchAddresses(ctx) })
 	err := group.Wait()
 	k.runEnded.Store(true)
-	k.transport.CloseIdleConnections()
+	k.client.CloseIdle()
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -476,7 +455,7 @@ func (k *Kafka) reached() {
 }
 
 // unreached notes that the cluster as a whole does not serve us.
-func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
+func (k *Kafka) unreached(hold **Hold, v client.Verdict, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := *hold
@@ -485,28 +464,28 @@ func (k *Kafka) unreached(hold **Hold, v verdict, err error) {
 		*hold = h
 	}
 	if hold != &k.outage {
-		if v = k.withAddresses(v); v.reason == "connection" && closedByBroker(err) {
-			v.hint = closedNowAndThen + strings.TrimPrefix(v.hint, "if this lasts, ")
+		if v = k.withAddresses(v); v.Reason == client.ReasonConnection && client.ClosedByBroker(err) {
+			v = v.AsRoutineDisconnect()
 		}
 	}
 	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
-		v.hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
+		v.Hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
 	}
 	if errors.Is(err, errEndsEarly) {
-		v.hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
+		v.Hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
 	}
-	if hold == &k.sessionHold && v.reason == NoLeader {
-		v.hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect, v.hint)
+	if hold == &k.sessionHold && v.Reason == NoLeader {
+		v.Hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect, v.Hint)
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.
-	h.closedOnce = !h.closedOnce && v.reason == "connection" && closedByBroker(err) && (undialed(h.Reason) || hold != &k.outage && Answered(h.Reason))
+	h.closedOnce = !h.closedOnce && v.Reason == client.ReasonConnection && client.ClosedByBroker(err) && (client.IsDialFailure(h.Reason) || hold != &k.outage && Answered(h.Reason))
 	if h.closedOnce {
 		return
 	}
 	if h.noteLogged(v, h.Attempts) {
-		k.log.Warn("kafka does not serve us", zap.String("reason", v.reason), zap.String("error", errorText(err)), zap.String("hint", v.hint))
+		k.log.Warn("kafka does not serve us", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.String("hint", v.Hint))
 	}
-	h.Class, h.Reason = v.class, v.reason
-	h.Err = failure("", -1, v, errorText(err))
+	h.Class, h.Reason = Class(v.Class), v.Reason
+	h.Err = failure("", -1, v, client.ErrorText(err))
 }

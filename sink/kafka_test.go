@@ -283,7 +283,7 @@ func TestNoProducerIDs(t *testing.T) {
 				c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.UnsupportedVersion, Count: -1})
 			}
 			r := newRig(t, c, nil).start(t)
-			if h := r.holdOf(t, "", -1, noProducers.reason); h.Class != Permanent || !strings.Contains(h.Err.(*DeliveryError).HintText, "idempotent producers") {
+			if h := r.holdOf(t, "", -1, "no_idempotent_producers"); h.Class != Permanent || !strings.Contains(h.Err.(*DeliveryError).HintText, "idempotent producers") {
 				t.Errorf("%v: %s", h.Class, h.Err.(*DeliveryError).HintText)
 			}
 		})

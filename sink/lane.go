@@ -11,8 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // lane is one partition: a queue, and at most one batch whose fate is not known.
@@ -46,7 +45,7 @@ type lane struct {
 	doubt         *doubtful
 	leaderChanged time.Time // when the leader changed, or there was none any more
 	toLeader      string    // what brings a leader back, while there is none
-	replicas      replicas
+	replicas      client.Replicas
 	attempts      int        // failed ones in a row
 	runs          []Ack      // reused between batches
 	batchEnds     []batchEnd // acked batches that Progress has not passed, oldest first
@@ -67,7 +66,7 @@ const (
 // slowest partition of its request is replicated.
 type broker struct {
 	id              int32
-	responseTimeout *kafkawire.ResponseTimeout // to requests with records
+	responseTimeout *client.ResponseTimeout // to requests with records
 	healthy         []*lane
 	troubled        []*lane
 	mayTake         *sync.Cond // for senders of healthy lanes
@@ -104,7 +103,7 @@ func (k *Kafka) offer(l *lane) {
 		k.askMetadata() // its loop moves the record to quarantine
 	}
 	if o == leaderMissing && !k.cannotBegin(l, l.leaderless(), o.String()) {
-		k.delay(l, k.timing.backoff(Passing, l.attempts))
+		k.delay(l, k.timing.Backoff(client.Passing, l.attempts))
 		k.askMetadata()
 	}
 	if o != noObstacle {
@@ -127,7 +126,7 @@ func (k *Kafka) offer(l *lane) {
 }
 
 // cannotBegin holds a lane of which nothing can be sent. It reports whether that was set aside. The mutex is held.
-func (k *Kafka) cannotBegin(l *lane, v verdict, detail string) (aside bool) {
+func (k *Kafka) cannotBegin(l *lane, v client.Verdict, detail string) (aside bool) {
 	if l.attempts++; l.attempts == 1 && !l.aside {
 		return false // a topic just made has no leaders for a moment
 	}
@@ -252,33 +251,33 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 }
 
 // onBatchFailed decides what becomes of a batch that was not acked. The mutex is held.
-func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRecord int) {
-	k.observer.BatchFailed(v.class, v.reason, b.n)
-	if v.refresh {
+func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string, badRecord int) {
+	k.observer.BatchFailed(Class(v.Class), v.Reason, b.n)
+	if v.StaleMetadata {
 		k.askMetadata()
 	}
-	if v.lost || v.reason == TopicMissing {
+	if v.SequenceLost || v.Reason == TopicMissing {
 		k.suspectTopic(l.topic)
 	}
 	l.attempts++
-	l.troubled = l.troubled || v.trouble
-	v.hint = l.replicas.named(v.hint)
+	l.troubled = l.troubled || v.ReplicaTrouble
+	v = v.WithReplicas(l.replicas)
 	switch {
-	case v.maybeStored:
+	case v.MaybeStored:
 		l.maybeStored = b.n
-	case v.lost:
+	case v.SequenceLost:
 		// The broker's idea of our sequence is not ours, for no reason we know.
 		// A new epoch starts at sequence 0 and shuts out what may still be on
 		// its way from the old one.
 		k.observer.SequenceLost()
 		k.log.Error("unexplained sequence error, epoch bumped", zap.String("topic", l.topic.name),
-			zap.Int32("partition", l.partition), zap.String("reason", v.reason))
+			zap.Int32("partition", l.partition), zap.String("reason", v.Reason))
 		k.bumpEpoch(l)
-		v.class = Passing
+		v.Class = client.Passing
 	case v == renewedEpoch, v == disputed:
 		k.bumpEpoch(l)
 	case v == wrongClock: // the same records go again, with other times
-	case v.class == Poison && b.n > 1:
+	case v.Class == client.Poison && b.n > 1:
 		// Somewhere in the batch is a record that is refused, or all of them
 		// together are too large.
 		if l.maybeStored > 0 {
@@ -287,13 +286,13 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 			k.bumpEpoch(l)
 		}
 		largest := -1
-		if v.tooLarge {
+		if v.TooLarge {
 			largest = l.largest(b)
 		}
 		switch {
 		case largest >= 0:
 			l.limit = max(largest, 1) // what is before it, or it alone
-		case v.tooLarge:
+		case v.TooLarge:
 			l.topic.shrink(max(b.body/2, 1))
 			l.limit = b.n / 2
 		case badRecord >= 0 && badRecord < b.n:
@@ -305,7 +304,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 		l.state = idle
 		k.offer(l)
 		return
-	case v.class == Poison:
+	case v.Class == client.Poison:
 		if k.refuse(l, v, detail) {
 			l.state = idle
 			k.offer(l)
@@ -313,19 +312,19 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v verdict, detail string, badRe
 		}
 		l.headRefused = true
 		if k.quarantine.Keep != nil { // until something is delivered, it is the configuration's fault
-			v.hint += fmt.Sprintf(". It is not set aside, because %d events in a row were refused for this reason (quarantine.in_a_row). "+
+			v.Hint += fmt.Sprintf(". It is not set aside, because %d events in a row were refused for this reason (quarantine.in_a_row). "+
 				"If the events are at fault, and not the configuration, restart with --quarantine-in-a-row 0", k.quarantine.InARow)
 			k.holdLane(l, v, detail)
-			k.delay(l, k.timing.backoff(Passing, l.attempts))
+			k.delay(l, k.timing.Backoff(client.Passing, l.attempts))
 			return
 		}
 	}
 	k.holdLane(l, v, detail)
-	if l.aside && v.class != Poison && !l.hold.IsThrottled() && k.quarantinePartition(l) {
+	if l.aside && v.Class != client.Poison && !l.hold.IsThrottled() && k.quarantinePartition(l) {
 		l.state = idle
 		return
 	}
-	k.delay(l, k.timing.backoff(v.class, l.attempts))
+	k.delay(l, k.timing.Backoff(v.Class, l.attempts))
 }
 
 // largest is the place of the record that has more bytes than all others of a batch together; -1: none has.
@@ -342,12 +341,12 @@ func (l *lane) largest(b *batch) int {
 
 // renewedEpoch is the refusal of a broker that takes only the newest epoch of a producer,
 // where Kafka compares epochs per partition. The newest can be our own: see renew.
-var renewedEpoch = verdict{class: Passing, reason: "renewed_epoch"}
+var renewedEpoch = client.Verdict{Class: client.Passing, Reason: "renewed_epoch"}
 
 // disputed is the refusal of a partition that has seen a newer epoch of our producer. Any client that may
 // write to the topic can have sent that epoch. The coordinator of the transactional id knows whether another
 // relay has the id.
-var disputed = verdict{class: Passing, reason: "disputed_epoch", hint: "nothing: the cluster is asked whether another relay has taken over"}
+var disputed = client.Verdict{Class: client.Passing, Reason: "disputed_epoch", Hint: "nothing: the cluster is asked whether another relay has taken over"}
 
 // renewed says whether we have taken a newer epoch than the lane writes with. Another relay
 // may have one that is newer still; the next session finds that out. The mutex is held.
@@ -373,24 +372,24 @@ func (k *Kafka) bumpEpoch(l *lane) {
 }
 
 // holdLane notes why a lane does not move. The mutex is held.
-func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
+func (k *Kafka) holdLane(l *lane, v client.Verdict, detail string) {
 	if l.hold == nil {
 		k.holds.beginLane(l, &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
 	h, v := l.hold, k.withAddresses(v)
 	if h.noteLogged(v, l.attempts) {
 		level := zapcore.WarnLevel
-		if v.class == Passing {
+		if v.Class == client.Passing {
 			// A broker that stops takes thousands of partitions along.
-			level = k.limiter.level(v.reason, level)
+			level = k.limiter.level(v.Reason, level)
 		}
 		k.log.Log(level, "partition held", zap.String("topic", h.Topic), zap.Int32("partition", h.Partition),
-			zap.Stringer("class", v.class), zap.String("reason", v.reason), zap.String("detail", detail), zap.String("hint", v.hint))
+			zap.Stringer("class", v.Class), zap.String("reason", v.Reason), zap.String("detail", detail), zap.String("hint", v.Hint))
 	}
-	h.Class, h.Reason, h.Attempts = v.class, v.reason, l.attempts
+	h.Class, h.Reason, h.Attempts = Class(v.Class), v.Reason, l.attempts
 	h.Err = failure(h.Topic, h.Partition, v, detail)
 	h.Poison = nil
-	if v.class == Poison {
+	if v.Class == client.Poison {
 		c := l.queue.first()
 		m, body := c.next()
 		h.Poison = parse(l.topic.name, m, body)
@@ -398,29 +397,23 @@ func (k *Kafka) holdLane(l *lane, v verdict, detail string) {
 	}
 }
 
-// quietFailures is how many failures in a row are not logged if they pass. A broker closes
-// connections that are idle, or whose login is old. Then the next request on each one fails.
-const quietFailures = 3
-
 // noteLogged says whether to log a failure, and notes its reason: each is logged once.
-func (h *Hold) noteLogged(v verdict, attempts int) bool {
-	if h.loggedReason == v.reason || v.class == Passing && attempts <= quietFailures {
+func (h *Hold) noteLogged(v client.Verdict, attempts int) bool {
+	if h.loggedReason == v.Reason || v.Class == client.Passing && attempts <= client.QuietFailures {
 		return false
 	}
-	h.loggedReason = v.reason
+	h.loggedReason = v.Reason
 	return true
 }
 
 // timing says when things are tried again. Only tests use another than
 // usualTiming.
 type timing struct {
-	retryMin, retryMax         time.Duration
-	permanentMin, permanentMax time.Duration
-	poison                     time.Duration
-	metadata                   time.Duration // routine refresh
-	metadataRetry              time.Duration // while a topic or a leader is missing
-	metadataFloor              time.Duration // between forced refreshes
-	renewFirst, renewMost      time.Duration // of the transactional id
+	client.Timing
+	metadata              time.Duration // routine refresh
+	metadataRetry         time.Duration // while a topic or a leader is missing
+	metadataFloor         time.Duration // between forced refreshes
+	renewFirst, renewMost time.Duration // of the transactional id
 	// How long a protection may fail before delivery goes on without it: in general, where
 	// the cluster never had a transaction coordinator, and when it is tried again.
 	protect, protectNew, protectAgain time.Duration
@@ -428,7 +421,6 @@ type timing struct {
 	rights                            time.Duration // between looks whether one that works may go on
 	ends                              time.Duration // between looks whether Kafka still has what it acknowledged
 	addresses                         time.Duration // between looks to which cluster the configured addresses lead
-	foreign                           time.Duration // another cluster may answer for so long
 	election                          time.Duration // a partition may have no leader for so long
 	elsewhere                         time.Duration // something may be held for so long before another broker is asked for metadata
 	failover                          time.Duration // a partition whose broker has died may have no leader for so long: 9 s, or 18 s with ZooKeeper
@@ -436,33 +428,18 @@ type timing struct {
 
 func usualTiming() timing {
 	return timing{
-		retryMin: 50 * time.Millisecond, retryMax: 5 * time.Second,
-		permanentMin: 5 * time.Second, permanentMax: 60 * time.Second,
-		poison:   30 * time.Second,
+		Timing:   client.DefaultTiming(),
 		metadata: 5 * time.Second, metadataRetry: time.Second, metadataFloor: 100 * time.Millisecond,
 		renewFirst: 10 * time.Second, renewMost: time.Hour,
 		protect: 30 * time.Second, protectNew: 5 * time.Second, protectAgain: 2 * time.Second,
 		regainFirst: 5 * time.Second, regainMost: 30 * time.Second, rights: time.Minute, ends: 30 * time.Second, addresses: time.Minute,
-		foreign: 30 * time.Second, election: 5 * time.Second, failover: 20 * time.Second, elsewhere: 10 * time.Second,
+		election: 5 * time.Second, failover: 20 * time.Second, elsewhere: 10 * time.Second,
 	}
-}
-
-// backoff is how long to wait after a number of failed attempts in a row,
-// between half and all of an exponentially growing time.
-func (t *timing) backoff(c Class, attempts int) time.Duration {
-	from, to := t.permanentMin, t.permanentMax
-	switch c {
-	case Passing:
-		from, to = t.retryMin, t.retryMax
-	case Poison:
-		return t.poison
-	}
-	return retry.Jittered(retry.Doubled(from, to, attempts-1))
 }
 
 // leaderless says what to do about a partition that has no leader.
-func (l *lane) leaderless() verdict {
+func (l *lane) leaderless() client.Verdict {
 	v := noLeader
-	v.hint = cmp.Or(l.toLeader, v.hint)
+	v.Hint = cmp.Or(l.toLeader, v.Hint)
 	return v
 }

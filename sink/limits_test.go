@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -177,10 +178,10 @@ func testClosedForAnotherReason(t *testing.T) {
 	r.start(t)
 	r.until(t, "closed connections", func() bool {
 		for _, h := range r.Status().Holds {
-			if h.Reason == closedOn.reason {
+			if h.Reason == closedOn.Reason {
 				t.Fatalf("the size is blamed: %s", hintOf(h))
 			}
 		}
-		return requests.Load() > 6*quietFailures
+		return requests.Load() > 6*client.QuietFailures
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -34,17 +35,17 @@ func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 		return nil, nil, false
 	})
 	r := newRig(t, c, nil)
-	t.Cleanup(r.transport.CloseIdleConnections)
+	t.Cleanup(r.client.CloseIdle)
 	var partitions []Partition
 	for _, name := range names {
 		for n := range int32(each) {
 			partitions = append(partitions, Partition{name, n})
 		}
 	}
-	answers, err := r.listOffsets(r.ctx, partitions, latest)
+	answers, err := r.client.ListOffsets(r.ctx, client.Partitions(partitions), client.Latest)
 	must.OK(t, err)
 	for _, p := range partitions {
-		if o, ok := answers[p]; !ok || o.at != 0 || o.err != nil {
+		if o, ok := answers[p]; !ok || o.At != 0 || o.Err != nil {
 			t.Fatalf("%s/%d: %+v, %t; want offset 0", p.Topic, p.Number, o, ok)
 		}
 	}
@@ -89,7 +90,7 @@ func testListOffsetsAnswers(t *testing.T) {
 		resp.Topics = append(resp.Topics, answer)
 		return resp, nil, true
 	})
-	answers, err := before.listOffsets(before.ctx, []Partition{{"t", 0}, {"t", 1}, {"t", 2}, {"t", 3}, {"t", 4}, {"no", 0}}, earliest)
+	answers, err := before.client.ListOffsets(before.ctx, []client.Partition{{"t", 0}, {"t", 1}, {"t", 2}, {"t", 3}, {"t", 4}, {"no", 0}}, client.Earliest)
 	must.OK(t, err)
 	type seen struct {
 		At       int64
@@ -98,8 +99,8 @@ func testListOffsetsAnswers(t *testing.T) {
 	}
 	got := make(map[Partition]seen)
 	for p, o := range answers {
-		s := seen{At: o.at, Answered: o.answered()}
-		errors.As(o.err, &s.Code)
+		s := seen{At: o.At, Answered: o.Answered()}
+		errors.As(o.Err, &s.Code)
 		got[p] = s
 	}
 	want := map[Partition]seen{

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -132,7 +132,7 @@ func (k *Kafka) watchEnds(ctx context.Context) error {
 			return nil
 		case <-k.doubts:
 			regular.Stop()
-			k.transport.CloseIdleConnections() // one may lead to where the record was written, and should not have been
+			k.client.CloseIdle() // one may lead to where the record was written, and should not have been
 			k.lookWritten(ctx, nil)
 		case <-regular.C:
 			k.LookAtEnds(ctx)
@@ -176,7 +176,7 @@ func (k *Kafka) newWatcher() *tail {
 }
 
 // compare notes which partitions lack records that they had, and gives the ends of those that answer.
-func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partition]bounds {
+func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partition]client.Bounds {
 	defer k.disconnect()
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
@@ -202,7 +202,7 @@ func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partit
 
 // behindMarkers gives the offsets that the partitions have to reach now. The fence has written a marker to each. Where a partition
 // has lost exactly one record, the marker has taken its place, and the partition ends at its offset as if nothing had happened.
-func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, ends map[Partition]bounds) map[Partition]int64 {
+func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, ends map[Partition]client.Bounds) map[Partition]int64 {
 	ctx, cancel := context.WithTimeout(ctx, unknownDoubted)
 	defer cancel()
 	offsets = maps.Clone(offsets)
@@ -210,8 +210,8 @@ func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, e
 		if !t.fenced.known || end.Last != offsets[p] || end.Last == end.First {
 			continue
 		}
-		at := &ledPartition{Partition: p, leader: end.leader, most: 1}
-		_, _ = t.k.fetch(ctx, at, end.Last-1, func(r *codec.Record) error { // what cannot be read is not known to be lost
+		at := &client.Cursor{Partition: p, Leader: end.Leader, MaxBytes: 1}
+		_, _ = t.k.client.Fetch(ctx, at, end.Last-1, func(r *codec.Record) error { // what cannot be read is not known to be lost
 			if r.Offset == end.Last-1 && r.Marker != codec.NoMarker && r.Producer.ID == t.fenced.id && r.Producer.Epoch >= t.fenced.epoch {
 				offsets[p]++
 			}
@@ -223,7 +223,7 @@ func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, e
 
 // lacking are the partitions that end below their offsets, and where they begin. Those that are gone
 // count, too, where their topic has lost anything: some of them may have had nothing.
-func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) map[Partition]int64 {
+func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]client.Bounds) map[Partition]int64 {
 	there := make(map[string]bool)
 	for p := range ends {
 		there[p.Topic] = true
@@ -249,37 +249,10 @@ func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]bounds) m
 // for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. A topic that does not exist is left out,
 // and so is what we have no right to.
 func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
-	ends, err := k.listOffsets(ctx, slices.Collect(maps.Keys(withFirst(had))), latest)
-	if err != nil {
-		return nil, err
+	offsets := make(map[client.Partition]int64, len(had))
+	for p, offset := range had {
+		offsets[p] = offset
 	}
-	var short *Partition
-	for p, end := range ends {
-		_, asked := had[p]
-		switch {
-		case !asked:
-		case end.err == nil && end.at < had[p]:
-			short = &p
-		case had[p] > 0 && errors.Is(end.err, kafka.UnknownTopicOrPartition) && ends[Partition{p.Topic, 0}].err == nil:
-			short = &p
-		case end.err != nil && !errors.Is(end.err, kafka.UnknownTopicOrPartition) && !IsDenied(end.err):
-			return nil, k.unseen(ctx, p, end.err)
-		}
-	}
-	return short, nil
-}
-
-// unseen says why a partition does not tell its end, and what to do about it.
-func (k *Kafka) unseen(ctx context.Context, p Partition, why error) error {
-	v := classify(why)
-	if v.reason == NoLeader {
-		if cluster, err := k.metadata(ctx, []string{p.Topic}); err == nil {
-			for _, m := range cluster.Topics[0].Partitions {
-				if m.PartitionIndex == p.Number {
-					v.hint = toLeader(p, m.ReplicaNodes, cluster.Brokers)
-				}
-			}
-		}
-	}
-	return failure(p.Topic, p.Number, v, errorText(why))
+	truncated, err := k.client.FindTruncated(ctx, offsets)
+	return (*Partition)(truncated), exportError(err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -290,7 +291,7 @@ func testNotShownIsNotLost(t *testing.T) {
 	ours := r.laneOf(p).written
 	r.Kafka.mu.Unlock()
 	showNothing(c, math.MaxInt32)
-	if there, end, err := r.hasWritten(r.ctx, &ledPartition{Partition: p, leader: -1}, ours); !there && err == nil {
+	if there, end, err := r.hasWritten(r.ctx, &client.Cursor{Partition: p, Leader: -1}, ours); !there && err == nil {
 		t.Errorf("the batch %+v counts as lost: the partition ends at %d", ours, end)
 	}
 }

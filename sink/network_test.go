@@ -13,7 +13,7 @@ import (
 
 // network is the way to the brokers, with faults.
 type network struct {
-	connect dial
+	connect func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu     sync.Mutex
 	down   bool

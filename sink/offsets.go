@@ -9,6 +9,8 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Since says where in a partition to begin to look for records that another relay or
@@ -62,7 +64,7 @@ func (t *tail) since(ctx context.Context, s Since) (map[Partition]int64, error) 
 	var failed time.Time
 	err := t.again(ctx, func(call context.Context) error {
 		partitions = nil
-		cluster, err := k.metadata(call, nil)
+		cluster, err := k.client.Metadata(call, nil)
 		if err != nil {
 			return err
 		}
@@ -72,7 +74,7 @@ func (t *tail) since(ctx context.Context, s Since) (map[Partition]int64, error) 
 			switch {
 			case topic.IsInternal || !s.Topics(topic.Name):
 				continue
-			case err != 0 && classify(err).class == Passing && !t.patience.over(&failed):
+			case err != 0 && client.Classify(err).Class == client.Passing && !t.patience.over(&failed):
 				return fmt.Errorf("%s: %w", topic.Name, err) // to leave it out would be to repeat what is there
 			case err != 0:
 				k.log.Warn("topic not looked at: what is there may come twice", zap.String("topic", topic.Name), zap.Error(err))
@@ -87,11 +89,11 @@ func (t *tail) since(ctx context.Context, s Since) (map[Partition]int64, error) 
 	if err != nil || len(partitions) == 0 {
 		return nil, err
 	}
-	ends, err := t.offsets(ctx, partitions, latest)
+	ends, err := t.offsets(ctx, partitions, client.Latest)
 	if err != nil {
 		return nil, err
 	}
-	first, err := t.offsets(ctx, partitions, earliest)
+	first, err := t.offsets(ctx, partitions, client.Earliest)
 	if err != nil {
 		return nil, err
 	}
@@ -145,20 +147,20 @@ func (t *tail) offsets(ctx context.Context, partitions []Partition, time int64) 
 	missing, silent := t.doubt(), make(map[Partition]error)
 	err := t.again(ctx, func(call context.Context) error {
 		clear(silent)
-		answers, err := t.k.listOffsets(call, partitions, time)
+		answers, err := t.k.client.ListOffsets(call, client.Partitions(partitions), time)
 		if err != nil {
 			return err
 		}
 		var later error // what is worth asking again for
 		for p, o := range answers {
 			switch {
-			case o.err == nil:
-				found[p] = o.at
-			case o.answered() && classify(o.err).class != Passing:
+			case o.Err == nil:
+				found[p] = o.At
+			case o.Answered() && client.Classify(o.Err).Class != client.Passing:
 			default:
-				silent[p] = o.err
-				if missing.doubted(o.err) {
-					later = fmt.Errorf("%s/%d: %w", p.Topic, p.Number, o.err)
+				silent[p] = o.Err
+				if missing.doubted(o.Err) {
+					later = fmt.Errorf("%s/%d: %w", p.Topic, p.Number, o.Err)
 				}
 			}
 		}

@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // What only protects against repeats must not stop delivery (I10): fence and tail get
@@ -90,7 +91,7 @@ func (p *patience) failing(last *time.Time) time.Duration {
 	switch {
 	case !served:
 		p.spent = 0
-	case p.k.responseTimeout.GrewSince(*last): // the protection has not failed: the sink has waited too briefly
+	case p.k.client.Timeout.GrewSince(*last): // the protection has not failed: the sink has waited too briefly
 	case !last.IsZero():
 		p.spent += now.Sub(from)
 	}
@@ -111,73 +112,21 @@ func (e *noFenceError) Error() string {
 	case e.hint != "":
 		return "the cluster has no transaction coordinator; " + e.hint
 	case errors.Is(e.err, kafka.TransactionalIDAuthorizationFailed):
-		return errorText(e.err) + "; grant WRITE on the TransactionalId " + e.id + " to it"
+		return client.ErrorText(e.err) + "; grant WRITE on the TransactionalId " + e.id + " to it"
 	case errors.Is(e.err, kafka.ConcurrentTransactions):
 		return "the last transaction of walpost's id cannot end: a partition that it wrote has no leader, or too few replicas; " +
 			"start the brokers that have it, or lower min.insync.replicas of the topic to the number of replicas that are left. " +
 			"If all have their replicas, the log of the brokers names a topic that refuses the marker, as with max.message.bytes=0: mend it, and restart the broker that logs this"
 	case errors.Is(e.err, kafka.UnknownTopicOrPartition):
 		return "a topic that was written before is deleted, or not known to all brokers yet; nothing has to be done for the fence: walpost asks for it again"
-	case !answered && classify(e.err).reason != "connection": // a broker also closes the connection on a request that it does not know
-		return errorText(e.err) + "; " + classify(e.err).hint
+	case !answered && client.Classify(e.err).Reason != client.ReasonConnection: // a broker also closes the connection on a request that it does not know
+		return client.ErrorText(e.err) + "; " + client.Classify(e.err).Hint
 	}
-	return errorText(e.err) + "; walpost asks again. If it lasts, look at the log of the brokers: they have to support transactions"
+	return client.ErrorText(e.err) + "; walpost asks again. If it lasts, look at the log of the brokers: they have to support transactions"
 }
 
 // Unwrap gives the cause.
 func (e *noFenceError) Unwrap() error { return e.err }
-
-// noCoordinator says whether an answer means that there is none.
-func noCoordinator(err error) bool {
-	return errors.Is(err, kafka.GroupLoadInProgress) || errors.Is(err, kafka.GroupCoordinatorNotAvailable) || errors.Is(err, kafka.NotCoordinatorForGroup)
-}
-
-// Coordinators keep their state in internal topics. The first one makes it.
-const (
-	transactionTopic = "__transaction_state"
-	groupTopic       = "__consumer_offsets"
-)
-
-// ifItLasts comes before a hint for what a healthy cluster says, too, in its first seconds.
-const ifItLasts = "nothing if the cluster is new or has just started: walpost goes on asking. If it lasts: "
-
-// toCoordinator says what brings one back.
-func (k *Kafka) toCoordinator(ctx context.Context, topic, settings string) string {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
-	defer cancel()
-	cluster, err := k.metadata(ctx, []string{topic})
-	if err != nil || len(cluster.Topics) != 1 || cluster.Topics[0].ErrorCode != 0 {
-		hint := ifItLasts + "with fewer than three brokers, set " + settings + " to 1 on them, and restart them"
-		if err == nil && errors.Is(kafka.Error(cluster.Topics[0].ErrorCode), kafka.UnknownTopicOrPartition) {
-			return hint
-		}
-		return hint + "; else start the brokers that have the partitions of " + topic
-	}
-	away, leaderless := make(map[int32]bool), false
-	for _, p := range cluster.Topics[0].Partitions {
-		leaderless = leaderless || !hasBroker(cluster.Brokers, p.LeaderID)
-		for _, id := range p.ReplicaNodes {
-			if !slices.Contains(p.IsrNodes, id) || !hasBroker(cluster.Brokers, id) {
-				away[id] = true
-			}
-		}
-	}
-	switch {
-	case len(away) == 0:
-		return ifItLasts + "the partitions of " + topic + " are there, so look at the log of the brokers"
-	case leaderless:
-		return "partitions of " + topic + " have no leader: start " + brokersNamed(slices.Sorted(maps.Keys(away)))
-	}
-	return "partitions of " + topic + " lack replicas: start " + brokersNamed(slices.Sorted(maps.Keys(away))) + ", or lower min.insync.replicas of that topic"
-}
-
-func brokersNamed(ids []int32) string {
-	name := "broker "
-	if len(ids) > 1 {
-		name = "brokers "
-	}
-	return name + strings.Trim(strings.ReplaceAll(fmt.Sprint(ids), " ", ", "), "[]")
-}
 
 // regain tries to get the fence that Recover had to do without. Until it has it, lanes
 // write under another producer id, which nothing here touches. It reports whether it is
@@ -255,9 +204,9 @@ func (k *Kafka) writesUnderAnother() bool {
 
 // coordinates says whether the cluster ever had a transaction coordinator.
 func (k *Kafka) coordinates(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
 	defer cancel()
-	cluster, err := k.metadata(ctx, []string{transactionTopic})
+	cluster, err := k.client.Metadata(ctx, []string{client.TransactionTopic})
 	return err != nil || len(cluster.Topics) == 0 || kafka.Error(cluster.Topics[0].ErrorCode) != kafka.UnknownTopicOrPartition
 }
 
@@ -274,24 +223,24 @@ func (t *tail) led(ctx context.Context, offsets map[Partition]int64, deleted []s
 	var offline, unknown []Partition
 	var failed, missed time.Time
 	err = t.again(ctx, func(call context.Context) error {
-		l, err := t.k.leaders(call, partitions)
+		l, err := t.k.client.Leaders(call, client.Partitions(partitions))
 		if err != nil {
 			return err
 		}
 		led, offline = maps.Clone(offsets), nil
-		for p, o := range l.none {
+		for p, err := range l.Leaderless {
 			switch {
-			case errors.Is(o.err, kafka.LeaderNotAvailable):
+			case errors.Is(err, kafka.LeaderNotAvailable):
 				delete(led, p)
 				offline = append(offline, p)
-			case offsets[p] == gone && errors.Is(o.err, kafka.UnknownTopicOrPartition):
+			case offsets[p] == gone && errors.Is(err, kafka.UnknownTopicOrPartition):
 				delete(led, p) // it still is
 			}
 		}
 		if len(offline) > 0 && !t.patience.over(&failed) {
 			return fmt.Errorf("%s/%d: %w", offline[0].Topic, offline[0].Number, kafka.LeaderNotAvailable)
 		}
-		if unknown = l.stillUnknown(led, deleted); len(unknown) > 0 {
+		if unknown = stillUnknown(l, led, deleted); len(unknown) > 0 {
 			if missed.IsZero() {
 				missed = time.Now()
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -137,7 +138,7 @@ func testI10UnknownAnswerOfTheCoordinator(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	refuseIDs(c, kafka.Unknown)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.permanentMin, r.timing.permanentMax = time.Hour, time.Hour // longer than the test
+	r.timing.PermanentMin, r.timing.PermanentMax = time.Hour, time.Hour // longer than the test
 	r.start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0}}))
 	if r.Status().Protection.Fence == "" {
@@ -282,7 +283,7 @@ func TestToCoordinator(t *testing.T) {
 				resp.Topics = append(resp.Topics, topic)
 				return resp, nil, true
 			})
-			if hint := r.toCoordinator(r.ctx, transactionTopic, "the.setting"); !strings.Contains(hint, test.want) {
+			if hint := r.client.CoordinatorHint(r.ctx, client.TransactionTopic, "the.setting"); !strings.Contains(hint, test.want) {
 				t.Errorf("%q, want something of %q", hint, test.want)
 			}
 		})
@@ -307,7 +308,7 @@ func testRenewedEpoch(t *testing.T) {
 		r.sendAll(t, 10)
 		r.drained(t)
 	}
-	if r.counts.failures(renewedEpoch.reason) == 0 {
+	if r.counts.failures(renewedEpoch.Reason) == 0 {
 		t.Error("the broker takes older epochs: this test shows nothing")
 	}
 	r.check(t, "t")

@@ -11,6 +11,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // outlivedError says that records are older than what their topic keeps.
@@ -52,8 +53,8 @@ func (k *kafkaClient) Outlived(ctx context.Context, list []*Record) error {
 	defer cancel()
 	var response *kafka.DescribeConfigsResponse
 	for attempt := 1; ; attempt++ {
-		err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
-			response, err = k.client.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
+		err := k.client.Timeout.Ask(ctx, func(call context.Context) (err error) {
+			response, err = k.client.API.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
 				ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: []string{"retention.ms", "cleanup.policy", "message.timestamp.type"},
 			}}})
 			return err
@@ -61,7 +62,7 @@ func (k *kafkaClient) Outlived(ctx context.Context, list []*Record) error {
 		if err == nil {
 			break
 		}
-		if classify(err).class != Passing || retry.Wait(ctx, k.timing.backoff(Passing, attempt)) != nil {
+		if client.Classify(err).Class != client.Passing || retry.Wait(ctx, k.timing.Backoff(client.Passing, attempt)) != nil {
 			return nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // An acknowledgement shows a loss only after its batch has landed ahead of the lost records. So with
@@ -104,9 +105,9 @@ func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
 		return false
 	}
 	// A broker that hangs must not delay the partitions of the others for long.
-	call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed()/10)
+	call, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed()/10)
 	defer cancel()
-	ends, _ := k.listOffsets(call, partitions, latest) // after an error no partition has answered
+	ends, _ := k.client.ListOffsets(call, client.Partitions(partitions), client.Latest) // after an error no partition has answered
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for t, a := range attempts {
@@ -136,16 +137,16 @@ func (k *Kafka) acknowledged(t *topic) map[Partition]int64 {
 // judgeEnds ends a check if it can. One partition that has its records shows that the topic is the same one.
 // A partition that ends too early is doubted for a while, because its leader may be new. If no partition
 // answers for as long, the records are sent unchecked (I10). The mutex is held.
-func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[Partition]offset) {
+func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[client.Partition]client.Offset) {
 	c, intact, short := &t.precheck, false, make(map[Partition]int64)
 	for p, end := range had {
 		switch now, answered := ends[p]; {
 		case !answered || k.registered[p] != end: // a batch or another check has told meanwhile
-		case now.err == nil && now.at >= end:
+		case now.Err == nil && now.At >= end:
 			intact = true
-		case now.err == nil:
-			short[p] = now.at
-		case int(p.Number) >= len(t.lanes) && errors.Is(now.err, kafka.UnknownTopicOrPartition):
+		case now.Err == nil:
+			short[p] = now.At
+		case int(p.Number) >= len(t.lanes) && errors.Is(now.Err, kafka.UnknownTopicOrPartition):
 			short[p] = gone
 		}
 	}

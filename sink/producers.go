@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Producer is who wrote a record, as the broker names it: every batch carries it.
@@ -110,7 +111,7 @@ func (k *Kafka) registerProducers(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		k.unreached(&k.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
-		if retry.Wait(ctx, k.timing.backoff(Passing, attempt)) != nil {
+		if retry.Wait(ctx, k.timing.Backoff(client.Passing, attempt)) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -196,7 +197,7 @@ func (k *Kafka) newSession(ctx context.Context) error {
 		return nil
 	}
 	if slept {
-		k.transport.CloseIdleConnections() // connections are of no use after a freeze
+		k.client.CloseIdle() // connections are of no use after a freeze
 	}
 	f := &fence{k: k, id: id, patience: k.patience(), unanswered: unanswered}
 	var next producer
@@ -338,9 +339,9 @@ func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
 // successor fences us off would break that off, and end the successor. The answer is
 // that there is no transaction to end.
 func (k *kafkaClient) stillOurs(ctx context.Context, id string, own producer) error {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
 	defer cancel()
-	response, err := k.client.EndTxn(ctx, &kafka.EndTxnRequest{
+	response, err := k.client.API.EndTxn(ctx, &kafka.EndTxnRequest{
 		TransactionalID: id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
 	})
 	if err == nil {
@@ -360,7 +361,7 @@ const epochsBack = 200
 func (k *kafkaClient) coordinatorWentBack(ctx context.Context, id string, own producer) bool {
 	for older := own; older.epoch > max(own.epoch-epochsBack, 0); {
 		older.epoch--
-		if err := k.stillOurs(ctx, id, older); err == nil || classify(err).class != Fenced {
+		if err := k.stillOurs(ctx, id, older); err == nil || client.Classify(err).Class != client.Fenced {
 			return err == nil
 		}
 	}
@@ -381,7 +382,7 @@ func (k *Kafka) maybeOurs(ctx context.Context, id string, own producer) error {
 }
 
 func (k *kafkaClient) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
-	response, err := k.client.InitProducerID(ctx, request)
+	response, err := k.client.API.InitProducerID(ctx, request)
 	if err == nil {
 		err = response.Error
 	}
@@ -390,7 +391,7 @@ func (k *kafkaClient) initProducer(ctx context.Context, request *kafka.InitProdu
 
 // askProducer asks once, and again only where the broker allows less time.
 func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) (producer, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
 	defer cancel()
 	request := &kafka.InitProducerIDRequest{ProducerID: int(own.id), ProducerEpoch: int(own.epoch)}
 	if id != "" {
@@ -403,8 +404,8 @@ func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) 
 		response, err = k.initProducer(ctx, request)
 	}
 	if err != nil {
-		if v := classify(err); (v.reason == "connection" || v.reason == verdictOf(kafka.UnsupportedVersion).reason) && k.lacksProducers(ctx) {
-			err = errNoProducers
+		if v := client.Classify(err); (v.Reason == client.ReasonConnection || v.Reason == client.ClassifyCode(kafka.UnsupportedVersion).Reason) && k.lacksProducers(ctx) {
+			err = client.ErrNoProducers
 		}
 		return producer{}, err
 	}
@@ -416,12 +417,10 @@ func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) 
 	return producer{true, int64(response.Producer.ProducerID), int16(response.Producer.ProducerEpoch)}, nil
 }
 
-var errNoProducers = errors.New("the broker does not know the request InitProducerId")
-
 // lacksProducers says whether the cluster knows no producer ids. Then it closes the connection on which it is asked
 // for one, as a broker does that stops.
 func (k *kafkaClient) lacksProducers(ctx context.Context) bool {
-	known, err := k.client.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
+	known, err := k.client.API.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
 	return err == nil && known.Error == nil && !slices.ContainsFunc(known.ApiKeys, func(key kafka.ApiVersionsResponseApiKey) bool {
 		return key.ApiKey == int(protocol.InitProducerId)
 	})

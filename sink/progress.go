@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // batchEnd is the offset after an acked batch, with the newest Tag.Commit of all records
@@ -151,7 +152,7 @@ func (k *Kafka) registerLanes(ctx context.Context) (left bool) {
 	// In pieces, because the client library makes an answer many times as large as
 	// it came.
 	done := 0
-	for piece := range slices.Chunk(fresh, maxPartitionsPerRequest) {
+	for piece := range slices.Chunk(fresh, client.PartitionsPerRequest) {
 		n, ok := k.registerPiece(ctx, register, piece)
 		if !ok {
 			return true
@@ -169,16 +170,16 @@ func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context
 		k.noteRegistered(nil, unknown)
 		return 0, true
 	}
-	var v verdict
+	var v client.Verdict
 	if err == nil {
 		err = failpoint.Fail("sink.before-register")
 	}
 	if err != nil {
-		v = classify(err)
+		v = client.Classify(err)
 	} else if err = register(ctx, offsets); err != nil {
 		v = notRegisteredFor(err)
 	} else if err = failpoint.Fail("sink.after-register"); err != nil {
-		v = classify(err)
+		v = client.Classify(err)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
@@ -208,7 +209,7 @@ func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partitio
 	}
 	for p, why := range unknown {
 		if l := k.laneOf(p); l != nil && l.queue.count > 0 && l.leader >= 0 { // offer holds those without a leader
-			k.cannotBegin(l, classify(why), "its end is not known: "+errorText(why))
+			k.cannotBegin(l, client.Classify(why), "its end is not known: "+client.ErrorText(why))
 		}
 	}
 }
@@ -223,17 +224,17 @@ func (k *Kafka) laneOf(p Partition) *lane {
 
 // endOffsets are those of the partitions whose leaders tell; of the others it says why not.
 func (k *Kafka) endOffsets(ctx context.Context, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
-	var answers map[Partition]offset
-	err = k.responseTimeout.AskSeveral(ctx, func(call context.Context) (err error) {
-		answers, err = k.listOffsets(call, partitions, latest)
+	var answers map[client.Partition]client.Offset
+	err = k.client.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
+		answers, err = k.client.ListOffsets(call, client.Partitions(partitions), client.Latest)
 		return err
 	})
 	ends, unknown = make(map[Partition]int64), make(map[Partition]error)
 	for p, o := range answers {
-		if o.err == nil {
-			ends[p] = o.at
+		if o.Err == nil {
+			ends[p] = o.At
 		} else {
-			unknown[p] = o.err
+			unknown[p] = o.Err
 		}
 	}
 	return ends, unknown, err

@@ -12,6 +12,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Quarantined is a record that Kafka does not get for now. It is in quarantine because
@@ -213,7 +215,7 @@ func (q *quarantine) holdGroup(name uint64, scope Scope) {
 
 // refuse sets the record at the head of a lane aside, and those of its key after it. It
 // is false where the partition has to wait instead. The mutex is held.
-func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
+func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	q := &k.quarantine
 	if q.Keep == nil {
 		return false
@@ -227,7 +229,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 		counted += uint64(-m.partition)
 	}
 	alone := unasked || isSpread(m.partition)
-	if !unasked && !q.writer.isReleased(m.tag) && !q.countRefusal(counted, m.tag.Commit, v.reason) {
+	if !unasked && !q.writer.isReleased(m.tag) && !q.countRefusal(counted, m.tag.Commit, v.Reason) {
 		return false
 	}
 	if l.maybeStored > 0 {
@@ -239,7 +241,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 	}, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
 		if first {
-			set.Scope, set.Reason, set.Detail = Refused, v.reason, explained(failure(l.topic.name, l.partition, v, detail))
+			set.Scope, set.Reason, set.Detail = Refused, v.Reason, explained(failure(l.topic.name, l.partition, v, detail))
 			first = false
 		}
 		k.quarantine.writer.add(set)
@@ -254,7 +256,7 @@ func (k *Kafka) refuse(l *lane, v verdict, detail string) bool {
 	l.limit, l.attempts, l.headRefused = 0, 0, false
 	k.holds.endLane(l)
 	k.limiter.log("quarantine", zapcore.WarnLevel, "event refused, and set aside", zap.String("topic", l.topic.name),
-		zap.Int32("partition", l.partition), zap.String("reason", v.reason), zap.String("hint", `"walpost quarantine list" shows it`))
+		zap.Int32("partition", l.partition), zap.String("reason", v.Reason), zap.String("hint", `"walpost quarantine list" shows it`))
 	return true
 }
 

@@ -2,13 +2,14 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // protected is what Status says of the protection. What cannot be read is known
@@ -34,7 +35,7 @@ func (k *Kafka) protected() Protection {
 // lookReadable finds out, for topics that are new to us, whether our successor will
 // be able to read what we write there. Nothing waits for the answer.
 func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
-	requests, topics := make(map[int32]*fetchRequest), make(map[int32][]*topic)
+	probes, topics := make(map[int32]map[client.Partition]int64), make(map[int32][]*topic)
 	k.mu.Lock()
 	for p, end := range ends {
 		t := k.topics[p.Topic]
@@ -43,26 +44,23 @@ func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
 		}
 		t.looked = true // the right is the topic's: one partition is enough
 		id := t.lanes[p.Number].leader
-		if requests[id] == nil {
-			// Without waiting; at the end, where there is little to send.
-			requests[id] = k.newFetch(leader(id), 0, 1)
+		if probes[id] == nil {
+			probes[id] = make(map[client.Partition]int64)
 		}
-		requests[id].add(p, end, 1)
+		probes[id][p] = end
 		topics[id] = append(topics[id], t)
 	}
 	k.mu.Unlock()
-	for id, request := range requests {
+	for id, ends := range probes {
 		k.group.Go(func() error {
-			k.askReadable(ctx, request, topics[id])
+			k.askReadable(ctx, id, ends, topics[id])
 			return nil
 		})
 	}
 }
 
-func (k *Kafka) askReadable(ctx context.Context, request *fetchRequest, topics []*topic) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
-	defer cancel()
-	answer, err := k.askFetch(ctx, request)
+func (k *Kafka) askReadable(ctx context.Context, broker int32, ends map[client.Partition]int64, topics []*topic) {
+	readable, err := k.client.ProbeReadACL(ctx, broker, ends)
 	if err != nil {
 		k.log.Debug("rights to read not known", zap.Error(err))
 		k.mu.Lock()
@@ -72,11 +70,11 @@ func (k *Kafka) askReadable(ctx context.Context, request *fetchRequest, topics [
 		}
 		return
 	}
-	for _, p := range answer.partitions {
-		if errors.Is(p.err, kafka.TopicAuthorizationFailed) {
-			k.cannotRead(p.Topic)
+	for topic, allowed := range readable {
+		if allowed {
+			k.canRead(topic)
 		} else {
-			k.canRead(p.Topic)
+			k.cannotRead(topic)
 		}
 	}
 }
@@ -115,7 +113,7 @@ func (k *Kafka) lookAt(ctx context.Context, names []string) {
 	k.mu.Lock()
 	var partitions []Partition
 	for _, name := range names {
-		if t := k.topics[name]; t != nil && len(partitions) < describeAtOnce {
+		if t := k.topics[name]; t != nil && len(partitions) < client.TopicsPerRequest {
 			t.looked = false
 			partitions = append(partitions, Partition{name, 0})
 		}

@@ -2,6 +2,8 @@ package sink
 
 import (
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Unavailable is the Reason of records that were set aside because their partition took
@@ -23,7 +25,7 @@ const CannotBeMade = "cannot be made:"
 // topicAtFault says whether a reason to hold a partition is one of the whole topic.
 func topicAtFault(reason string) bool {
 	switch reason {
-	case verdictOf(kafka.InvalidTopic).reason, verdictOf(kafka.TopicAuthorizationFailed).reason, verdictOf(kafka.UnsupportedCompressionType).reason:
+	case client.ClassifyCode(kafka.InvalidTopic).Reason, client.ClassifyCode(kafka.TopicAuthorizationFailed).Reason, client.ClassifyCode(kafka.UnsupportedCompressionType).Reason:
 		return true
 	}
 	return false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -195,7 +196,7 @@ func (k *Kafka) ClusterID(ctx context.Context) (string, error) {
 	var id string
 	t := &tail{k: k}
 	err := t.again(ctx, func(call context.Context) error {
-		cluster, err := k.metadata(call, []string{})
+		cluster, err := k.client.Metadata(call, []string{})
 		if err == nil {
 			id = cluster.ClusterID
 		}
@@ -216,7 +217,7 @@ func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string
 	if k.sessionHold != nil {
 		return "", k.sessionHold.Err
 	}
-	return "", failure("", -1, classify(err), errorText(err))
+	return "", failure("", -1, client.Classify(err), client.ErrorText(err))
 }
 
 // fence takes the transactional id over from the relay that had it.
@@ -311,7 +312,7 @@ func (f *fence) init(ctx context.Context, own producer) (producer, error) {
 	var session producer
 	err := f.try(ctx, func(call context.Context) error {
 		given, err := f.k.askProducer(call, f.id, own)
-		f.unanswered = f.unanswered || err != nil && classify(err).class != Fenced
+		f.unanswered = f.unanswered || err != nil && client.Classify(err).Class != client.Fenced
 		if err == nil {
 			err = failpoint.Fail("sink.fence-begun")
 		}
@@ -322,9 +323,6 @@ func (f *fence) init(ctx context.Context, own producer) (producer, error) {
 	})
 	return session, err
 }
-
-// maxPartitionsPerRequest of the transaction's partitions.
-const maxPartitionsPerRequest = 2000
 
 func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[Partition]int64) error {
 	added := false
@@ -341,7 +339,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 	}
 	for p := range offsets {
 		batch[p.Topic] = append(batch[p.Topic], kafka.AddPartitionToTxn{Partition: int(p.Number)})
-		if n++; n == maxPartitionsPerRequest {
+		if n++; n == client.PartitionsPerRequest {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -351,7 +349,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 		return err
 	}
 	return f.try(ctx, func(call context.Context) error {
-		response, err := f.k.client.EndTxn(call, &kafka.EndTxnRequest{
+		response, err := f.k.client.API.EndTxn(call, &kafka.EndTxnRequest{
 			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
 		})
 		if err == nil {
@@ -370,7 +368,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka.AddPartitionToTxn) (added bool, err error) {
 	var missing doubt
 	err = f.try(ctx, func(call context.Context) error {
-		response, err := f.k.client.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
+		response, err := f.k.client.API.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
 			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Topics: topics,
 		})
 		if err != nil {
@@ -436,7 +434,7 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 // the transactional id is refused, or patience is at its end; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := f.k.responseTimeout.Ask(ctx, call)
+		err := f.k.client.Timeout.Ask(ctx, call)
 		if err == nil {
 			f.failed = time.Time{}
 			f.k.mu.Lock()
@@ -448,29 +446,29 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v := classify(err)
-		if v.class == Fenced {
+		v := client.Classify(err)
+		if v.Class == client.Fenced {
 			return &FencedError{f.id, err}
 		}
 		if f.id != "" && f.givesUp(ctx, err) {
 			given := &noFenceError{err: err, id: f.id}
-			if noCoordinator(err) {
-				given.hint = f.k.toCoordinator(ctx, transactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
+			if client.NoCoordinator(err) {
+				given.hint = f.k.client.CoordinatorHint(ctx, client.TransactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
 			}
 			return given
 		}
 		if _, answered := errors.AsType[kafka.Error](err); answered && f.id != "" {
-			v.hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect)
+			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect)
 		}
-		if v.class != Passing || attempt > youngBroker || v.maybeStored || v.refresh {
+		if v.Class != client.Passing || attempt > youngBroker || v.MaybeStored || v.StaleMetadata {
 			f.k.unreached(&f.k.sessionHold, v, err)
 		}
-		if v.refresh {
+		if v.StaleMetadata {
 			f.k.askMetadata() // the coordinator may be on a broker that is new
 		}
-		wait := f.k.timing.backoff(v.class, attempt)
+		wait := f.k.timing.Backoff(v.Class, attempt)
 		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
-			wait = min(wait, max(f.patience.left(), f.k.timing.retryMin))
+			wait = min(wait, max(f.patience.left(), f.k.timing.RetryMin))
 		}
 		if errors.Is(err, kafka.ConcurrentTransactions) {
 			wait = min(wait, 20*time.Millisecond)

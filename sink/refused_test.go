@@ -21,7 +21,7 @@ func testManyRefusedAtOnce(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", refused+1, map[string]string{"max.message.bytes": "10000"}))
 	r := newRig(t, c, nil)
-	r.timing.poison = time.Hour
+	r.timing.Poison = time.Hour
 	var kept atomic.Int64
 	r.quarantine.begin(Quarantine{InARow: inARow, Keep: func(_ context.Context, list []Quarantined) error {
 		kept.Add(int64(len(list)))
@@ -45,7 +45,7 @@ func testUnaskedRefused(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	must.OK(t, c.CreateTopic("t", 1, map[string]string{"max.message.bytes": "10000"}))
 	r := newRig(t, c, nil)
-	r.timing.poison = time.Hour
+	r.timing.Poison = time.Hour
 	var kept atomic.Int64
 	r.quarantine.begin(Quarantine{InARow: inARow, Keep: func(_ context.Context, list []Quarantined) error {
 		kept.Add(int64(len(list)))

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // Release sends records out of quarantine, all of one topic. They are acked, or come
@@ -183,7 +185,7 @@ func (k *Kafka) refusal(t *topic, list []*Record) error {
 	case t.hold != nil:
 		return t.hold.Err
 	case len(t.lanes) == 0 || t.repartitioning:
-		return failure(t.name, -1, verdictOf(kafka.LeaderNotAvailable), "its partitions are not known yet")
+		return failure(t.name, -1, client.ClassifyCode(kafka.LeaderNotAvailable), "its partitions are not known yet")
 	}
 	for _, r := range list {
 		l := t.lane(r.Partition, r.Key)

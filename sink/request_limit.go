@@ -2,15 +2,14 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
-	"syscall"
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // A broker closes the connection on a request that is larger than its limit, which looks like any other lost
@@ -18,10 +17,10 @@ import (
 // them, it measures the limit. Only a batch that the broker certainly did not read is split or refused.
 
 var (
-	tooWide  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise socket.request.max.bytes of the brokers if the service allows that, or make the event smaller at its source"}
-	overMax  = verdict{class: Poison, reason: RequestTooLarge, tooLarge: true, hint: "raise kafka.max_request_bytes, or make the event smaller at its source"}
-	closedOn = verdict{class: Passing, reason: "connection_closed", maybeStored: true, refresh: true,
-		hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
+	tooWide  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise socket.request.max.bytes of the brokers if the service allows that, or make the event smaller at its source"}
+	overMax  = client.Verdict{Class: client.Poison, Reason: RequestTooLarge, TooLarge: true, Hint: "raise kafka.max_request_bytes, or make the event smaller at its source"}
+	closedOn = client.Verdict{Class: client.Passing, Reason: "connection_closed", MaybeStored: true, StaleMetadata: true,
+		Hint: "look at the log of the broker; if it finds requests too large, raise its socket.request.max.bytes"}
 )
 
 // most is n, or less where the broker takes less in a request. A tenth of its limit is left for errors of the estimate.
@@ -72,16 +71,12 @@ func (s *sender) refuseOversize() (refused bool) {
 	return true
 }
 
-func closedByBroker(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
-}
-
 // classifyUnanswered says what a request without an answer means. size is that of its record sets. limit is the broker's
 // limit if that was established just now, and else zero: an older one may have been raised since.
-func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v verdict, limit int) {
+func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v client.Verdict, limit int) {
 	k, b := s.kafka, s.broker
-	v = classify(err)
-	if !closedByBroker(err) {
+	v = client.Classify(err)
+	if !client.ClosedByBroker(err) {
 		return v, 0
 	}
 	topic := s.lanes[0].topic.name
@@ -97,7 +92,7 @@ func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v
 			return v, 0 // a broker also closes connections that were idle
 		}
 		b.closedBytes = size
-		if b.closed++; b.closed%quietFailures != 0 {
+		if b.closed++; b.closed%client.QuietFailures != 0 {
 			return b.closedVerdict(v, size), 0
 		}
 	}
@@ -115,10 +110,10 @@ func (s *sender) classifyUnanswered(ctx context.Context, err error, size int) (v
 }
 
 // closedVerdict blames the size where that seems to matter, although no limit was found. The mutex is held.
-func (b *broker) closedVerdict(v verdict, size int) verdict {
+func (b *broker) closedVerdict(v client.Verdict, size int) client.Verdict {
 	if b.closesLarge {
 		v = closedOn
-		v.hint = fmt.Sprintf("broker %d answers other requests, and closes the connection on one of about %d bytes: %s", b.id, size, v.hint)
+		v.Hint = fmt.Sprintf("broker %d answers other requests, and closes the connection on one of about %d bytes: %s", b.id, size, v.Hint)
 	}
 	return v
 }
@@ -136,8 +131,8 @@ func (s *sender) findLimit(ctx context.Context, topic string, request, known int
 func (k *kafkaClient) configuredLimit(ctx context.Context, id int32) int {
 	const setting = "socket.request.max.bytes"
 	var response *kafka.DescribeConfigsResponse
-	err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
-		response, err = k.client.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
+	err := k.client.Timeout.Ask(ctx, func(call context.Context) (err error) {
+		response, err = k.client.API.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
 			ResourceType: kafka.ResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{setting},
 		}}})
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/rawproduce"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -80,20 +81,19 @@ func (s *sender) probe(ctx context.Context, topic string, size int) outcome {
 	if set == nil {
 		return probeFailed
 	}
-	request := &produceRequest{
-		leader: leader(s.broker.id), Acks: -1, Timeout: int32(k.opt.RequestTimeout * 4 / 5 / time.Millisecond),
-		Topics: []rawproduce.RequestTopic{{Topic: topic, Partitions: []rawproduce.RequestPartition{{
-			Partition: math.MaxInt32, RecordSet: protocol.RawRecordSet{Reader: bytes.NewReader(set)},
-		}}}},
-	}
+	request := client.NewProduceRequest(s.broker.id)
+	request.Acks, request.Timeout = -1, int32(k.opt.RequestTimeout*4/5/time.Millisecond)
+	request.Topics = []rawproduce.RequestTopic{{Topic: topic, Partitions: []rawproduce.RequestPartition{{
+		Partition: math.MaxInt32, RecordSet: protocol.RawRecordSet{Reader: bytes.NewReader(set)},
+	}}}}
 	err := s.broker.responseTimeout.Request(ctx, func(call context.Context) error {
-		_, err := k.transport.RoundTrip(call, k.client.Addr, request)
+		_, err := k.client.Produce(call, request)
 		return err
 	})
 	switch {
 	case err == nil:
 		return probeAnswered
-	case closedByBroker(err):
+	case client.ClosedByBroker(err):
 		return probeClosed
 	}
 	return probeFailed

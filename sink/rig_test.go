@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -41,9 +42,11 @@ type rig struct {
 // fast retries, so that tests see many of them.
 func fastTiming() timing {
 	return timing{
-		retryMin: time.Millisecond, retryMax: 10 * time.Millisecond,
-		permanentMin: 5 * time.Millisecond, permanentMax: 10 * time.Millisecond,
-		poison:   10 * time.Millisecond,
+		Timing: client.Timing{
+			RetryMin: time.Millisecond, RetryMax: 10 * time.Millisecond,
+			PermanentMin: 5 * time.Millisecond, PermanentMax: 10 * time.Millisecond,
+			Poison: 10 * time.Millisecond, Stall: 200 * time.Millisecond,
+		},
 		metadata: 100 * time.Millisecond, metadataRetry: 5 * time.Millisecond, metadataFloor: time.Millisecond,
 		renewFirst: time.Hour, renewMost: time.Hour,
 		protect: 200 * time.Millisecond, protectNew: 200 * time.Millisecond, protectAgain: 100 * time.Millisecond,

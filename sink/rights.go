@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // looksBetween is how much more often a topic is asked for while its right is not known: after a restart, or after a look that failed.
@@ -16,7 +17,7 @@ const looksBetween = 20
 // watchRights looks now and then whether the protections still have their rights. One that is taken
 // away while we run changes nothing before the next start, and would be noticed only there.
 func (k *Kafka) watchRights(ctx context.Context) error {
-	certificate, _ := k.opt.Security.clientCertificate()
+	certificate, _ := k.client.Certificate()
 	for turn := 1; retry.Wait(ctx, retry.Jittered(k.timing.rights/looksBetween)) == nil; turn++ {
 		all := turn%looksBetween == 0
 		if all {
@@ -66,7 +67,7 @@ func (k *Kafka) written(all bool) []string {
 	defer k.mu.Unlock()
 	var names []string
 	for name, t := range k.topics { // in no order
-		if len(names) == describeAtOnce {
+		if len(names) == client.TopicsPerRequest {
 			break
 		}
 		if len(t.lanes) > 0 && t.hold == nil && !t.unused() && (all || !t.looked) {

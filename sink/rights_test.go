@@ -57,7 +57,7 @@ func TestGrantReachesAllPartitions(t *testing.T) { virtual(t, testGrantReachesAl
 func testGrantReachesAllPartitions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := newRig(t, c, nil)
-	r.timing.permanentMin, r.timing.permanentMax = time.Hour, time.Hour // longer than the test
+	r.timing.PermanentMin, r.timing.PermanentMax = time.Hour, time.Hour // longer than the test
 	r.start(t)
 	for partition := range int32(2) {
 		c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Partitions: []int32{partition}, Err: kerr.TopicAuthorizationFailed, Count: 1})

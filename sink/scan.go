@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -113,7 +113,7 @@ func (k *Kafka) Scan(ctx context.Context, opt ScanOptions, each func([]Scanned) 
 		group.Go(func() error {
 			r := new(scanner)
 			for p := range unread {
-				r = newScanner(p, ranges[p].leader, scanBytes).withMemoryOf(r)
+				r = newScanner(p, ranges[p].Leader, scanBytes).withMemoryOf(r)
 				if err := s.partition(ctx, r, ranges[p]); err != nil {
 					return fmt.Errorf("read topic %q, partition %d: %w", p.Topic, p.Number, err)
 				}
@@ -131,7 +131,7 @@ func (k *Kafka) ScanAt(ctx context.Context, p Partition, offset int64) ([]Scanne
 	r := newScanner(p, -1, 0)
 	err := l.again(ctx, func(call context.Context) error {
 		r.begin()
-		_, err := k.fetch(call, &r.ledPartition, offset, func(rec *codec.Record) error {
+		_, err := k.client.Fetch(call, &r.Cursor, offset, func(rec *codec.Record) error {
 			if rec.Marker == codec.NoMarker {
 				r.list = append(r.list, *scanned(p, rec))
 			}
@@ -153,13 +153,13 @@ type scan struct {
 }
 
 // ranges finds out where to read.
-func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
-	found := make(map[Partition]bounds)
+func (s *scan) ranges(ctx context.Context) (map[Partition]client.Bounds, error) {
+	found := make(map[Partition]client.Bounds)
 	return found, s.again(ctx, func(call context.Context) error {
 		clear(found)
 		clear(s.spans)
 		s.of = 0
-		cluster, err := s.k.metadata(call, nil)
+		cluster, err := s.k.client.Metadata(call, nil)
 		if err != nil {
 			return err
 		}
@@ -177,33 +177,35 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 				s.spans[at] = &Span{Count: len(t.Partitions)}
 			}
 		}
-		all, err := s.k.allBounds(call, partitions)
+		all, err := s.k.client.AllBounds(call, client.Partitions(partitions))
 		if err != nil {
 			return err
 		}
-		maps.Copy(found, all)
+		for p, b := range all {
+			found[p] = b
+		}
 		// From and To take some of that away.
 		for _, limit := range []struct {
 			at  time.Time
-			cut func(b *bounds, at int64)
+			cut func(b *client.Bounds, at int64)
 		}{
-			{s.opt.From, func(b *bounds, at int64) { b.First = max(b.First, at) }},
-			{s.opt.To, func(b *bounds, at int64) { b.Last = min(b.Last, at) }},
+			{s.opt.From, func(b *client.Bounds, at int64) { b.First = max(b.First, at) }},
+			{s.opt.To, func(b *client.Bounds, at int64) { b.Last = min(b.Last, at) }},
 		} {
 			if limit.at.IsZero() {
 				continue
 			}
-			offsets, err := s.k.listOffsets(call, partitions, max(limit.at.UnixMilli(), 0))
+			offsets, err := s.k.client.ListOffsets(call, client.Partitions(partitions), max(limit.at.UnixMilli(), 0))
 			if err != nil {
 				return err
 			}
 			for p, o := range offsets {
 				b := found[p]
 				switch {
-				case o.err != nil:
-					return fmt.Errorf("topic %q, partition %d: %w", p.Topic, p.Number, o.err)
-				case o.at >= 0:
-					limit.cut(&b, o.at)
+				case o.Err != nil:
+					return fmt.Errorf("topic %q, partition %d: %w", p.Topic, p.Number, o.Err)
+				case o.At >= 0:
+					limit.cut(&b, o.At)
 				case limit.at == s.opt.From: // no record is as new
 					b.First = b.Last
 				}
@@ -221,14 +223,14 @@ func (s *scan) ranges(ctx context.Context) (map[Partition]bounds, error) {
 	})
 }
 
-func (s *scan) partition(ctx context.Context, r *scanner, b bounds) error {
+func (s *scan) partition(ctx context.Context, r *scanner, b client.Bounds) error {
 	span := s.spans[r.Partition]
 	for from := b.First; from < b.Last; {
 		next, err := s.answer(ctx, r, from, b.Last)
 		if err != nil {
 			return err
 		}
-		span.Larger += r.records.Skipped
+		span.Larger += r.Reader.Skipped
 		if err := s.settle(ctx, r, b.Last); err != nil {
 			return err
 		}
@@ -246,7 +248,7 @@ func (s *scan) answer(ctx context.Context, r *scanner, from, end int64) (next in
 	partitions := s.spans[r.Partition].Count
 	err = s.again(ctx, func(call context.Context) (err error) {
 		r.begin()
-		next, err = s.k.fetch(call, &r.ledPartition, from, func(rec *codec.Record) error {
+		next, err = s.k.client.Fetch(call, &r.Cursor, from, func(rec *codec.Record) error {
 			if rec.Marker != codec.NoMarker || rec.Offset < end {
 				r.see(writerOf(rec), scanned(r.Partition, rec), partitions)
 			}
@@ -305,8 +307,8 @@ func (s *scan) settle(ctx context.Context, r *scanner, end int64) error {
 
 // readAgain hands over the records of a producer's committed transaction, which lies between these offsets.
 func (s *scan) readAgain(ctx context.Context, of *scanner, producer, from, end int64) (err error) {
-	r := newScanner(of.Partition, of.leader, scanBytes)
-	r.records.Filter = func(p codec.Producer) bool { return p.ID == producer }
+	r := newScanner(of.Partition, of.Leader, scanBytes)
+	r.Reader.Filter = func(p codec.Producer) bool { return p.ID == producer }
 	for from < end {
 		if from, err = s.answer(ctx, r, from, end); err != nil {
 			return err
@@ -334,7 +336,7 @@ func (s *scan) progress(n int64) {
 
 // scanner reads one partition.
 type scanner struct {
-	ledPartition
+	client.Cursor
 	list    []Scanned
 	writers []writer
 	open    map[int64]*openTransaction // by producer id
@@ -342,15 +344,15 @@ type scanner struct {
 }
 
 func newScanner(p Partition, leader, most int32) *scanner {
-	return &scanner{ledPartition: ledPartition{Partition: p, leader: leader, most: most, records: codec.Reader{SkipHeavyBatches: true}}, open: make(map[int64]*openTransaction)}
+	return &scanner{Cursor: client.Cursor{Partition: p, Leader: leader, MaxBytes: most, Reader: codec.Reader{SkipHeavyBatches: true}}, open: make(map[int64]*openTransaction)}
 }
 
 // withMemoryOf takes the buffers of a scanner that has ended.
 func (r *scanner) withMemoryOf(old *scanner) *scanner {
-	r.room, r.list, r.writers, r.records = old.room, old.list, old.writers, old.records
+	r.Buffer, r.list, r.writers, r.Reader = old.Buffer, old.list, old.writers, old.Reader
 	clear(r.list[:cap(r.list)]) // these may refer to a huge answer
-	r.records.Reset()
-	r.records.SkipHeavyBatches = true
+	r.Reader.Reset()
+	r.Reader.SkipHeavyBatches = true
 	return r
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/recordset"
@@ -36,7 +37,7 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 		}
 		return nil
 	}}
-	must.OK(t, s.partition(r.ctx, newScanner(p, -1, scanBytes), bounds{Last: int64(len(batches))}))
+	must.OK(t, s.partition(r.ctx, newScanner(p, -1, scanBytes), client.Bounds{Last: int64(len(batches))}))
 	return offsets, span
 }
 

@@ -120,7 +120,7 @@ func (k *Kafka) DescribeTopics(ctx context.Context, topics []string) (map[string
 	// The list of all topics leaves out those that the principal may not see. Only a question by name tells that.
 	if unlisted := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return infos[name].Exists }); len(unlisted) > 0 {
 		if err := t.again(ctx, func(call context.Context) error {
-			cluster, err := k.metadata(call, unlisted)
+			cluster, err := k.client.Metadata(call, unlisted)
 			if err != nil {
 				return err
 			}
@@ -139,7 +139,7 @@ func (k *Kafka) DescribeTopics(ctx context.Context, topics []string) (map[string
 	}
 	var response *kafka.DescribeConfigsResponse
 	if err := t.again(ctx, func(call context.Context) (err error) {
-		response, err = k.client.DescribeConfigs(call, request)
+		response, err = k.client.API.DescribeConfigs(call, request)
 		return err
 	}); err != nil {
 		return nil, err

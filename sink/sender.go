@@ -3,7 +3,6 @@ package sink
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -17,8 +16,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
 )
 
 // Who owns the memory: a request refers to the encoder's buffer, through readers
@@ -36,7 +35,7 @@ const maxRecordBytes = 95 << 20
 // lanes, of which the second works only while requests are cut for their size,
 // and one for troubled lanes.
 func (k *Kafka) addBroker(ctx context.Context, id int32) *broker {
-	b := &broker{id: id, responseTimeout: kafkawire.NewResponseTimeout(k.opt.RequestTimeout), mayTake: sync.NewCond(&k.mu), mayTakeTroubled: sync.NewCond(&k.mu)}
+	b := &broker{id: id, responseTimeout: client.NewResponseTimeout(k.opt.RequestTimeout), mayTake: sync.NewCond(&k.mu), mayTakeTroubled: sync.NewCond(&k.mu)}
 	k.brokers[id] = b
 	for _, troubled := range []bool{false, false, true} {
 		k.group.Go(func() error { return k.send(ctx, b, troubled) })
@@ -80,7 +79,7 @@ type sender struct {
 
 	// The request and what it refers to: enc's buffer through readers. After a request
 	// that was given up they are left to the library, see produce.
-	req     *produceRequest
+	req     *client.ProduceRequest
 	readers []bytes.Reader
 	index   map[string]int // of topics in the request
 }
@@ -156,7 +155,7 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 	c := l.queue.first()
 	if m, body := c.next(); m.size > maxRecordBytes {
 		one := batch{n: 1, body: len(body)}
-		k.onBatchFailed(l, &one, verdictOf(kafka.MessageSizeTooLarge), fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
+		k.onBatchFailed(l, &one, client.ClassifyCode(kafka.MessageSizeTooLarge), fmt.Sprintf("%d bytes are more than any broker takes", m.size), -1)
 		return false
 	}
 	l.state = sending
@@ -207,7 +206,7 @@ func (s *sender) produce(ctx context.Context) error {
 	err := failpoint.Fail("sink.before-send")
 	if err == nil {
 		err = s.broker.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
-			resp, err = k.transport.RoundTrip(call, k.client.Addr, s.req)
+			resp, err = k.client.Produce(call, s.req)
 			return err
 		})
 	}
@@ -234,7 +233,7 @@ func (s *sender) produce(ctx context.Context) error {
 	}
 	s.acks = s.acks[:0]
 	var fatal error
-	var v verdict
+	var v client.Verdict
 	var limit int
 	if err != nil {
 		v, limit = s.classifyUnanswered(ctx, err, size)
@@ -249,10 +248,10 @@ func (s *sender) produce(ctx context.Context) error {
 				k.onBatchFailed(l, b, tooWide, fmt.Sprintf("the broker takes no request of %d bytes: its limit is %d", s.alone(i), limit), -1)
 				continue
 			}
-			k.onBatchFailed(l, b, v, errorText(err), -1)
+			k.onBatchFailed(l, b, v, client.ErrorText(err), -1)
 		}
-		if v.class == Fenced {
-			fatal = failure("", -1, v, errorText(err))
+		if v.Class == client.Fenced {
+			fatal = failure("", -1, v, client.ErrorText(err))
 		}
 	} else {
 		k.reached()
@@ -328,9 +327,8 @@ func (s *sender) encode() error {
 // fill builds the request; the record sets' readers are consumed by sending it.
 func (s *sender) fill() {
 	if s.req == nil {
-		s.req = &produceRequest{}
+		s.req = client.NewProduceRequest(s.broker.id)
 	}
-	s.req.leader = leader(s.broker.id)
 	s.req.Acks = -1 // all in-sync replicas
 	s.req.Timeout = int32(s.kafka.opt.RequestTimeout * 4 / 5 / time.Millisecond)
 	if cap(s.readers) < len(s.lanes) {
@@ -361,8 +359,6 @@ func (s *sender) fill() {
 	s.req.Topics = topics
 }
 
-var errNoAnswer = errors.New("the broker's answer does not mention the partition")
-
 // settle reads the broker's answer, partition by partition, in any order. The mutex is held.
 func (s *sender) settle(resp *produce.Response) (fatal error) {
 	k := s.kafka
@@ -381,7 +377,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 		p := s.answers[l]
 		switch {
 		case p == nil:
-			k.onBatchFailed(l, b, noAnswer, errNoAnswer.Error(), -1)
+			k.onBatchFailed(l, b, noAnswer, client.ErrPartitionOmitted.Error(), -1)
 		case p.ErrorCode == 0:
 			if p.LogAppendTime > 0 && l.attempts > 0 {
 				// Only a repeat is answered with the time of the batch that is
@@ -412,19 +408,19 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			if detail == "" {
 				detail = text
 			}
-			if v.class == Fenced && k.renewed(l) {
+			if v.Class == client.Fenced && k.renewed(l) {
 				v = renewedEpoch
 			}
-			if v.class == Fenced && k.transactional != "" {
+			if v.Class == client.Fenced && k.transactional != "" {
 				v = disputed
 				k.epochDisputed = k.epochDisputed || l.producer == k.producer
 			}
-			k.idForgotten = k.idForgotten || v.reason == verdictOf(kafka.InvalidProducerIDMapping).reason && l.producer == k.producer
-			if v.reason == verdictOf(kafka.InvalidTimestamp).reason && k.retime(s.broker, l, b, detail) {
+			k.idForgotten = k.idForgotten || v.Reason == client.ClassifyCode(kafka.InvalidProducerIDMapping).Reason && l.producer == k.producer
+			if v.Reason == client.ClassifyCode(kafka.InvalidTimestamp).Reason && k.retime(s.broker, l, b, detail) {
 				v = wrongClock
 			}
 			k.onBatchFailed(l, b, v, detail, bad)
-			if v.class == Fenced {
+			if v.Class == client.Fenced {
 				k.limiter.log("fenced", zapcore.ErrorLevel, "fenced by another producer", zap.String("topic", l.topic.name), zap.Int32("partition", l.partition))
 				fatal = failure(l.topic.name, l.partition, v, detail)
 			}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/walpost/walpost/internal/kafka/kafkawire"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -21,10 +21,10 @@ func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			arrived := neverAnswered(c)
 			r := newRig(t, c, nil)
-			t.Cleanup(r.transport.CloseIdleConnections)
+			t.Cleanup(r.client.CloseIdle)
 			enc, err := newEncoder("none")
 			must.OK(t, err)
-			s := sender{kafka: r.Kafka, broker: &broker{responseTimeout: kafkawire.NewResponseTimeout(time.Minute)}, enc: enc, size: 1}
+			s := sender{kafka: r.Kafka, broker: &broker{responseTimeout: client.NewResponseTimeout(time.Minute)}, enc: enc, size: 1}
 			ctx, cancel := context.WithCancel(r.ctx)
 			defer cancel()
 			if stopping {
@@ -33,7 +33,7 @@ func TestGivenUpRequestKeepsItsMemory(t *testing.T) {
 					cancel()
 				}()
 			} else {
-				s.broker.responseTimeout = kafkawire.NewResponseTimeout(100 * time.Millisecond)
+				s.broker.responseTimeout = client.NewResponseTimeout(100 * time.Millisecond)
 			}
 			must.OK(t, s.produce(ctx))
 			if s.enc.Bytes() != nil || s.req != nil || s.readers != nil {

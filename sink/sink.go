@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // ByKey as a Record's Partition means: the partition that the Java client's
@@ -95,20 +97,7 @@ const (
 	Fenced                     // another producer took over: stop
 )
 
-func (c Class) String() string {
-	switch c {
-	case Passing:
-		return "passing"
-	case Poison:
-		return "poison"
-	case Permanent:
-		return "permanent"
-	case Fenced:
-		return "fenced"
-	default:
-		return "unknown"
-	}
-}
+func (c Class) String() string { return client.Class(c).String() }
 
 // Status of a sink.
 type Status struct {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
@@ -97,7 +98,7 @@ func (t *tail) read(ctx context.Context, offsets map[Partition]int64) error {
 		return err
 	}
 	if !t.quota.IsZero() {
-		t.k.transport.CloseIdleConnections() // the broker reads nothing on them for a while
+		t.k.client.CloseIdle() // the broker reads nothing on them for a while
 	}
 	for p, why := range t.broken {
 		if _, exists := ends[p]; exists && errors.Is(why, kafka.TopicAuthorizationFailed) {
@@ -122,7 +123,7 @@ func (t *tail) off() string {
 // slowed says whether a quota has kept partitions from being read.
 func (t *tail) slowed() bool {
 	for _, why := range t.broken {
-		if _, quota := errors.AsType[*quotaError](why); quota {
+		if _, quota := errors.AsType[*client.QuotaError](why); quota {
 			return true
 		}
 	}
@@ -139,7 +140,7 @@ func unread(why error) string {
 	case errors.Is(why, kafka.UnknownTopicOrPartition):
 		return "not there any more: the topic was deleted, or made anew with fewer partitions"
 	}
-	return errorText(why) + "; " + classify(why).hint
+	return client.ErrorText(why) + "; " + client.Classify(why).Hint
 }
 
 const mayNotRead = "walpost's principal may not read them; grant READ on the topics to it"
@@ -157,11 +158,6 @@ func (t *tail) skip(p Partition, why error) {
 var errEndsEarly = fmt.Errorf("it has lost records, or: %w", kafka.OffsetNotAvailable)
 
 var errRemoved = errors.New("records were removed")
-
-type bounds struct {
-	First, Last int64
-	leader      int32 // who said so
-}
 
 // doubt is what is left when a broker says that it does not know a partition, or
 // has less of it than there was: it is not believed at once. A topic that was made
@@ -195,8 +191,8 @@ func (d *doubt) doubted(err error) bool {
 }
 
 // bounds asks for the present ends of the partitions.
-func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Partition]bounds, error) {
-	found := make(map[Partition]bounds)
+func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Partition]client.Bounds, error) {
+	found := make(map[Partition]client.Bounds)
 	if len(offsets) == 0 {
 		return found, nil
 	}
@@ -207,16 +203,16 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 	err := t.again(ctx, func(call context.Context) error {
 		clear(found)
 		clear(refused)
-		first, last, err := t.k.listBounds(call, partitions)
+		first, last, err := t.k.client.ListBounds(call, client.Partitions(partitions))
 		if err != nil {
 			return err
 		}
 		var later error // what is worth asking again for
 		for p, o := range last {
 			switch {
-			case o.err == nil:
-				found[p] = bounds{first[p].at, o.at, o.leader}
-				if o.at >= offsets[p] {
+			case o.Err == nil:
+				found[p] = client.Bounds{First: first[p].At, Last: o.At, Leader: o.Leader}
+				if o.At >= offsets[p] {
 					delete(short, p)
 					continue
 				}
@@ -224,14 +220,14 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 					short[p] = time.Now()
 				}
 				if time.Since(short[p]) < unknownDoubted {
-					later = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, o.at, offsets[p], errEndsEarly)
+					later = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, o.At, offsets[p], errEndsEarly)
 				}
 				continue
-			case o.answered() && classify(o.err).class != Passing, !missing.doubted(o.err):
+			case o.Answered() && client.Classify(o.Err).Class != client.Passing, !missing.doubted(o.Err):
 			default:
-				later = fmt.Errorf("offsets of %s/%d: %w", p.Topic, p.Number, o.err)
+				later = fmt.Errorf("offsets of %s/%d: %w", p.Topic, p.Number, o.Err)
 			}
-			refused[p] = o.err
+			refused[p] = o.Err
 		}
 		return later
 	})
@@ -244,7 +240,7 @@ func (t *tail) bounds(ctx context.Context, offsets map[Partition]int64) (map[Par
 // again repeats a call while its failure passes.
 func (t *tail) again(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := t.k.responseTimeout.AskSeveral(ctx, call)
+		err := t.k.client.Timeout.AskSeveral(ctx, call)
 		if err == nil {
 			t.ready()
 			return nil
@@ -252,10 +248,10 @@ func (t *tail) again(ctx context.Context, call func(context.Context) error) erro
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v := classify(err)
+		v := client.Classify(err)
 		t.unready(v, err)
 		t.k.askMetadata()
-		if retry.Wait(ctx, t.k.timing.backoff(v.class, attempt)) != nil {
+		if retry.Wait(ctx, t.k.timing.Backoff(v.Class, attempt)) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -269,7 +265,7 @@ func (t *tail) ready() {
 	}
 }
 
-func (t *tail) unready(v verdict, err error) {
+func (t *tail) unready(v client.Verdict, err error) {
 	if !t.unawaited {
 		t.k.unreached(&t.k.sessionHold, v, err)
 	}
@@ -277,7 +273,7 @@ func (t *tail) unready(v verdict, err error) {
 
 // partition reads from an offset to the end that was seen at the start. No relay of this
 // slot can have written after that end: the older ones are fenced off.
-func (t *tail) partition(ctx context.Context, p Partition, from int64, b bounds) error {
+func (t *tail) partition(ctx context.Context, p Partition, from int64, b client.Bounds) error {
 	if from < b.First {
 		// Retention or an operator removed records after the checkpoint: what
 		// was among them cannot be known.
@@ -285,10 +281,10 @@ func (t *tail) partition(ctx context.Context, p Partition, from int64, b bounds)
 		from = b.First
 	}
 	t.mu.Lock()
-	t.spans[p] = span{from, b.Last, b.leader}
+	t.spans[p] = span{from, b.Last, b.Leader}
 	t.mu.Unlock()
-	r := &reader{tail: t, ledPartition: ledPartition{Partition: p, leader: b.leader}, hasher: dedup.NewHasher(), open: make(map[int64][]seen)}
-	return t.scan(ctx, p, span{from, b.Last, b.leader}, r.fetch, r.settle)
+	r := &reader{tail: t, Cursor: client.Cursor{Partition: p, Leader: b.Leader}, hasher: dedup.NewHasher(), open: make(map[int64][]seen)}
+	return t.scan(ctx, p, span{from, b.Last, b.Leader}, r.fetch, r.settle)
 }
 
 // span of a partition's records.
@@ -305,7 +301,7 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 	from := s.from
 	for attempt := 1; from < s.to; {
 		var next int64
-		err := t.k.responseTimeout.AskSeveral(ctx, func(call context.Context) (err error) {
+		err := t.k.client.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
 			next, err = fetch(call, from)
 			return err
 		})
@@ -320,13 +316,13 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 			}
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case classify(err).class != Passing, t.exhausted(err), !missing.doubted(err):
+		case client.Classify(err).Class != client.Passing, t.exhausted(err), !missing.doubted(err):
 			t.skip(p, err)
 			return nil
 		default:
-			t.unready(classify(err), fmt.Errorf("read the end of %s/%d: %w", p.Topic, p.Number, err))
+			t.unready(client.Classify(err), fmt.Errorf("read the end of %s/%d: %w", p.Topic, p.Number, err))
 			t.k.askMetadata()
-			if retry.Wait(ctx, pause(err, t.k.timing.backoff(Passing, attempt))) != nil {
+			if retry.Wait(ctx, max(client.QuotaWait(err), t.k.timing.Backoff(client.Passing, attempt))) != nil {
 				return context.Cause(ctx)
 			}
 			attempt++
@@ -338,7 +334,7 @@ func (t *tail) scan(ctx context.Context, p Partition, s span, fetch func(context
 // exhausted says whether a quota takes more time than this protection may cost, with the pause that the
 // broker demands now. With a small quota there would be some progress for hours.
 func (t *tail) exhausted(err error) bool {
-	quota, ok := errors.AsType[*quotaError](err)
+	quota, ok := errors.AsType[*client.QuotaError](err)
 	if !ok {
 		return false
 	}
@@ -350,7 +346,7 @@ func (t *tail) exhausted(err error) bool {
 			t.quota = t.quota.Add(-t.patience.soFar())
 		}
 	}
-	return time.Since(t.quota)+quota.rest > t.k.timing.protect
+	return time.Since(t.quota)+quota.Wait > t.k.timing.protect
 }
 
 func (t *tail) isFull() bool {
@@ -362,7 +358,7 @@ func (t *tail) isFull() bool {
 // reader reads one partition.
 type reader struct {
 	*tail
-	ledPartition
+	client.Cursor
 	hasher *dedup.Hasher
 	seen   []seen
 	open   map[int64][]seen // of transactions that have not ended, by producer id
@@ -377,8 +373,8 @@ type seen struct {
 
 // fetch reads one answer's records and returns the offset after them.
 func (r *reader) fetch(ctx context.Context, from int64) (next int64, err error) {
-	r.seen, r.records.Filter = r.seen[:0], func(p codec.Producer) bool { return r.own[p.ID] || r.counts(Producer(p)) }
-	next, err = r.k.fetch(ctx, &r.ledPartition, from, func(fetched *codec.Record) error {
+	r.seen, r.Reader.Filter = r.seen[:0], func(p codec.Producer) bool { return r.own[p.ID] || r.counts(Producer(p)) }
+	next, err = r.k.client.Fetch(ctx, &r.Cursor, from, func(fetched *codec.Record) error {
 		w, rec := writerOf(fetched), scanned(r.Partition, fetched)
 		if err := failpoint.Fail("sink.in-tail"); err != nil {
 			return err

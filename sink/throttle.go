@@ -1,9 +1,10 @@
 package sink
 
 import (
-	"errors"
 	"fmt"
 	"time"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // throttle notes that a broker answers for a quota, and reads nothing more on that
@@ -26,31 +27,17 @@ func (k *Kafka) throttle(b *broker, rest time.Duration) {
 }
 
 // Throttled is the Reason of a Hold that is a quota's.
-const Throttled = "THROTTLED"
+const Throttled = client.ReasonThrottled
 
 // IsThrottled reports whether the hold is due to a quota or to a service's throttling.
 func (h *Hold) IsThrottled() bool {
-	return h.Reason == Throttled || h.Class == Passing && h.Reason == produceThrottled.reason
+	return h.Reason == Throttled || h.Class == Passing && h.Reason == produceThrottled.Reason
 }
 
 func (b *broker) quota() Hold {
 	v := throttled
 	return Hold{
-		Partition: -1, Class: v.class, Reason: v.reason, Since: b.throttledSince,
+		Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: b.throttledSince,
 		Err: failure("", -1, v, fmt.Sprintf("broker %d takes no more for %s, for a quota", b.id, time.Until(b.throttled).Round(time.Millisecond))),
 	}
-}
-
-// quotaError is the answer to a fetch that a quota left empty. The broker reads nothing more
-// on that connection for as long as it says.
-type quotaError struct{ rest time.Duration }
-
-func (e *quotaError) Error() string { return "a quota of Kafka lets walpost read too little" }
-
-// pause before an attempt after err, which is as long as a quota demands.
-func pause(err error, usual time.Duration) time.Duration {
-	if quota, ok := errors.AsType[*quotaError](err); ok {
-		return max(quota.rest, usual)
-	}
-	return usual
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -120,13 +121,13 @@ func (k *Kafka) watchMetadata(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			v := classify(err)
+			v := client.Classify(err)
 			k.unreached(&k.outage, v, err)
 			k.allowTime()
-			if v.class == Passing && v != foreignCluster {
-				k.lookElsewhere()
+			if v.Class == client.Passing && v.Reason != client.ReasonAnotherCluster {
+				k.client.FallBackToAdvertised()
 			}
-			wait = k.timing.backoff(v.class, attempt)
+			wait = k.timing.Backoff(v.Class, attempt)
 		default:
 			attempt = 0
 			if incomplete {
@@ -151,16 +152,18 @@ func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error)
 	names, stuck := k.topicsToLookUp(), k.isStuck()
 	k.mu.Unlock()
 	if stuck {
-		k.askAnother(ctx)
+		call, cancel := context.WithTimeout(ctx, k.timing.protectAgain)
+		k.client.SwitchBroker(call)
+		cancel()
 	}
 	var s survey
-	for _, piece := range pieces(names) {
+	for _, piece := range client.ChunkTopics(names) {
 		if err = k.survey(ctx, piece, &s); err != nil {
 			break
 		}
 	}
 	if s.stale {
-		k.transport.CloseIdleConnections() // the next one asks any broker
+		k.client.CloseIdle() // the next one asks any broker
 	}
 	if len(s.missing) > 0 {
 		// The others come next time, so that leaders are looked at in between.
@@ -191,8 +194,8 @@ type survey struct {
 // its brokers.
 func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	var resp *metadata.Response
-	err := k.responseTimeout.Ask(ctx, func(call context.Context) (err error) {
-		resp, err = k.metadata(call, names)
+	err := k.client.Timeout.Ask(ctx, func(call context.Context) (err error) {
+		resp, err = k.client.Metadata(call, names)
 		return err
 	})
 	if err != nil {
@@ -201,7 +204,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	k.allowTime()
 	if !s.acquainted {
 		s.acquainted = true
-		k.refreshLibraryIfStale(ctx, resp.Brokers)
+		k.client.SyncBrokers(ctx, resp.Brokers)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -213,7 +216,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 			b.mayTakeTroubled.Broadcast()
 		}
 	}
-	k.brokerAddrs = addresses(resp.Brokers)
+	k.client.SetAdvertised(client.Addresses(resp.Brokers))
 	for _, b := range resp.Brokers {
 		if k.brokers[b.NodeID] == nil && !k.closed {
 			k.addBroker(ctx, b.NodeID)
@@ -252,96 +255,15 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	return nil
 }
 
-// identify notes which cluster answers. Another one may be at the same addresses, and counts
-// the leaders of its partitions from the beginning. It is not believed at once: a name may lead
-// elsewhere for a moment, and where ours is away, another one may have got the address of its broker.
-// It is never believed while a broker that we know belongs to our cluster.
-func (k *Kafka) identify(ctx context.Context, id string) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.cluster != "" && id != "" && id != k.cluster {
-		foreign := &foreignError{k.cluster, id}
-		switch {
-		case k.findOurs(ctx):
-			return foreign
-		case k.transport.narrow():
-			return foreign // it may have answered at an address that is not configured
-		case k.foreignSince.IsZero():
-			k.foreignSince = time.Now()
-		}
-		if time.Since(k.foreignSince) < k.timing.foreign {
-			return foreign
-		}
-		k.log.Warn("another Kafka cluster answers at the same addresses", zap.String("before", k.cluster), zap.String("now", id))
-		k.forgetCluster()
-	}
-	k.foreignSince = time.Time{}
-	if id != "" {
-		k.cluster = id
-		k.transport.ours.Store(&id)
-	}
-	return nil
-}
-
-// foreignError says that another cluster answers than the one that we publish to.
-type foreignError struct{ ours, theirs string }
-
-func (e *foreignError) Error() string {
-	return fmt.Sprintf("the Kafka cluster %s answers, and walpost publishes to %s", e.theirs, e.ours)
-}
-
-// describeAtOnce bounds the topics of a metadata request: the answer is in memory
-// as a whole, and larger there than on the wire.
-const describeAtOnce = 50
-
-// pieces are at least one: the cluster is asked for without topics too.
-func pieces(names []string) [][]string {
-	if len(names) == 0 {
-		return [][]string{{}}
-	}
-	return slices.Collect(slices.Chunk(names, describeAtOnce))
-}
-
-// metadata asks for the cluster and some topics; nil are all, but for those that
-// we may not describe. A topic that the answer leaves out does not exist. The
-// client's form of it would be several times as large, with brokers in each
-// partition.
-func (k *Kafka) metadata(ctx context.Context, topics []string) (*metadata.Response, error) {
-	answer, err := k.client.Transport.RoundTrip(ctx, k.client.Addr, &metadata.Request{TopicNames: topics})
-	if err != nil {
-		return nil, fmt.Errorf("metadata: %w", err)
-	}
-	resp, ok := answer.(*metadata.Response)
-	if !ok {
-		return nil, fmt.Errorf("metadata: unexpected answer %T", answer)
-	}
-	if len(resp.Brokers) == 0 {
-		return nil, errNoBrokers
-	}
-	resp.ClusterID = clusterID(resp)
-	if err := k.identify(ctx, resp.ClusterID); err != nil {
-		return nil, err
-	}
-	for _, name := range topics {
-		if !slices.ContainsFunc(resp.Topics, func(t metadata.ResponseTopic) bool { return t.Name == name }) {
-			resp.Topics = append(resp.Topics, metadata.ResponseTopic{Name: name, ErrorCode: int16(kafka.UnknownTopicOrPartition)})
-		}
-	}
-	return resp, nil
-}
-
-// errNoBrokers is the answer of a broker that its controller has told nothing yet. It calls every topic unknown.
-var errNoBrokers = errors.New("the broker that answers knows no broker, not even itself")
-
 // askEvery is how often a missing topic is asked for.
 const askEvery = time.Second
 
 // askForTopics looks the topics up in the way that makes a broker create them,
 // if it is set to. What came of it is seen the next time.
 func (k *kafkaClient) askForTopics(ctx context.Context, names []string) {
-	ctx, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
+	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
 	defer cancel()
-	_, err := k.client.Transport.RoundTrip(ctx, k.client.Addr, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})
+	_, err := k.client.API.Transport.RoundTrip(ctx, k.client.API.Addr, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})
 	if err != nil {
 		k.log.Debug("topics asked for", zap.Strings("topics", names), zap.Error(err))
 	}
@@ -370,21 +292,21 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	for i := range leaders {
 		leaders[i] = -1
 	}
-	ways, synced := make(map[int32]string), make(map[int32]replicas) // ways to a leader
+	ways, synced := make(map[int32]string), make(map[int32]client.Replicas) // ways to a leader
 	for i := range partitions {
 		p := &partitions[i]
 		if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(leaders) {
 			return true // a list with holes: the cluster has not settled yet
 		}
 		if len(p.IsrNodes) < len(p.ReplicaNodes) || len(p.ReplicaNodes) == 1 {
-			synced[p.PartitionIndex] = replicasOf(p)
+			synced[p.PartitionIndex] = client.ReplicasOf(p)
 		}
 		code := kafka.Error(p.ErrorCode)
-		if (code == 0 || code == kafka.ReplicaNotAvailable) && hasBroker(brokers, p.LeaderID) {
+		if (code == 0 || code == kafka.ReplicaNotAvailable) && client.HasBroker(brokers, p.LeaderID) {
 			leaders[p.PartitionIndex] = p.LeaderID
 		}
 		if leaders[p.PartitionIndex] < 0 {
-			incomplete, ways[p.PartitionIndex] = true, toLeader(Partition{t.name, p.PartitionIndex}, p.ReplicaNodes, brokers)
+			incomplete, ways[p.PartitionIndex] = true, client.LeaderHint(Partition{t.name, p.PartitionIndex}, p.ReplicaNodes, brokers)
 		}
 	}
 	if len(leaders) == 0 {
@@ -458,12 +380,6 @@ func (k *Kafka) isOlder(t *topic, partitions []metadata.ResponsePartition) bool 
 		}
 	}
 	return false
-}
-
-// hasBroker says whether the cluster names a broker. The leader of a partition
-// that has none is -1, or for a moment a broker that has gone.
-func hasBroker(brokers []metadata.ResponseBroker, id int32) bool {
-	return slices.ContainsFunc(brokers, func(b metadata.ResponseBroker) bool { return b.NodeID == id })
 }
 
 // repartition spreads everything that is queued over the partitions that there are
@@ -580,9 +496,9 @@ func (k *Kafka) holdMissingPartition(l *lane) {
 
 // holdTopic notes that nothing of a topic can be sent. The mutex is held.
 func (k *Kafka) holdTopic(t *topic, err error) {
-	v := classify(err)
-	detail := errorText(err)
-	if missing := verdictOf(kafka.UnknownTopicOrPartition); v.reason == missing.reason || t.uncreatable {
+	v := client.Classify(err)
+	detail := client.ErrorText(err)
+	if missing := client.ClassifyCode(kafka.UnknownTopicOrPartition); v.Reason == missing.Reason || t.uncreatable {
 		by := fmt.Sprintf("create it (kafka-topics.sh --create --topic %s)", shell.Quote(t.name))
 		switch {
 		case !t.uncreatable:
@@ -591,33 +507,33 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			if k.opt.Topics.Create && !k.mayCreate() {
 				by = fmt.Sprintf("create it, if it is wanted; this process has made %d topics, and topics.create_limit allows no more", k.created)
 			}
-		case v.reason == verdictOf(kafka.TopicAlreadyExists).reason:
-			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.hint
-		case v.reason == TopicDenied, v.reason == "CLUSTER_AUTHORIZATION_FAILED":
+		case v.Reason == client.ClassifyCode(kafka.TopicAlreadyExists).Reason:
+			detail, by = "the cluster says that the topic does not exist, and that it cannot be made because it does", v.Hint
+		case v.Reason == TopicDenied, v.Reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = "grant CREATE on the topic to walpost's principal, or " + by
-		case v.reason == verdictOf(kafka.InvalidTopic).reason:
-			by = v.hint // Kafka refuses the name to an operator, too
-		case v.class != Passing:
-			by = v.hint + "; or " + by
+		case v.Reason == client.ClassifyCode(kafka.InvalidTopic).Reason:
+			by = v.Hint // Kafka refuses the name to an operator, too
+		case v.Class != client.Passing:
+			by = v.Hint + "; or " + by
 		}
-		if !t.uncreatable || v.class != Passing {
-			v.class = Permanent
+		if !t.uncreatable || v.Class != client.Passing {
+			v.Class = client.Permanent
 		}
 		// Whatever keeps us from making it, its events flow as soon as it is there.
-		v.reason, v.hint = missing.reason, by
+		v.Reason, v.Hint = missing.Reason, by
 	}
 	if t.hold == nil {
 		level := zapcore.WarnLevel
 		if k.holds.topics >= MaxHolds { // the application's events decide how many topics there are
 			level = k.limiter.level("topic held", level)
 		}
-		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.reason), zap.String("hint", v.hint))
+		k.log.Log(level, "topic held", zap.String("topic", t.name), zap.String("reason", v.Reason), zap.String("hint", v.Hint))
 		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
 	if k.quarantine.heldTopic(t.name) { // its records go there from now on
-		k.quarantine.why[t.name] = v.reason
+		k.quarantine.why[t.name] = v.Reason
 	}
-	t.hold.Class, t.hold.Reason = v.class, v.reason
+	t.hold.Class, t.hold.Reason = Class(v.Class), v.Reason
 	t.hold.Attempts++
 	t.hold.Err = failure(t.name, -1, v, detail)
 }
@@ -648,7 +564,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	call, cancel := context.WithTimeout(ctx, k.responseTimeout.Allowed())
+	call, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
 	defer cancel()
 	policy := &k.opt.Topics
 	configs := make([]kafka.TopicConfig, len(names))
@@ -665,11 +581,11 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 		}
 		configs[i] = c
 	}
-	resp, callErr := k.client.CreateTopics(call, &kafka.CreateTopicsRequest{Topics: configs})
+	resp, callErr := k.client.API.CreateTopics(call, &kafka.CreateTopicsRequest{Topics: configs})
 	moved := errors.Is(callErr, kafka.NotController)
 	defer func() {
 		if moved {
-			k.refreshLibrary(ctx)
+			k.client.RefreshBrokers(ctx)
 		}
 	}()
 	k.mu.Lock()
@@ -691,7 +607,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 		if t.tries++; t.tries == 1 {
 			t.firstTry = time.Now()
 		}
-		t.next = time.Now().Add(k.timing.backoff(classify(err).class, t.tries))
+		t.next = time.Now().Add(k.timing.Backoff(client.Classify(err).Class, t.tries))
 		if errors.Is(err, kafka.TopicAlreadyExists) && time.Since(t.firstTry) < 3*k.timing.metadata {
 			continue // the broker that was asked for it may not know of it yet: one that has just started takes seconds
 		}

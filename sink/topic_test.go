@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -517,7 +518,7 @@ func TestToLeader(t *testing.T) {
 		"start brokers 3, 4:":         {3, 4},
 		"start the broker that leads": nil,
 	} {
-		if hint := toLeader(Partition{"t", 0}, replicas, running); !strings.HasPrefix(hint, want) {
+		if hint := client.LeaderHint(Partition{"t", 0}, replicas, running); !strings.HasPrefix(hint, want) {
 			t.Errorf("replicas %v: %q, want %q", replicas, hint, want)
 		}
 	}

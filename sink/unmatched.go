@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
@@ -87,7 +88,7 @@ func (k *Kafka) readAgain(ctx context.Context, u *unmatched, spans map[Partition
 	defer k.disconnect()
 	t := &tail{k: k, broken: make(map[Partition]error), patience: patience, unawaited: true} // nothing would end a hold that it shows
 	for p, s := range spans {
-		r := &finder{unmatched: u, ledPartition: ledPartition{Partition: p, leader: s.leader}, kafka: k, to: s.to, all: all, hasher: dedup.NewHasher()}
+		r := &finder{unmatched: u, Cursor: client.Cursor{Partition: p, Leader: s.leader}, kafka: k, to: s.to, all: all, hasher: dedup.NewHasher()}
 		if err := t.scan(ctx, p, s, r.fetch, func() error { return r.give(each) }); err != nil {
 			return err
 		}
@@ -98,7 +99,7 @@ func (k *Kafka) readAgain(ctx context.Context, u *unmatched, spans map[Partition
 // finder reads the tail of one partition once more.
 type finder struct {
 	*unmatched
-	ledPartition
+	client.Cursor
 	kafka  *Kafka
 	to     int64
 	all    bool // also what has come again
@@ -108,7 +109,7 @@ type finder struct {
 
 func (f *finder) fetch(ctx context.Context, from int64) (next int64, err error) {
 	f.found = nil
-	return f.kafka.fetch(ctx, &f.ledPartition, from, func(r *codec.Record) error {
+	return f.kafka.client.Fetch(ctx, &f.Cursor, from, func(r *codec.Record) error {
 		rec := scanned(f.Partition, r)
 		if r.Transactional || !f.own[r.Producer.ID] || rec.Offset >= f.to || !isFirst(rec) {
 			return nil

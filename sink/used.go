@@ -3,13 +3,15 @@ package sink
 import (
 	"context"
 	"fmt"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // UsedTopics returns the topics in which OffsetsSince may find records. Unlike OffsetsSince it asks once and waits for no
 // partition: a topic that gives no answer counts as used. It refuses to ask about more partitions than fit in one request.
 func (k *Kafka) UsedTopics(ctx context.Context, s Since) (map[string]bool, error) {
 	defer k.disconnect()
-	cluster, err := k.metadata(ctx, nil)
+	cluster, err := k.client.Metadata(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -26,25 +28,25 @@ func (k *Kafka) UsedTopics(ctx context.Context, s Since) (map[string]bool, error
 			}
 		}
 	}
-	if len(partitions) > maxPartitionsPerRequest {
-		return nil, fmt.Errorf("the topics have more than %d partitions", maxPartitionsPerRequest)
+	if len(partitions) > client.PartitionsPerRequest {
+		return nil, fmt.Errorf("the topics have more than %d partitions", client.PartitionsPerRequest)
 	}
-	var first, last, recent map[Partition]offset
+	var first, last, recent map[client.Partition]client.Offset
 	if s.All || s.Records > 0 {
-		first, last, err = k.listBounds(ctx, partitions)
+		first, last, err = k.client.ListBounds(ctx, client.Partitions(partitions))
 	} else {
-		recent, err = k.listOffsets(ctx, partitions, max(s.Time.UnixMilli(), 0))
+		recent, err = k.client.ListOffsets(ctx, client.Partitions(partitions), max(s.Time.UnixMilli(), 0))
 	}
 	if err != nil {
 		return nil, err
 	}
 	for p, end := range last {
-		if end.err != nil || end.at != first[p].at {
+		if end.Err != nil || end.At != first[p].At {
 			used[p.Topic] = true
 		}
 	}
 	for p, o := range recent {
-		if o.err != nil || o.at >= 0 {
+		if o.Err != nil || o.At >= 0 {
 			used[p.Topic] = true
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/kafka/client"
 )
 
 // A topic that has lost records takes no newer ones until the caller has decided about the lost ones: they
@@ -83,9 +85,9 @@ func (k *Kafka) applyWaits() {
 func (k *Kafka) applyWait(t *topic) {
 	switch waits := k.waiting.has(t.name); {
 	case waits && t.hold == nil:
-		v := verdict{class: Permanent, reason: RecordsLost, hint: recordsLostHint}
-		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: v.class, Reason: v.reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
-		k.limiter.log("waits", zap.WarnLevel, "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.hint))
+		v := client.Verdict{Class: client.Permanent, Reason: RecordsLost, Hint: recordsLostHint}
+		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
+		k.limiter.log("waits", zap.WarnLevel, "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.Hint))
 		k.askMetadata() // its loop moves the queued records to quarantine
 	case !waits && t.heldForLoss():
 		k.holds.endTopic(t)

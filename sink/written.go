@@ -8,6 +8,7 @@ import (
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -63,7 +64,7 @@ func (k *Kafka) suspect(l *lane) {
 
 // lookWritten looks for batches of ours in the partitions with these ends, where others write, too, and for
 // those that are suspected to be missing.
-func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]bounds) {
+func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]client.Bounds) {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
 	type look struct {
@@ -94,12 +95,12 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]bounds) {
 			}
 		}
 		if shared && at.known && at.offset >= b.First {
-			list = append(list, look{Partition: p, written: at, leader: b.leader, next: next})
+			list = append(list, look{Partition: p, written: at, leader: b.Leader, next: next})
 		}
 	}
 	k.mu.Unlock()
 	for _, at := range list {
-		there, end, err := k.hasWritten(ctx, &ledPartition{Partition: at.Partition, leader: at.leader, most: 1}, at.written)
+		there, end, err := k.hasWritten(ctx, &client.Cursor{Partition: at.Partition, Leader: at.leader, MaxBytes: 1}, at.written)
 		if err != nil {
 			k.log.Debug("not known whether our last batch is there", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
 			continue // a later look tells
@@ -135,12 +136,15 @@ func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end 
 
 // hasWritten says whether a batch of ours is where it was written. What retention or compaction has removed
 // counts as there.
-func (k *Kafka) hasWritten(ctx context.Context, at *ledPartition, w written) (there bool, end int64, err error) {
-	ctx, endTurn := context.WithCancel(ctx)
-	defer endTurn()
-	defer at.records.Release()
-	answer, err := k.fetchOnce(ctx, at, w.offset)
-	if errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.offset >= answer.partitions[0].end {
+func (k *Kafka) hasWritten(ctx context.Context, at *client.Cursor, w written) (there bool, end int64, err error) {
+	there = true
+	end, err = k.client.Peek(ctx, at, w.offset, func(r *codec.Record) error {
+		if r.Offset == w.offset {
+			there = r.Producer.ID == w.producer
+		}
+		return nil
+	})
+	if errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.offset >= end {
 		// It is lost, or was removed. Or the leader is new, and does not know yet how far its followers are.
 		t := k.newWatcher()
 		ends, err := t.bounds(ctx, map[Partition]int64{at.Partition: w.offset + 1})
@@ -153,12 +157,5 @@ func (k *Kafka) hasWritten(ctx context.Context, at *ledPartition, w written) (th
 	if err != nil {
 		return false, 0, err
 	}
-	there, end = true, answer.partitions[0].end
-	_, err = at.records.Read(answer.partitions[0].records, w.offset, func(r *codec.Record) error {
-		if r.Offset == w.offset {
-			there = r.Producer.ID == w.producer
-		}
-		return nil
-	})
-	return there, end, answer.named(err)
+	return there, end, nil
 }

@@ -29,6 +29,21 @@ const (
 	Fenced                     // another producer has taken over
 )
 
+func (c Class) String() string {
+	switch c {
+	case Passing:
+		return "passing"
+	case Poison:
+		return "poison"
+	case Permanent:
+		return "permanent"
+	case Fenced:
+		return "fenced"
+	default:
+		return "unknown"
+	}
+}
+
 // Verdict is the meaning of one failed request.
 type Verdict struct {
 	Class  Class

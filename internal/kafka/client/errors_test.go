@@ -1,4 +1,4 @@
-package sink
+package client
 
 import (
 	"context"
@@ -21,12 +21,12 @@ func TestSaid(t *testing.T) {
 		{fmt.Errorf("metadata: %w", context.DeadlineExceeded), "metadata: no answer in time"},
 		{fmt.Errorf("fetch: %w", io.EOF), "fetch: the broker closed the connection"},
 	} {
-		if got := errorText(test.err); got != test.want {
+		if got := ErrorText(test.err); got != test.want {
 			t.Errorf("%q, want %q", got, test.want)
 		}
 	}
 	for code := kafka.Error(1); code < 130; code++ {
-		if text := errorText(code); text == "" || strings.HasPrefix(text, "[") {
+		if text := ErrorText(code); text == "" || strings.HasPrefix(text, "[") {
 			t.Errorf("code %d is raw: %q", int(code), text)
 		}
 	}

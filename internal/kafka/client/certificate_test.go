@@ -1,4 +1,4 @@
-package sink
+package client
 
 import (
 	"crypto/tls"
@@ -37,12 +37,12 @@ func TestExpiredClientCertificate(t *testing.T) {
 		pair.Leaf = &x509.Certificate{NotBefore: c.from, NotAfter: c.to, ExtKeyUsage: c.usage}
 		config := broker.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
-		conn, err := dialer(nil, Security{TLS: config}, &freezes{})(t.Context(), "tcp", broker.Listener.Addr().String())
+		conn, err := newDialer(Options{Security: Security{TLS: config}})(t.Context(), "tcp", broker.Listener.Addr().String())
 		must.OK(t, err)
 		_, err = conn.Read(make([]byte, 1))
 		_ = conn.Close()
-		if v := classify(err); !strings.Contains(errorText(err), c.text) || !strings.Contains(v.hint, c.hint) || v.reason != "tls" {
-			t.Errorf("%v; %s; want %q and %q", err, v.hint, c.text, c.hint)
+		if v := Classify(err); !strings.Contains(ErrorText(err), c.text) || !strings.Contains(v.Hint, c.hint) || v.Reason != "tls" {
+			t.Errorf("%v; %s; want %q and %q", err, v.Hint, c.text, c.hint)
 		}
 	}
 }
