@@ -3,11 +3,7 @@ package wire
 import (
 	"cmp"
 	"context"
-	"math"
 
-	"github.com/jackc/pglogrepl"
-
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -56,31 +52,6 @@ func (w *wiring) polls(opt *relay.Options, instance string) {
 	}
 	opt.Cleanup = func() error { return cmp.Or(monitor.Unmarked(), w.cleanup.Overdue()) }
 	w.store.FollowCursor()
-	opt.Store = cursorStore{w.store}
-	// The positions grow by the numbers of a sequence, and what is in a window can be far apart.
-	opt.Source.Reserve, opt.Source.Polls, opt.Source.Marks = math.MaxInt64/4, true, source.MarksOf(w.opt.Config)
-	opt.Source.Cursor, opt.Source.Undated = monitor.Cursor, monitor.Undated
-	opt.Initial, opt.Backfill, opt.CountMissing, opt.Timed = nil, nil, nil, false
-}
-
-// cursorStore is a checkpoint whose positions are none of the WAL: nothing is compared with it.
-type cursorStore struct{ *checkpoint.Store }
-
-// WrittenUpTo is where a slot is left at the end.
-func (cursorStore) WrittenUpTo(context.Context) (pglogrepl.LSN, error) { return 0, nil }
-
-// StandbysNeed is for standbys that must have a row before a slot moves. A cursor comes with the rows.
-func (cursorStore) StandbysNeed(context.Context) (pglogrepl.LSN, error) { return 0, nil }
-
-// Deleted counts nothing: no gap is filled from the table.
-func (cursorStore) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) {
-	return checkpoint.Deletions{Lately: true}, nil
-}
-
-// LeftOut is about publications.
-func (cursorStore) LeftOut(context.Context, uint32, uint32, int) (bool, error) { return false, nil }
-
-// Unpublished is about publications, too.
-func (cursorStore) Unpublished(context.Context, pglogrepl.LSN) ([]checkpoint.Gap, error) {
-	return nil, nil
+	opt.Source.Marks, opt.Source.Cursor, opt.Source.Undated = source.MarksOf(w.opt.Config), monitor.Cursor, monitor.Undated
+	opt.UseCursor()
 }
