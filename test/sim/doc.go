@@ -32,6 +32,10 @@
 // relay is given. TestStoreContract makes the same calls to the simulated store and to
 // checkpoint.Store on PostgreSQL. The steps avoid the faults that openfaults.go lists.
 //
+// TestPolling replaces the slot by a cursor (cursor.go). As in package poll, it is durable and leased,
+// windows give the rows their positions, and each row is a transaction of its own. The relay has the
+// options of relay.Options.UseCursor. The faults are the same, except those of a slot and restores.
+//
 // Kafka is simulated below the sink's dialer (cluster.go, broker.go, produce.go,
 // partition.go, coordinator.go): brokers that speak the wire protocol, so the
 // client library and its connection pool are real. A partition keeps producer
@@ -78,8 +82,8 @@
 //
 // # What it does not do
 //
-// It does not run package slot's protocol code, checkpoint.Store's SQL, TLS or
+// It does not run package slot's protocol code, the SQL of checkpoint and poll, TLS or
 // SASL, and it believes its own model of the servers: test/chaos does the same
-// with real ones. It has no polling, no dump and restore, no change of the publication,
-// no transaction that stays open, and no retention in Kafka.
+// with real ones. It has no dump and restore, no change of the publication, no transaction
+// that stays open, no retention in Kafka, and no polling with marks or shares.
 package sim

@@ -239,7 +239,7 @@ func (pg *postgres) scansLostOffsets(g *gapRow) {
 // got, and no relay has fenced another one off there.
 func (pg *postgres) unconfirmedMayRepeat() {
 	pg.events(func(t *committed, e *row) {
-		if t.commit >= pg.confirmed {
+		if t.commit >= pg.passed() {
 			pg.fate(e.ID).mayRepeat = true
 		}
 	})

@@ -92,7 +92,7 @@ func (d *database) newGap(g checkpoint.Gap) checkpoint.Gap {
 	}
 	row := checkpoint.Gap{
 		ID: int64(len(d.gaps) + 1), Slot: slotName, From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, NotedAt: time.Now(),
-		PublishedBefore: formatXID(xid), Recent: e.recent, Deleted: e.deleted, CountedIn: e.countedIn, Deletes: c.deletes,
+		Polled: g.Polled, PublishedBefore: formatXID(xid), Recent: e.recent, Deleted: e.deleted, CountedIn: e.countedIn, Deletes: c.deletes,
 		Entries: c.Tables, Offsets: map[checkpoint.Partition]int64{},
 	}
 	for _, entry := range c.Tables {

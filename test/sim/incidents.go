@@ -310,18 +310,22 @@ func (w *world) decide(s step, discard bool) {
 // a few seconds to read a gap that somebody else has noted during its session.
 func (w *world) watchReadiness() {
 	pg := w.postgres
-	look := func() (s *session, gap *gapRow) {
+	toRead := 5 * time.Second
+	if w.plan.Polls {
+		toRead += 30 * time.Second // it reads the gaps less often
+	}
+	look := func() (who *instance, opened time.Time, gap *gapRow) {
 		pg.mu.Lock()
 		defer pg.mu.Unlock()
-		if s = pg.active; s == nil || s.silent() {
-			return nil, nil
+		if who, opened = pg.reader(); who == nil || who.postgres.isHeld() || who.isDead() {
+			return nil, opened, nil
 		}
 		for _, g := range pg.openGapRows() {
-			if g.notedBy == s.who || g.NotedAt.Before(s.opened) || time.Since(later(g.NotedAt, s.who.postgres.releasedAt())) > 5*time.Second {
-				return s, g
+			if g.notedBy == who || g.NotedAt.Before(opened) || time.Since(later(g.NotedAt, who.postgres.releasedAt())) > toRead {
+				return who, opened, g
 			}
 		}
-		return nil, nil
+		return nil, opened, nil
 	}
 	for {
 		select {
@@ -329,9 +333,9 @@ func (w *world) watchReadiness() {
 			return
 		case <-time.After(333 * time.Millisecond):
 		}
-		if s, gap := look(); gap != nil && s.who.relay.Snapshot().Ready {
-			if again, still := look(); again == s && still == gap {
-				w.fail("ready", "%s is ready while gap %d is open", s.who.name, gap.ID)
+		if who, opened, gap := look(); gap != nil && who.relay.Snapshot().Ready {
+			if again, since, still := look(); again == who && since.Equal(opened) && still == gap {
+				w.fail("ready", "%s is ready while gap %d is open", who.name, gap.ID)
 				return
 			}
 		}

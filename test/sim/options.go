@@ -8,9 +8,11 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -53,7 +55,12 @@ func (i *instance) options() relay.Options {
 		opt.Initial = i.initial
 	}
 	if w.plan.Quarantine {
-		opt.Quarantine = quarantine.Options{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: true}
+		opt.Quarantine = quarantine.Options{Store: s, MaxEvents: 1 << 20, MaxBytes: 1 << 30, TopicAfter: 3 * time.Second, Undated: !w.plan.Polls}
+	}
+	if w.plan.Polls {
+		opt.SlotName += config.PollSuffix
+		opt.Source = relay.Source{Open: i.openCursor, NewMonitor: func(relay.Watcher) relay.Monitor { return &poll.Monitor{} }}
+		opt.UseCursor()
 	}
 	return opt
 }

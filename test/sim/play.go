@@ -194,10 +194,10 @@ func (w *world) onPartition(s step, begin, end func(*partition)) {
 // holder is the process that streams, or one that would.
 func (w *world) holder() *instance {
 	w.postgres.mu.Lock()
-	s := w.postgres.active
+	reader, _ := w.postgres.reader()
 	w.postgres.mu.Unlock()
-	if s != nil && !s.who.isDead() {
-		return s.who
+	if reader != nil && !reader.isDead() {
+		return reader
 	}
 	if i := w.at("a"); i != nil && !i.isDead() {
 		return i

@@ -33,6 +33,7 @@ type postgres struct {
 	server
 	database
 	replicationSlot
+	cursor *cursor // takes the place of the slot; nil unless the relay polls
 
 	down        int // faults that keep it down
 	runs        int // counts its starts
@@ -182,8 +183,11 @@ func (pg *postgres) save() { pg.with(func() { pg.saved = pg.confirmed }) }
 
 var errReset = &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
 
-// drop ends the walsender.
+// drop ends the walsender, or the connection that polls.
 func (pg *postgres) drop(err error) {
+	if pg.cursor != nil {
+		pg.cursor.session = nil
+	}
 	if s := pg.active; s != nil {
 		pg.active = nil
 		s.err = err
@@ -207,6 +211,17 @@ func (pg *postgres) unreachable(who *instance, life int) error {
 		return errReset
 	}
 	return nil
+}
+
+// reader is the instance whose session has the slot or cursor, if any, and when that was opened. The mutex is held.
+func (pg *postgres) reader() (*instance, time.Time) {
+	if s := pg.active; s != nil {
+		return s.who, s.opened
+	}
+	if c := pg.cursor; c != nil && c.session != nil && time.Now().Before(c.leaseUntil) {
+		return c.owner, c.session.opened
+	}
+	return nil, time.Time{}
 }
 
 // refused says why there is no session now. The mutex is held.
@@ -272,6 +287,10 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 // check is invariant I1: whatever commits below lsn is in Kafka, where nothing
 // can lose it; the server would never send it again. What an incident has taken is left to I9.
 func (pg *postgres) check(what string, who *instance, lsn pglogrepl.LSN) {
+	if pg.cursor != nil {
+		pg.checkCursor(what, who, lsn)
+		return
+	}
 	w := pg.world
 	if at, found := slices.BinarySearchFunc(pg.wal, lsn, func(c *committed, lsn pglogrepl.LSN) int { return cmp.Compare(c.commit, lsn) }); found {
 		w.fail("R1", "%s: %s of %v, the start of a commit record: %d events come again for ever", who.name, what, lsn, len(pg.wal[at].events))

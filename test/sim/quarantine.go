@@ -506,8 +506,33 @@ func (s *store) SetTopicReason(ctx context.Context, topic, reason, detail string
 	})
 }
 
-// Reorder implements quarantine.Store. Only a relay that polls calls it, and the simulation has none.
-func (s *store) Reorder(context.Context) error { panic("the simulation does not poll") }
+// Reorder implements quarantine.Store. An event without a position stays after the newest one that was before it.
+func (s *store) Reorder(ctx context.Context) error {
+	return s.guarded(ctx, "reorder", func() {
+		keys, newest, places := map[[2]string][]*kept{}, map[[2]string]checkpoint.Position{}, map[*kept]checkpoint.Position{}
+		for _, k := range s.pg.quarantine {
+			if k.Topic == "" || !k.open() || k.releasing {
+				continue
+			}
+			key := [2]string{k.Topic, string(k.Key)}
+			if places[k] = k.position(); k.Commit == 0 {
+				places[k] = newest[key]
+			} else if places[k].Compare(newest[key]) > 0 {
+				newest[key] = places[k]
+			}
+			keys[key] = append(keys[key], k)
+		}
+		for _, byID := range keys {
+			moved := false
+			for n, k := range slices.SortedStableFunc(slices.Values(byID), func(a, b *kept) int { return places[a].Compare(places[b]) }) {
+				if moved = moved || k != byID[n]; moved {
+					s.pg.remove(func(o *kept) bool { return o == k })
+					s.pg.insert(k)
+				}
+			}
+		}
+	})
+}
 
 // Orphans implements quarantine.Store.
 func (s *store) Orphans(ctx context.Context) error {

@@ -21,6 +21,7 @@ type plan struct {
 	Forgetful  bool // see postgres
 	// What the relay may not have.
 	NoStore, NoTables, NoFence, NoTail bool
+	Polls                              bool          // the relay reads a cursor, not a slot
 	Quarantine                         bool          // events that are refused are set aside
 	Incidents                          bool          // init has created the slot, and there may be gaps
 	LargeTable                         bool          // too large for an automatic backfill

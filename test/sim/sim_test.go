@@ -66,11 +66,18 @@ func TestIncidents(t *testing.T) {
 
 const incidentSeeds = 90
 
+// TestPolling: the relay reads a cursor instead of a slot, under the faults that do not need a slot.
+func TestPolling(t *testing.T) {
+	t.Parallel()
+	schedules(t, "TestPolling", 30, drawPolling)
+}
+
 // TestManySeeds plays many more seeds, which is enough for a kill at every trap.
 func TestManySeeds(t *testing.T) {
 	tier.Long(t, tier.Chaos)
 	t.Parallel()
 	schedules(t, "TestSchedules", 1000, draw)
+	schedules(t, "TestPolling", 600, drawPolling)
 	sprung := schedules(t, "TestRefusals", 600, drawRefusals)
 	maps.Copy(sprung, schedules(t, "TestIncidents", 600, drawIncidents))
 	for _, trap := range slices.Concat(traps, gapTraps) {

@@ -215,7 +215,7 @@ func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) e
 		if s.wentBack && s.claimedOn != pg.runs {
 			c.LSN = 0
 		}
-		if c.Timeline == pg.timeline && c.LSN <= pg.end { // the next relay distrusts any other position
+		if c.Timeline == pg.timeline && (c.LSN <= pg.end || pg.cursor != nil) { // the next relay distrusts any other position
 			pg.check("checkpoint", s.who, c.LSN)
 		}
 		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v %v", s.who.name, c.LSN, fresh, c.Offsets)
@@ -237,6 +237,9 @@ func (pg *postgres) savePosition(c *checkpoint.Checkpoint, fresh bool) {
 	}
 	if fresh || reached || row.nextLSN == 0 && c.Timeline == pg.timeline {
 		row.nextBefore, row.nextLSN = pg.end, pg.end
+	}
+	if pg.cursor != nil { // fromCursor
+		row.publishedBefore, row.nextLSN = pg.passed(), 0
 	}
 	row.SystemID, row.Timeline, row.KafkaCluster, row.LSN = c.SystemID, c.Timeline, c.KafkaCluster, max(row.LSN, c.LSN)
 	row.Producers, row.Publication, row.Ahead, row.SavedAt, row.Original = c.Producers, c.Publication, c.Ahead, time.Now(), true

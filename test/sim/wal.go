@@ -52,10 +52,7 @@ func newCommitted(end pglogrepl.LSN, t *transaction, now time.Time) *committed {
 	c := &committed{events: t.Events, at: now}
 	c.commit = at + pglogrepl.LSN(40*len(t.Events)) + 8
 	c.end = c.commit + 24
-	micros := uint64(now.UnixMicro() - 946684800*1_000_000)
-	b := binary.BigEndian.AppendUint64([]byte{'B'}, uint64(c.commit))
-	b = binary.BigEndian.AppendUint64(b, micros)
-	c.messages = append(c.messages, message{rows, binary.BigEndian.AppendUint32(b, uint32(c.commit))})
+	c.messages = append(c.messages, message{rows, beginMessage(c.commit, now, c.commit)})
 	if len(t.Events) > 0 {
 		c.messages = append(c.messages, message{0, relationMessage})
 	}
@@ -66,10 +63,22 @@ func newCommitted(end pglogrepl.LSN, t *transaction, now time.Time) *committed {
 		}
 		c.messages = append(c.messages, message{lsn, insertMessage(&t.Events[i])})
 	}
-	b = binary.BigEndian.AppendUint64([]byte{'C', 0}, uint64(c.commit))
-	b = binary.BigEndian.AppendUint64(b, uint64(c.end))
-	c.messages = append(c.messages, message{c.commit, binary.BigEndian.AppendUint64(b, micros)})
+	c.messages = append(c.messages, message{c.commit, commitMessage(c.commit, c.end, now)})
 	return c
+}
+
+func beginMessage(commit pglogrepl.LSN, at time.Time, xid pglogrepl.LSN) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{'B'}, uint64(commit))
+	return binary.BigEndian.AppendUint32(appendTime(b, at), uint32(xid))
+}
+
+func commitMessage(commit, end pglogrepl.LSN, at time.Time) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{'C', 0}, uint64(commit))
+	return appendTime(binary.BigEndian.AppendUint64(b, uint64(end)), at)
+}
+
+func appendTime(b []byte, at time.Time) []byte {
+	return binary.BigEndian.AppendUint64(b, uint64(at.UnixMicro()-946684800*1_000_000))
 }
 
 const relationOID = 16384

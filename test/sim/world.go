@@ -80,6 +80,9 @@ func run(p *plan) *world {
 	w.cluster.denied.transactionalID, w.cluster.denied.fetch = p.NoFence, p.NoTail
 	w.postgres = newPostgres(w)
 	w.postgres.noTables, w.postgres.forgetful = p.NoTables, p.Forgetful
+	if p.Polls {
+		w.postgres.cursor = &cursor{position: 1, end: 1}
+	}
 	for i, topic := range p.Topics {
 		if i%2 == 0 { // the others are made on demand
 			w.cluster.with(func() { w.cluster.grow(topic, p.Partitions) })
@@ -124,6 +127,8 @@ func (w *world) install() {
 			time.Sleep(w.plan.Snapshot)
 			resume()
 		})
+	case w.plan.Polls:
+		pg.with(func() { pg.begin(0) })
 	case w.plan.Incidents:
 		pg.with(func() { pg.begin(pg.confirmed) })
 	}
@@ -273,8 +278,8 @@ func (w *world) settle() {
 	w.await("the idle outbox confirmed", time.Minute, func() string {
 		w.postgres.mu.Lock()
 		defer w.postgres.mu.Unlock()
-		if w.postgres.confirmed < end {
-			return fmt.Sprintf("I4: the slot stays at %v, the WAL was at %v", w.postgres.confirmed, end)
+		if w.postgres.passed() < end {
+			return fmt.Sprintf("I4: the slot stays at %v, the WAL was at %v", w.postgres.passed(), end)
 		}
 		return ""
 	})
@@ -290,6 +295,8 @@ func (w *world) closeGaps(asked map[int64]bool) (left string) {
 		}
 		left = fmt.Sprintf("gap %d is open: %s", open[0].ID, open[0].Reason)
 		switch {
+		case w.plan.Polls: // nothing backfills, and "walpost replay" is not simulated
+			pg.giveUp()
 		case slices.ContainsFunc(open, func(g *gapRow) bool { return !g.Requested && (!asked[g.ID] || g.Problem == "") }):
 			for _, g := range open {
 				asked[g.ID] = true
@@ -343,8 +350,8 @@ func (w *world) missing() (left string) {
 			left = e.ID + " is not in Kafka, in quarantine or in a gap"
 		}
 	})
-	if n := len(pg.wal); left == "" && n > 0 && pg.confirmed < pg.wal[n-1].end {
-		return fmt.Sprintf("the slot stays at %v, the last transaction ends at %v", pg.confirmed, pg.wal[n-1].end)
+	if n := len(pg.wal); left == "" && n > 0 && pg.passed() < pg.wal[n-1].end {
+		return fmt.Sprintf("the slot stays at %v, the last transaction ends at %v", pg.passed(), pg.wal[n-1].end)
 	}
 	return left
 }
