@@ -26,11 +26,6 @@ with mine as (
    where slot = $1 and epoch = $2 returning slot)
 select count(*) from mine`
 
-// evidenceOf gives what a gap of reason $4 takes from the checkpoint to tell of deleted rows.
-const evidenceOf = `
-  select (k).recent, (k).deleted, (k).counted_in, (k).parts
-    from jsonb_populate_record(checkpoint, case when $4 = '` + SlotMoved + `' and ` + notFromDump + ` then nullif(to_jsonb(checkpoint) -> 'advanced', 'null') end) k`
-
 // withoutAdvanced is for a checkpoint that came from a dump: the ids of its transactions say nothing here. It comes before the
 // checkpoint is saved, which makes the row one of this database.
 const withoutAdvanced = `

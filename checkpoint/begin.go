@@ -8,13 +8,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // What transactions wrote that had ended before the slot was made does not come from it,
 // and is not missing either.
 const oldestSQL = `select pg_snapshot_xmin(pg_current_snapshot())::text`
 
-const begin = `
+var begin = `
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, saved_at, published_before, next_before, next_lsn, counted_in, database_id)
 values ($1, $2, 0, '0/0', '', now(), $3::xid8, $3::xid8, $4::pg_lsn, ` + countedIn + `, ` + databaseID + `)
 on conflict (slot) do update set saved_at = excluded.saved_at,
@@ -49,7 +50,7 @@ func Begin(ctx context.Context, conn *pgx.Conn, slot, systemID string, create fu
 
 // NotePublication notes for which publication a slot was made. Later the relay notes that itself.
 func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication string) error {
-	parts := partitionsOf("select (t ->> 'OID')::bigint::oid from jsonb_path_query(nullif($2, '')::jsonb, '$.Tables[*]') t")
+	parts := partitionsOf("select t.oid from " + stored.MarkTablesSQL("$2") + " t")
 	_, err := run(ctx, conn, `update walpost.checkpoint set publication = $2, parts = coalesce(parts, `+parts+`), `+setWrittenBy+` where slot = $1 and coalesce(publication, '') = ''`, slot, publication)
 	if errors.Is(err, ErrNoStore) {
 		return nil
@@ -60,10 +61,9 @@ func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication stri
 // NoteUnpublished adds a list to the mark of the publication: see slot.Published.Unpublished. A relay that
 // holds saves no checkpoint, and may never have claimed it.
 func (s *Store) NoteUnpublished(ctx context.Context, list []byte) error {
-	const sql = `
-update walpost.checkpoint set ` + setWrittenBy + `,
-       publication = jsonb_set(publication::jsonb, '{Unpublished}', coalesce(publication::jsonb -> 'Unpublished', '[]') || $2::text::jsonb)::text
- where slot = $1 and publication <> '' and not coalesce(publication::jsonb -> 'Unpublished', '[]') @> $2::text::jsonb`
+	sql := `
+update walpost.checkpoint set ` + setWrittenBy + `, publication = ` + stored.MarkWithUnpublishedSQL("publication", "$2::text::jsonb") + `
+ where slot = $1 and publication <> '' and not ` + stored.MarkHasUnpublishedSQL("publication", "$2::text::jsonb")
 	return s.do(ctx, "note a table that is not published", func(conn *pgx.Conn) error {
 		_, err := run(ctx, conn, sql, s.slot, string(list))
 		return err

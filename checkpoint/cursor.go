@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // CreateCursor makes the table in which a relay that polls keeps how far it is. One row is the cursor
@@ -110,7 +111,7 @@ func ReadCursor(ctx context.Context, conn *pgx.Conn, source string) (*Cursor, er
 // Cursors are the names of all cursors. Where the role may not read them, those count as there that a checkpoint tells of:
 // their relays may only be stopped.
 func Cursors(ctx context.Context, db Executor) (names []string, err error) {
-	for _, sql := range []string{"select source from walpost.poll_cursor", "select slot from walpost.checkpoint where slot like '%.%'"} {
+	for _, sql := range []string{"select source from walpost.poll_cursor", "select slot from walpost.checkpoint where " + stored.IsCursorSQL("slot")} {
 		var rows pgx.Rows
 		if rows, err = db.Query(ctx, sql); err == nil {
 			names, err = pgx.CollectRows(rows, pgx.RowTo[string])

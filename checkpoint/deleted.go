@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The server counts the rows that are deleted from a table. walpost.checkpoint has the
@@ -21,16 +22,8 @@ const addDeleted = `alter table walpost.checkpoint
   add column if not exists counted_in text not null default '',
   add column if not exists deletes boolean not null default false`
 
-// countedIn names one life of the server's statistics, in which its numbers only grow. A crash,
-// a promotion, a restore and pg_upgrade begin them again, and so does pg_stat_reset; a restart
-// does not. After a switchover and back a server has the numbers of before, which the timeline
-// tells; a copy that the server has made of the database has none. PostgreSQL 14 says that a
-// database was reset when it begins to count there. It is empty where the server does not count
-// what some sessions delete.
-const countedIn = `(select case when current_setting('track_counts') = 'on' and not exists (
-           select from pg_db_role_setting, unnest(setconfig) c where setdatabase in (0, d.oid) and c like 'track\_counts=%' and not substr(c, 14)::boolean) then concat_ws(' ', d.oid, left(` + walFile + `, 8), extract(epoch from a.stats_reset),
-         coalesce(extract(epoch from s.stats_reset)::text, case when current_setting('server_version_num')::int >= 150000 then 'never' end)) else '' end
-  from pg_database d left join pg_stat_database s on s.datid = d.oid, pg_stat_archiver a where d.datname = current_database())`
+// countedIn is the current period of the server's statistics.
+var countedIn = stored.StatsPeriodSQL(walFile)
 
 // It takes no lock on the partitions.
 var deletedSQL = `
@@ -58,13 +51,13 @@ const otherSession = `datname = current_database() and usesysid is not null and 
 // prepared stands for a transaction that is prepared: it has lost the name that it had.
 const prepared = "prepared"
 
-const (
-	ownDeleted = `
+// ownDeleted counts the rows that walpost's cleanup has deleted. noneDeleted replaces it if the ledger cannot be read.
+var ownDeleted = `
   select coalesce(sum(counted), 0)::bigint as n, coalesce(max(last_at) > now() - interval '10.5 seconds', false) as lately
     from walpost.cleaned
-   where source_table in (select regexp_replace(t, '^[0-9]+ ', '') from walpost.checkpoint, unnest(tables) t where slot = $1)`
-	noneDeleted = `select 0::bigint as n, false as lately`
-)
+   where source_table in (select t.name from walpost.checkpoint, ` + stored.TablesSQL("tables") + ` t where slot = $1)`
+
+const noneDeleted = `select 0::bigint as n, false as lately`
 
 // Deletions are the rows that were deleted from the outbox tables since the server began to
 // count. Those do not count that walpost has deleted itself: they were published.
@@ -119,23 +112,19 @@ const CountedWithin = 11 * time.Second
 // of its statistics. The timeline is that of the mark: see reached.
 var keepDeleted = `
 update walpost.checkpoint set deleted = $3, counted_in = $4,
-       deletes = deletes or $4 = '' or not starts_with($4 || ' ', counted_in || ' ') or $3 > coalesce(deleted, 0),
-       recent = array(select r from unnest(recent) r where not exists (select from unnest($6::text[]) n where ` + rowOf("r") + ` = ` + rowOf("n") + `)) || $6::text[],
+       deletes = deletes or not ` + stored.StatsPeriodContinuesSQL("$4::text", "counted_in") + ` or $3 > coalesce(deleted, 0),
+       recent = array(select kept.entry from ` + stored.RecentSQL("recent") + ` kept
+                       where not exists (select from ` + stored.RecentSQL("$6::text[]") + ` newer where newer.row_table = kept.row_table)) || $6::text[],
        parts = $5::jsonb, dropped = dropped or exists (select from jsonb_array_elements(parts) p where ` + missingPartition("$5::jsonb") + `), ` + setWrittenBy + `
  where slot = $1 and epoch = $2 and ` + sameWAL("timeline") + ` and ((deleted, counted_in, parts) is distinct from ($3, $4, $5::jsonb) or $6::text[] <> '{}')`
 
 // beginCounting notes the life of the statistics in a checkpoint that Begin has not written, before anything is
 // published. Otherwise the first count could not rule out a reset.
 func (s *Store) beginCounting(ctx context.Context, conn *pgx.Conn) error {
-	const begin = `update walpost.checkpoint set counted_in = ` + countedIn + `, ` + setWrittenBy + `
+	begin := `update walpost.checkpoint set counted_in = ` + countedIn + `, ` + setWrittenBy + `
  where slot = $1 and counted_in = '' and lsn = '0/0' and published_before is null`
 	_, err := pg.Inquire(ctx, conn, s.statement(begin), func(sql string) error { return runIfUsable(ctx, conn, sql, s.slot) })
 	return err
-}
-
-// rowOf is the table of a row that Newest gives; null where recent has something else.
-func rowOf(entry string) string {
-	return "case when " + entry + " like '{%' then " + entry + "::jsonb ->> 'table' end"
 }
 
 // Deleted counts them, also of tables that the checkpoint does not have yet. New partitions are
@@ -194,7 +183,7 @@ func (s *Store) KeepDeleted(ctx context.Context, d Deletions) error {
 // DeletedSince says how many rows were deleted since the gap began. It is not known where the
 // server has begun to count again since, or has forgotten a table.
 func (g *Gap) DeletedSince(d Deletions) (rows int64, known bool) {
-	if g.CountedIn == "" || g.CountedIn != d.In && !strings.HasPrefix(d.In, g.CountedIn+" ") {
+	if !stored.StatsPeriod(d.In).Continues(stored.StatsPeriod(g.CountedIn)) {
 		return 0, false
 	}
 	if rows = d.Rows; g.Deleted != nil { // else nothing was deleted when the slot was made

@@ -107,7 +107,7 @@ type Wanted struct {
 func (g Gap) Anew() Gap {
 	anew := Gap{From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, PublishedBefore: g.PublishedBefore, NotedAt: g.NotedAt, Polled: g.Polled, Marks: g.Marks}
 	for _, name := range g.Replaced {
-		anew.Tables = append(anew.Tables, "0 "+name)
+		anew.Tables = append(anew.Tables, stored.Table{Name: name, Replaced: true}.String())
 	}
 	if g.Reason == KafkaLost {
 		anew.Lost = g.Offsets

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -56,7 +55,7 @@ func (g Gap) ofItsTables() bool { return g.Only || g.OfAnyAge() }
 // names are the tables without their OIDs, which a gap has until it is written.
 func (g Gap) names() (names []string) {
 	for _, entry := range g.Tables {
-		names = append(names, strings.TrimPrefix(strings.TrimLeft(entry, "0123456789"), " "))
+		names = append(names, stored.TableName(entry))
 	}
 	return names
 }
@@ -74,7 +73,8 @@ func (g Gap) Unpublished(at pglogrepl.LSN, tables []string) bool {
 // noted gives gaps, also closed ones, with what Same and Unpublished need.
 func (s *Store) noted(ctx context.Context, conn *pgx.Conn, reason, where string, at pglogrepl.LSN) ([]Gap, error) {
 	rows, err := conn.Query(ctx, `
-select from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, coalesce(published_before::text, ''), array(select t from unnest(tables) t where t not like '0 %'), '`+onlyEntry+`' = any (recent)
+select from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, coalesce(published_before::text, ''),
+       array(select t.entry from `+stored.TablesSQL("tables")+` t where not t.replaced), `+stored.OnlyFlagSQL("recent")+`
   from walpost.gap where slot = $1 and reason = $2 and `+where, s.slot, reason, at.String())
 	if err != nil {
 		return nil, noStore(err)

@@ -12,16 +12,17 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// namesakesSQL finds, for a gap g of a swap, the tables with the columns of one of its tables that got their name since it began: a row
-// type is rewritten with the name. Those that a relay has read are left out.
-var namesakesSQL = `
-       array(select format('%I.%I', n.nspname, c.relname) from pg_class c join pg_namespace n on n.oid = c.relnamespace
-              where (g.slot like '%.%' and g.reason = 'publication_changed' or exists (select from unnest(g.tables) t where t like '0 %'))
-                and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
-                and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
-                and not exists (select from unnest(g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)) t where split_part(t, ' ', 1) = c.oid::text)
-                and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("split_part(t, ' ', 1)::oid") + ` from unnest(g.tables) t where t ~ '^[1-9][0-9]* ')
-              order by c.oid)`
+// namesakesSQL lists the tables that may have had an outbox's name during the gap g, if tables were swapped. They
+// have the columns of one of the gap's tables, got their current name since the gap began (a rename rewrites the row
+// type), and no relay has read them.
+var namesakesSQL = `array(
+  select format('%I.%I', n.nspname, c.relname) from pg_class c join pg_namespace n on n.oid = c.relnamespace
+   where (` + stored.IsCursorSQL("g.slot") + ` and g.reason = 'publication_changed' or exists (select from ` + gapTables + ` t where t.replaced))
+     and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
+     and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
+     and not exists (select from ` + stored.TablesSQL("g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)") + ` t where t.oid = c.oid)
+     and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("t.oid") + ` from ` + gapTables + ` t where t.oid <> 0)
+   order by c.oid)`
 
 func columnsOf(oid string) string {
 	return `array(select attname from pg_attribute where attrelid = ` + oid + ` and attnum > 0 and not attisdropped order by attname)`

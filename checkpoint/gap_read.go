@@ -10,32 +10,43 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// youngerSQL compares when a table was made, or renamed, with the end of its predecessor's name: a
-// row type is rewritten with the name, and system columns are written once.
-const youngerSQL = `
-       array(select distinct was.name from unnest(tables) t, lateral (select split_part(t, ' ', 1) as oid, regexp_replace(t, '^[0-9]+ ', '') as name) was
-               join pg_namespace n on n.nspname = (parse_ident(was.name))[1] join pg_class c on c.relnamespace = n.oid and c.relname = (parse_ident(was.name))[2]
-               join pg_type y on y.oid = c.reltype join pg_attribute a on a.attrelid = c.oid and a.attnum = -1
-              where t ~ '^[1-9][0-9]* ' and reason not in ('publication_changed', 'table_unknown')
-                and not exists (select from unnest(tables) known where split_part(known, ' ', 1) = c.oid::text)
-                and not exists (select from unnest(tables) other join pg_class o on o.oid::text = split_part(other, ' ', 1) join pg_type oy on oy.oid = o.reltype
-                                 where regexp_replace(other, '^[0-9]+ ', '') = was.name and oy.xmin in (y.xmin, a.xmin)))`
+// gapTables has a row for each table entry of the gap g.
+var gapTables = stored.TablesSQL("g.tables")
 
-// openGaps also gives the partitions that were first written since: all that is in them
-// from then on may come from the table again.
+// youngerSQL lists the names among the tables of gap g that belong to an unknown table c, unless c took the name in
+// the transaction in which a known table gave it up. A rename rewrites the row type, and a system column is
+// written only when its table is created.
+var youngerSQL = `array(
+  select distinct was.name from ` + gapTables + ` was
+    join pg_namespace n on n.nspname = (parse_ident(was.name))[1]
+    join pg_class c on c.relnamespace = n.oid and c.relname = (parse_ident(was.name))[2]
+    join pg_type renamed on renamed.oid = c.reltype
+    join pg_attribute created on created.attrelid = c.oid and created.attnum = -1
+   where was.oid <> 0 and g.reason not in ('publication_changed', 'table_unknown')
+     and not exists (select from ` + gapTables + ` known where known.oid = c.oid)
+     and not exists (select from ` + gapTables + ` known join pg_class older on older.oid = known.oid join pg_type gave_up on gave_up.oid = older.reltype
+                      where known.name = was.name and gave_up.xmin in (renamed.xmin, created.xmin)))`
+
+// gapOffsetsSQL gives the offsets of gap g. It adds the partitions that were first written since the gap was noted,
+// because a backfill may publish all their records again.
+const gapOffsetsSQL = `coalesce(g.offsets, '[]') || coalesce((
+  select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(first_offset, older_offset, log_offset)))
+    from walpost.checkpoint_offset o
+   where o.slot = g.slot and g.reason <> 'kafka_lost' and not coalesce(g.offsets, '[]') @> jsonb_build_array(jsonb_build_object('Topic', topic, 'Number', partition))), '[]')`
+
+// openGaps reads the open gaps of slot $1. Columns that older releases lack are read through to_jsonb.
 var openGaps = `
 select id, slot, from_lsn::text, coalesce(to_lsn, '0/0')::text, reason, detail, coalesce(published_before::text, ''), noted_at,
        requested_at is not null, problem, coalesce((to_jsonb(g) ->> 'rows_read')::bigint, 0), (to_jsonb(g) ->> 'deleted')::bigint,
        coalesce(to_jsonb(g) ->> 'counted_in', ''), coalesce((to_jsonb(g) ->> 'deletes')::boolean, true), coalesce((to_jsonb(g) ->> 'dropped')::boolean, true), recent,
-       coalesce(offsets, '[]') || coalesce((
-         select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(first_offset, older_offset, log_offset)))
-           from walpost.checkpoint_offset o
-          where o.slot = g.slot and g.reason <> 'kafka_lost' and not coalesce(g.offsets, '[]') @> jsonb_build_array(jsonb_build_object('Topic', topic, 'Number', partition))), '[]'),
-       reason <> 'table_unknown' and exists (select from unnest(tables) t where t like '00 %'), tables,
-       array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t where t not like '0 %'),
-       array(select substr(t, 3) from unnest(tables) t where t like '0 %'),
-       array(select regexp_replace(t, '^[0-9]+ ', '') from unnest(tables) t
-              where t ~ '^[1-9][0-9]* ' and not exists (select from pg_class where oid::text = split_part(t, ' ', 1))),` + youngerSQL + `,` + namesakesSQL + `
+       ` + gapOffsetsSQL + ` as all_offsets,
+       reason <> 'table_unknown' and exists (select from ` + gapTables + ` t where t.dumped) as copied,
+       tables as entries,
+       array(select t.name from ` + gapTables + ` t where not t.replaced) as names,
+       array(select t.name from ` + gapTables + ` t where t.replaced) as replaced,
+       array(select t.name from ` + gapTables + ` t where t.oid <> 0 and not exists (select from pg_class c where c.oid = t.oid)) as dropped_tables,
+       ` + youngerSQL + ` as younger,
+       ` + namesakesSQL + ` as others
   from walpost.gap g where slot = $1 and closed_at is null order by id`
 
 // Gaps are those that are open.
@@ -61,9 +72,12 @@ func OpenGaps(ctx context.Context, db Executor, slot string) ([]Gap, error) {
 			&g.Requested, &g.Problem, &g.Read, &g.Deleted, &g.CountedIn, &g.Deletes, &g.PartitionsDropped, &g.Recent, &offsets, &g.Copied, &g.Entries, &g.Tables, &g.Replaced, &g.Dropped, &g.Younger, &g.Others); err != nil {
 			return g, err
 		}
-		if err = g.takeEntries(); err != nil {
+		var flags stored.GapFlags
+		if flags, g.Recent, err = stored.CutGapFlags(g.Recent); err != nil {
 			return g, err
 		}
+		g.Only, g.NewTables, g.Asked = flags.Only, flags.NewTables, flags.Asked
+		g.Wanted = Wanted{From: flags.WantedFrom, All: flags.WantedAll}
 		if g.Polled = IsCursor(g.Slot); g.Reason == KafkaLost {
 			g.Losses = len(offsets)
 		}

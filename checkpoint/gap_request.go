@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-const requestRefill = `
-update walpost.gap set requested_at = now(), problem = '',
-       recent = array(select r from unnest(recent) r where r <> '` + askedEntry + `' and ($2::text = '' or r not like '` + wantedEntry + `%'))
-                || '` + askedEntry + `'::text || array_remove(array[$2::text], '')
+var requestRefill = `
+update walpost.gap set requested_at = now(), problem = '', recent = ` + stored.WithGapFlagsSQL("recent", "$2::text[]") + `
  where slot = $1 and id = any ($3::bigint[]) and closed_at is null and reason <> 'old_primary' and (reason <> 'table_unknown' or to_lsn is not null)`
 
 const requestAutoRefill = `
@@ -24,7 +24,8 @@ func idsOf(gaps []Gap) []int64 { return column(gaps, func(g *Gap) int64 { return
 // RequestRefill lets the relay publish what is missing in these gaps from the table, now or when it
 // starts. It gives the number of those that are open.
 func RequestRefill(ctx context.Context, db Executor, slot string, gaps []Gap, wanted Wanted) (int64, error) {
-	return run(ctx, db, requestRefill, slot, wanted.entry(), idsOf(gaps))
+	flags := stored.GapFlags{Asked: true, WantedAll: wanted.All, WantedFrom: wanted.From}
+	return run(ctx, db, requestRefill, slot, flags.Entries(), idsOf(gaps))
 }
 
 // RequestAutoRefill is RequestRefill for the gaps that need no operator.

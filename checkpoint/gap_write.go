@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 const createGap = `create table if not exists walpost.gap (
@@ -37,54 +39,79 @@ const createGap = `create table if not exists walpost.gap (
 // notFromDump says that the checkpoint did not come from a dump, as far as that is known.
 const notFromDump = `(written_by is null or written_by::xid = checkpoint.xmin)`
 
-// entryOfGap is how a gap keeps the table t of a checkpoint, and concernsGap says whether it does. See noteGap.
+// Fragments on the table entry t of a checkpoint.
 const (
-	entryOfGap  = `case when ` + notFromDump + ` then t else '00 ' || regexp_replace(t, '^[0-9]+ ', '') end`
-	concernsGap = `(not ` + notFromDump + ` or exists (select from pg_class where pg_class.oid::bigint = split_part(t, ' ', 1)::bigint)
-       or nullif(publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', split_part(t, ' ', 1)::bigint)))`
+	// concernsGap is the condition that a new gap gets the table: it exists, or it was published when the relay last
+	// checked. After a dump neither can be told from the OID.
+	concernsGap = `(not ` + notFromDump + ` or exists (select from pg_class where pg_class.oid::bigint = ` + stored.EntryOIDSQL + `)
+       or ` + stored.EntryInMarkSQL + `)`
+	// entryOfGap is the entry that the gap gets.
+	entryOfGap = `case when ` + notFromDump + ` then t else ` + stored.EntryAsDumpedSQL + ` end`
 )
 
-// noteGap keeps one row for a gap that is found again and again: from the same
-// position, for the same reason, as long as it is open. It has the outbox tables that
-// exist, and those that were published when the relay last looked; for what Kafka has lost, all that there ever were. After a dump all tables have
-// other OIDs: they are kept with the OID 00. A table that is not configured is noted once: an
-// operator may have said that it is no outbox. A gap that is of its tables alone is not the same as
-// one of other tables, or of all. See Gap.Same.
-//
-// A gap of a slot that is gone has no end, whatever end it had before: the next slot gives it one.
-// That of a moved slot never shrinks: a relay can finish its comparison after another has noted a later move.
-//
-// What the checkpoint does not know as published belongs to the rows of a gap, also where the
-// stream will bring it: older events of an aggregate are published before those of the gap.
+// givenTables has a row for each table entry that NoteGap is given.
+var givenTables = stored.TablesSQL("@tables::text[]")
+
+// noteGap updates a gap that is found again while it is open, and otherwise inserts it. A table that is not configured
+// gets one gap only, even if that is closed: an operator may have said that the table is no outbox.
 var noteGap = `
-with known as (
-  update walpost.gap set to_lsn = case when reason = 'slot_moved' and to_lsn > $3::pg_lsn then to_lsn
-                                       else coalesce(nullif($3::pg_lsn, '0/0'), case when reason not in ('slot_missing', 'slot_lost') then to_lsn end) end, detail = $5,
-         problem = case when reason = 'another_kafka' and detail <> $5 then '' else problem end,
-         tables = tables || array(select t from unnest($8::text[]) t where t like '0 %' and t <> all (tables))
-   where slot = $1 and closed_at is null and from_lsn = $2::pg_lsn and reason = $4
-     and (reason <> 'publication_changed' or (published_before is null) = ($6 = '') and
-          ($7 or $10 = ('` + onlyEntry + `' = any (recent)) and ($6 <> '' and not $10 or tables @> $8::text[])))
-  returning id),
-evidence as (
-  select e.recent, e.deleted, e.counted_in, deletes, dropped,
-         case when ` + notFromDump + ` or e.parts is null then e.parts else (select coalesce(jsonb_agg(p - 'OID' - 'File'), '[]') from jsonb_array_elements(e.parts) p) end as parts
-    from walpost.checkpoint, lateral (` + evidenceOf + `) e where slot = $1)
+with known as (` + updateSameGap + ` returning id),
+evidence as (` + deletionEvidence + `)
 insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, requested_at, published_before, recent, deleted, counted_in, deletes, parts, dropped, tables, offsets)
-select $1, $2::pg_lsn, nullif($3::pg_lsn, '0/0'), $4, $5, case when $11 then now() end,
-       case when $6 <> '' then least(nullif($6, '')::xid8, (select published_before from walpost.checkpoint where slot = $1 and ` + notFromDump + ` and age(xmin) <= age(published_before::xid))) end,
-       coalesce(e.recent, '{}') || case when $10 and $4 = 'publication_changed' then '{` + onlyEntry + `}' else '{}' end::text[]
-                                || case when $11 then '{` + newTablesEntry + `}' else '{}' end::text[], e.deleted,
-       coalesce(e.counted_in, ''), coalesce(e.deletes, false),
-       case when $10 then ` + partitionsOf("select split_part(t, ' ', 1)::oid from unnest($8::text[]) t") + ` else e.parts end,
-       coalesce(e.dropped, false),
-       $8::text[] || array(select ` + entryOfGap + ` from walpost.checkpoint, unnest(checkpoint.tables) t
-              where slot = $1 and not $10 and t <> all ($8::text[]) and ($4 in ('kafka_lost', 'another_kafka') or ` + concernsGap + `)),
-       coalesce(nullif($9, '')::jsonb, (select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(older_offset, log_offset))) from walpost.checkpoint_offset where slot = $1 and $4 <> 'kafka_lost'))
+select @slot, @from::pg_lsn, nullif(@to::pg_lsn, '0/0'), @reason, @detail, case when @requested then now() end,
+       ` + newGapPublishedBefore + `,
+       coalesce(e.recent, '{}') || @flags::text[], e.deleted, coalesce(e.counted_in, ''), coalesce(e.deletes, false),
+       case when @only then ` + partitionsOf("select t.oid from "+givenTables+" t") + ` else e.parts end, coalesce(e.dropped, false),
+       ` + newGapTables + `,
+       ` + newGapOffsets + `
   from (select) one left join evidence e on true
- where not $7 and not exists (select from known)
-   and not exists (select from walpost.gap, unnest(tables) t, unnest($8::text[]) given
-                    where slot = $1 and reason = $4 and reason = 'table_unknown' and regexp_replace(t, '^[0-9]+ ', '') = regexp_replace(given, '^[0-9]+ ', ''))`
+ where not @lengthened and not exists (select from known)
+   and not exists (select from walpost.gap g, ` + gapTables + ` t, ` + givenTables + ` given
+                    where g.slot = @slot and g.reason = @reason and g.reason = 'table_unknown' and t.name = given.name)`
+
+// updateSameGap updates the open gap for which Gap.Same holds, and adds the given Replaced tables to it.
+//
+// The gap of a moved slot never shrinks, because a relay can finish its comparison after another has noted a later
+// move. The gap of a slot that is gone loses any end that it had, and the next slot gives it a new one.
+var updateSameGap = `
+  update walpost.gap set
+         to_lsn = case when reason = 'slot_moved' and to_lsn > @to::pg_lsn then to_lsn
+                       when @to::pg_lsn <> '0/0' then @to::pg_lsn
+                       when reason not in ('slot_missing', 'slot_lost') then to_lsn end,
+         detail = @detail,
+         problem = case when reason = 'another_kafka' and detail <> @detail then '' else problem end,
+         tables = tables || array(select t.entry from ` + givenTables + ` t where t.replaced and t.entry <> all (tables))
+   where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason
+     and (reason <> 'publication_changed' or (published_before is null) = (@published_before = '') and
+          (@lengthened or @only = ` + stored.OnlyFlagSQL("recent") + ` and (@published_before <> '' and not @only or tables @> @tables::text[])))`
+
+// deletionEvidence selects what a new gap copies from the checkpoint to detect deleted rows. For a moved slot the values
+// come from the column advanced, which has kept them as they were when the move was noticed. After a dump, only the
+// names of partitions are valid.
+const deletionEvidence = `
+  select k.recent, k.deleted, k.counted_in, checkpoint.deletes, checkpoint.dropped,
+         case when ` + notFromDump + ` or k.parts is null then k.parts
+              else (select coalesce(jsonb_agg(p - 'OID' - 'File'), '[]') from jsonb_array_elements(k.parts) p) end as parts
+    from walpost.checkpoint,
+         lateral (select recent, deleted, counted_in, parts from jsonb_populate_record(checkpoint,
+           case when @reason = '` + SlotMoved + `' and ` + notFromDump + ` then nullif(to_jsonb(checkpoint) -> 'advanced', 'null') end)) k
+   where slot = @slot`
+
+// newGapPublishedBefore is the older of the given transaction id and the checkpoint's. A backfill thus includes rows that
+// the stream would bring too, so that an aggregate's older events are published before those of the gap.
+const newGapPublishedBefore = `case when @published_before <> '' then least(nullif(@published_before, '')::xid8,
+  (select published_before from walpost.checkpoint where slot = @slot and ` + notFromDump + ` and age(xmin) <= age(published_before::xid))) end`
+
+// newGapTables are the given tables and, unless the gap is limited to those, the checkpoint's. If Kafka has lost records,
+// every table counts that was ever an outbox.
+const newGapTables = `@tables::text[] || array(
+  select ` + entryOfGap + ` from walpost.checkpoint, unnest(checkpoint.tables) t
+   where slot = @slot and not @only and t <> all (@tables::text[]) and (@reason in ('kafka_lost', 'another_kafka') or ` + concernsGap + `))`
+
+// newGapOffsets are the given offsets, or else the checkpoint's. noteLost sets those of a kafka_lost gap.
+const newGapOffsets = `coalesce(nullif(@offsets, '')::jsonb, (
+  select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(older_offset, log_offset)))
+    from walpost.checkpoint_offset where slot = @slot and @reason <> 'kafka_lost'))`
 
 // noteLost says of a gap which partitions it is about, and has a successor read what they have since.
 // A refill that is under way does not know of them, and so does not close the gap.
@@ -106,7 +133,12 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) error {
 			return err
 		}
 	}
-	_, err := run(ctx, db, noteGap, slot, g.From.String(), g.To.String(), g.Reason, logging.Mask(g.Detail), g.PublishedBefore, g.Lengthened, append([]string{}, g.Tables...), string(known), g.Only || g.Reason == TableUnknown, g.NewTables)
+	flags := stored.GapFlags{Only: g.Only && g.Reason == PublicationChanged, NewTables: g.NewTables}
+	_, err := run(ctx, db, noteGap, pgx.StrictNamedArgs{
+		"slot": slot, "from": g.From.String(), "to": g.To.String(), "reason": g.Reason, "detail": logging.Mask(g.Detail),
+		"published_before": g.PublishedBefore, "lengthened": g.Lengthened, "requested": g.NewTables, "flags": flags.Entries(),
+		"tables": append([]string{}, g.Tables...), "only": g.Only || g.Reason == TableUnknown, "offsets": string(known),
+	})
 	if err != nil || len(g.Lost) == 0 {
 		return err
 	}

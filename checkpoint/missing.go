@@ -2,22 +2,18 @@ package checkpoint
 
 import (
 	"context"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // MissingTopic, followed by the name of a topic, is an entry of Checkpoint.InVain: the relay has found that topic deleted.
-const MissingTopic = "topic "
+const MissingTopic = stored.DeletedTopicPrefix
 
 // MissingTopics are the topics that the last relay has found deleted.
 func (c *Checkpoint) MissingTopics() (topics []string) {
-	for _, what := range c.InVain {
-		if name, is := strings.CutPrefix(what, MissingTopic); is {
-			topics = append(topics, name)
-		}
-	}
-	return topics
+	return stored.ParseInVain(c.InVain).DeletedTopics
 }
 
 // DeletedTopicsSQL gives slot and topic of those among them that had records. Kafka lacks their events.

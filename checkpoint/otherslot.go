@@ -5,23 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
+
+// checkpointTables has a row for each table entry of the checkpoint c.
+var checkpointTables = stored.TablesSQL("c.tables")
 
 // otherSlots finds the slots that have published the tables last, oldest position first. A slot that
 // exists is preferred to one that is gone. A slot that is in use is not taken: its relay goes on. But that of another
 // database, of which this one is a copy, publishes nothing from here.
-const otherSlots = `
+var otherSlots = `
 select array_agg(slot order by lsn, slot) from (select distinct slot, lsn from (
   select distinct on (ours.name) c.slot, c.lsn, not coalesce(s.active, false) as idle
     from unnest($2::bigint[], $3::text[]) as ours (oid, name)
     join walpost.checkpoint c on exists (
-      select from unnest(c.tables) t where t like ours.oid || ' %' or regexp_replace(t, '^[0-9]+ ', '') = ours.name)
+      select from ` + checkpointTables + ` t where t.name = ours.name or t.oid::bigint = ours.oid)
     left join (select slot_name, active and database = current_database() as active from pg_replication_slots) s on s.slot_name = c.slot
    where c.slot <> $1 and c.lsn > '0/0' and $4 in ('', c.system_identifier)
    order by ours.name, case when s.active then 1 when s.active is null then 2 else 0 end, c.lsn desc) latest
@@ -63,26 +66,26 @@ update walpost.quarantine q set slot = $1 from others where q.slot = others.name
 
 // withoutCursor comes before takeQuarantine: the positions of a cursor are none of the WAL, nor of another cursor. With them, events could
 // go behind newer ones, or new rows could have the positions of these events, and count as handled.
-const withoutCursor = `
-with another as (select name as slot from unnest($1::text[]) o (name) where (name like '%.%' or $3::text like '%.%') and name <> all (coalesce($2::text[], '{}'))),
+var withoutCursor = `
+with another as (select name as slot from unnest($1::text[]) o (name)
+                  where (` + stored.IsCursorSQL("name") + ` or ` + stored.IsCursorSQL("$3::text") + `) and name <> all (coalesce($2::text[], '{}'))),
 ` + forgetPositions
 
 // hasGivenTables is a condition: the checkpoint c has one of the tables that are given by their OIDs, $2, and names, $3.
-const hasGivenTables = `exists (select from unnest(c.tables) t join unnest($2::bigint[], $3::text[]) as given (oid, name)
-     on t like given.oid || ' %' or regexp_replace(t, '^[0-9]+ ', '') = given.name)`
+var hasGivenTables = `exists (select from ` + checkpointTables + ` t where t.oid::bigint = any ($2::bigint[]) or t.name = any ($3::text[]))`
 
 // neighbours are the other slots that publish the tables to the same Kafka cluster. dropped says that an operator
 // has dropped one with "walpost slot drop": that leaves no publication. A slot that is gone otherwise may be made
 // again, as after a failover. A cursor is a row, which only an operator deletes.
-const neighbours = `
-select c.slot, coalesce(c.publication, '') = '' or c.slot like '%.%' as dropped,
+var neighbours = `
+select c.slot, coalesce(c.publication, '') = '' or ` + stored.IsCursorSQL("c.slot") + ` as dropped,
        (select count(*) from walpost.quarantine q where q.slot = c.slot and q.` + openStates + `) as events` + fromNeighbours + `
  order by c.lsn desc, c.slot`
 
-const fromNeighbours = `
+var fromNeighbours = `
   from walpost.checkpoint c` + areNeighbours
 
-const areNeighbours = `
+var areNeighbours = `
  where ` + ofOtherRelay + ` and ` + hasGivenTables + `
    and coalesce((select kafka_cluster from walpost.checkpoint where slot = $1), '') in ('', c.kafka_cluster)`
 
@@ -97,15 +100,15 @@ type Neighbour struct {
 func (n *Neighbour) Polls() bool { return IsCursor(n.Slot) }
 
 // IsCursor says that a name is that of a cursor. It has a dot, which PostgreSQL allows in the name of no slot.
-func IsCursor(name string) bool { return strings.Contains(name, ".") }
+func IsCursor(name string) bool { return stored.Source(name).IsCursor() }
 
 // RelayFlags name the relay of a slot, or of a cursor, on the command line.
 func RelayFlags(slot string) string {
-	name, _, polls := strings.Cut(slot, ".") // behind it comes .poll, and a slot's name has no dot
+	name := stored.Source(slot).Slot()
 	if _, _, of := ShareOf(slot); of > 1 {
 		return "--source poll --slot " + shell.Quote(name) + " --shares " + strconv.Itoa(of)
 	}
-	if polls {
+	if IsCursor(slot) {
 		return "--source poll --slot " + shell.Quote(name)
 	}
 	return "--slot " + shell.Quote(name)
@@ -124,12 +127,12 @@ func Neighbours(ctx context.Context, db Executor, slot string, oids []uint32, na
 // slotsOfTable are neighbours. Where a relay finds a table new in its configuration, it notes a gap up to there. The slot of a relay that reads a
 // standby is not on this server: such a relay is known by a checkpoint of the last hour. One that polls has a cursor, $4, whose positions are
 // none of the WAL. Of neither is it known since when it reads the table.
-const slotsOfTable = `
+var slotsOfTable = `
 select c.slot,
        c.slot = any (coalesce($4::text[], '{}')) or (here or c.saved_at > now() - interval '1 hour')
-       and coalesce(nullif(c.publication, '')::jsonb -> 'Tables' @> jsonb_build_array(jsonb_build_object('OID', ($2::bigint[])[1])), false) as reads,
-       coalesce((select max(coalesce(to_lsn, 'FFFFFFFF/FFFFFFFF')) from walpost.gap g, unnest(g.tables) t
-                  where here and g.slot = c.slot and g.reason = 'publication_changed' and t like ($2::bigint[])[1] || ' %'), 'FFFFFFFF/FFFFFFFF')::text,
+       and ` + stored.MarkHasTableSQL("c.publication", "($2::bigint[])[1]") + ` as reads,
+       coalesce((select max(coalesce(to_lsn, 'FFFFFFFF/FFFFFFFF')) from walpost.gap g, ` + gapTables + ` t
+                  where here and g.slot = c.slot and g.reason = 'publication_changed' and not t.dumped and t.oid::bigint = ($2::bigint[])[1]), 'FFFFFFFF/FFFFFFFF')::text,
        array(select distinct topic from walpost.checkpoint_offset o where o.slot = c.slot) as topics
   from (select *, exists (select from pg_replication_slots s where s.slot_name = slot and s.database = current_database() and s.wal_status is distinct from 'lost') as here
           from walpost.checkpoint) c` + areNeighbours + `
@@ -145,17 +148,16 @@ type OtherSlot struct {
 
 // OtherSlots gives them for a table, which is written as in Checkpoint.Tables. Those that read it come first.
 func (s *Store) OtherSlots(ctx context.Context, table string) (list []OtherSlot, err error) {
-	number, name, _ := strings.Cut(table, " ")
-	oid, err := strconv.ParseUint(number, 10, 32)
+	t, err := stored.ParseTable(table)
 	if err != nil {
 		return nil, err
 	}
-	err = s.do(ctx, "look for other slots of "+name, func(conn *pgx.Conn) error {
+	err = s.do(ctx, "look for other slots of "+t.Name, func(conn *pgx.Conn) error {
 		cursors, err := Cursors(ctx, conn)
 		if err != nil {
 			return err
 		}
-		rows, err := conn.Query(ctx, slotsOfTable, s.slot, []uint32{uint32(oid)}, []string{name}, cursors)
+		rows, err := conn.Query(ctx, slotsOfTable, s.slot, []uint32{t.OID}, []string{t.Name}, cursors)
 		if err != nil {
 			return err
 		}
@@ -172,10 +174,10 @@ func (s *Store) OtherSlots(ctx context.Context, table string) (list []OtherSlot,
 }
 
 // sharesTables is a condition: the checkpoints c and ours have a table in common.
-const sharesTables = `exists (select from unnest(c.tables) t join unnest(ours.tables) o on split_part(t, ' ', 1) = split_part(o, ' ', 1))`
+var sharesTables = `exists (select from ` + checkpointTables + ` t join ` + stored.TablesSQL("ours.tables") + ` o on t.oid = o.oid)`
 
 // elsewhere finds relays that publish the tables of a slot to another Kafka cluster.
-const elsewhere = `
+var elsewhere = `
 select coalesce(min(c.slot), '') from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = $1
  where c.slot <> $1 and c.kafka_cluster not in ('', ours.kafka_cluster) and ` + sharesTables
 
@@ -237,7 +239,7 @@ func TakeBack(ctx context.Context, conn *pgx.Conn, slot string, from pglogrepl.L
 
 // othersSince looks for relays that have published the tables to the same Kafka cluster after the last one of this slot. What
 // they wrote is found by its content, also in partitions that this slot has never written to.
-const othersSince = `
+var othersSince = `
 with since as (
   select c.slot from walpost.checkpoint c join walpost.checkpoint ours on ours.slot = $1
    where c.slot <> $1 and c.saved_at > ours.saved_at and c.lsn > '0/0' and c.kafka_cluster = ours.kafka_cluster and ` + hasGivenTables + `),

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // A partition that is dropped, detached or truncated takes its rows with it, and the server counts
@@ -47,7 +49,7 @@ func missingPartition(parts string) string {
 }
 
 // outboxTables are the tables that the checkpoint has, and those that are given.
-const outboxTables = `select split_part(t, ' ', 1)::oid from walpost.checkpoint, unnest(tables) t where slot = $1 union select unnest($2::bigint[])::oid`
+var outboxTables = `select t.oid from walpost.checkpoint, ` + stored.TablesSQL("tables") + ` t where slot = $1 union select unnest($2::bigint[])::oid`
 
 // keepNewPartitions adds those that came since.
 var keepNewPartitions = `

@@ -1,13 +1,11 @@
 package checkpoint
 
-import "fmt"
-
-// In the table a producer is "id/epoch".
+import "github.com/walpost/walpost/internal/pg/stored"
 
 func formatProducers(producers []Producer) []string {
 	list := make([]string, len(producers))
 	for i, p := range producers {
-		list[i] = fmt.Sprintf("%d/%d", p.ID, p.Epoch)
+		list[i] = stored.Producer(p).String()
 	}
 	return list
 }
@@ -15,11 +13,11 @@ func formatProducers(producers []Producer) []string {
 func parseProducers(list []string) ([]Producer, error) {
 	var producers []Producer
 	for _, text := range list {
-		var p Producer
-		if _, err := fmt.Sscanf(text, "%d/%d", &p.ID, &p.Epoch); err != nil {
-			return nil, fmt.Errorf("producer %q: %w", text, err)
+		p, err := stored.ParseProducer(text)
+		if err != nil {
+			return nil, err
 		}
-		producers = append(producers, p)
+		producers = append(producers, Producer(p))
 	}
 	return producers, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // NoteReleased notes the gap of a slot before its WAL is let go. The tables have to fill it. Where rows may have been taken out of them
@@ -89,8 +90,8 @@ func DeletedSinceCheckpoint(ctx context.Context, conn *pgx.Conn, slot string) (g
 // truncatedSQL gives tables that may have been truncated since a transaction: that writes their rows in pg_class anew. gonePartitions looks
 // at partitions.
 var truncatedSQL = `
-select c.oid::regclass::text from unnest($1::text[]) t, pg_class c
- where c.oid::text = split_part(t, ' ', 1) and c.relkind = 'r' and not c.relispartition and not ` + pg.NeverTruncated("c.oid") + ` and ($2::text = '' or ` + pg.WrittenSince("nullif($2::text, '')::xid8") + `)`
+select c.oid::regclass::text from ` + stored.TablesSQL("$1::text[]") + ` t, pg_class c
+ where c.oid = t.oid and c.relkind = 'r' and not c.relispartition and not ` + pg.NeverTruncated("c.oid") + ` and ($2::text = '' or ` + pg.WrittenSince("nullif($2::text, '')::xid8") + `)`
 
 // tablesGone says which table is not the one of the last checkpoint, or may have been truncated since: the server counts none of its rows as
 // deleted. A row from before the gap shows that it was not.

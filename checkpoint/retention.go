@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // cleaned is the ledger of rows that walpost has deleted from the outbox tables: how many, and
@@ -122,9 +124,9 @@ func ReadCleaned(ctx context.Context, db Executor, from, to time.Time) ([]Cleane
 }
 
 // othersSQL finds the outbox tables that only relays of other slots publish.
-const othersSQL = `
+var othersSQL = `
 select coalesce(array_agg(name), '{}') from (
-  select substr(e, strpos(e, ' ') + 1) as name from walpost.checkpoint k, unnest(k.tables) e group by 1 having bool_and(k.slot <> $1)) t
+  select t.name from walpost.checkpoint c, ` + checkpointTables + ` t group by 1 having bool_and(c.slot <> $1)) others
  where name <> all ($2)`
 
 // CleanedOf is ReadCleaned for the relay of a slot, which has these tables now. It leaves out the outboxes of other relays.
@@ -210,12 +212,12 @@ type Publisher struct {
 // from the table.
 //
 // Until a relay has found out whether an operator has advanced the slot, cleanup counts only what was published before: see addAdvanced.
-const publishers = `
+var publishers = `
 select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then known.before::text end, ''), c.publication,
-       coalesce((select split_part(r, ' ', 1) from unnest(known.recent) r where substr(r, strpos(r, ' ') + 1) = $3 limit 1), ''),
+       ` + stored.LastTransactionSQL("known.recent", "$3") + `,
        c.knows, c.lsn > '0/0', c.snapshot, c.in_doubt, c.no_slot,
        c.no_slot and c.snapshot <> 'begun' and (c.publication = '' or c.kafka_cluster is not distinct from (select kafka_cluster from walpost.checkpoint where slot = $1))
-  from (select c.*, c.xmin, exists (select from unnest(c.tables) t where split_part(t, ' ', 1) = $2) as knows,
+  from (select c.*, c.xmin, exists (select from ` + checkpointTables + ` t where t.oid::text = $2) as knows,
                c.slot <> $1 and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot,
                ` + advancedOf + `::jsonb as doubt from walpost.checkpoint c) c,
        lateral (select c.published_before as before, c.recent where doubt is null
@@ -224,12 +226,10 @@ select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then kno
  order by c.slot <> $1, c.slot`
 
 // openGapsOf also gives the gaps of which the relay did not know the tables.
-const openGapsOf = `
-select id, slot, coalesce(published_before::text, ''),
-       coalesce((select split_part(r, ' ', 1) from unnest(recent) r where substr(r, strpos(r, ' ') + 1) = $2 limit 1), '')
-  from walpost.gap
- where closed_at is null and (tables = '{}' or exists (
-   select from unnest(tables) t where split_part(t, ' ', 1) = $1 or regexp_replace(t, '^[0-9]+ ', '') = $2))
+var openGapsOf = `
+select id, slot, coalesce(published_before::text, ''), ` + stored.LastTransactionSQL("recent", "$2") + `
+  from walpost.gap g
+ where closed_at is null and (tables = '{}' or exists (select from ` + gapTables + ` t where t.oid::text = $1 or t.name = $2))
  order by id`
 
 // Publishers are the relays that publish a table, and the open gaps in what they have published

@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The aggregates of a table with marks can be divided into shares. Each share is a cursor of its own, with its own lease, checkpoint,
@@ -23,28 +23,21 @@ func Shares(cursor string, of int) []string {
 	}
 	names := make([]string, of)
 	for i := range names {
-		names[i] = fmt.Sprintf("%s.%dof%d", cursor, i+1, of)
+		names[i] = stored.ShareName(cursor, i+1, of)
 	}
 	return names
 }
 
 // ShareOf takes such a name apart. Any other name is share 1 of 1.
-func ShareOf(name string) (cursor string, share, of int) {
-	if dot := strings.LastIndex(name, "."); dot > 0 {
-		if _, err := fmt.Sscanf(name[dot:], ".%dof%d", &share, &of); err == nil {
-			return name[:dot], share, of
-		}
-	}
-	return name, 1, 1
-}
+func ShareOf(name string) (cursor string, share, of int) { return stored.Source(name).Share() }
 
 // ofOtherRelay is a condition: the checkpoint c is not that of $1, nor of another share of the same number.
-const ofOtherRelay = `regexp_replace(c.slot, '[.][0-9]+of', '.') <> regexp_replace($1::text, '[.][0-9]+of', '.')`
+var ofOtherRelay = `not ` + stored.SameRelaySQL("c.slot", "$1::text")
 
-const unfinishedSQL = `
+var unfinishedSQL = `
 select coalesce(min(slot), '') from (
   select slot from walpost.quarantine where ` + openStates + ` union select slot from walpost.gap where closed_at is null) c
- where regexp_replace(slot, '[.][0-9]+of[0-9]+$', '') = $2 and ` + ofOtherRelay
+ where ` + stored.ShareCursorSQL("slot") + ` = $2 and ` + ofOtherRelay
 
 // Unfinished names a share of the same cursor that has events in quarantine, or an open gap, from a time when the number of shares
 // was another one. Empty: there is none.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Partition of a topic.
@@ -195,10 +196,10 @@ func sameWAL(timeline string) string {
 	return `coalesce(('x' || left(` + walFile + `, 8))::bit(32)::integer = ` + timeline + `, true)`
 }
 
-// reached says that the mark $5 of timeline $4 has reached next_lsn. A relay may still read from a
+// reached says that the mark has reached next_lsn. A relay may still read from a
 // standby of the old primary, and write to the new one: what was committed there is not published then.
 // A slot that took the place of a cursor has no position in next_lsn at first, but noPosition. It counts as null.
-var reached = `(nullif(next_lsn, '` + noPosition + `') <= $5::pg_lsn and ` + sameWAL("$4") + `)`
+var reached = `(nullif(next_lsn, '` + noPosition + `') <= @lsn::pg_lsn and ` + sameWAL("@timeline") + `)`
 
 // save is one statement, so that a relay that is frozen in the middle of it
 // holds no lock that its successor would wait for. Where the epoch is not ours
@@ -213,30 +214,36 @@ var reached = `(nullif(next_lsn, '` + noPosition + `') <= $5::pg_lsn and ` + sam
 // What was committed before updated_at is published.
 var save = `
 with mine as (
-  update walpost.checkpoint set system_identifier = $3, timeline = $4, kafka_cluster = $6, updated_at = coalesce(now() - make_interval(secs => $16::float8), updated_at), saved_at = now(),
-    lsn = case when $7::boolean then $5::pg_lsn else greatest(lsn, $5::pg_lsn) end,
-    role = session_user, producers = $11, ahead = $14, ahead_epoch = epoch, written_by = pg_current_xact_id(),
+  update walpost.checkpoint set system_identifier = @system_id, timeline = @timeline, kafka_cluster = @kafka_cluster, updated_at = coalesce(now() - make_interval(secs => @unpublished::float8), updated_at), saved_at = now(),
+    lsn = case when @fresh::boolean then @lsn::pg_lsn else greatest(lsn, @lsn::pg_lsn) end,
+    role = session_user, producers = @producers, ahead = @ahead, ahead_epoch = epoch, written_by = pg_current_xact_id(),
     -- With many tables these two are stored out of line, and keeping the old value writes no WAL for them.
-    publication = case when publication = $12 then publication else $12 end, tables = case when tables <> $13::text[] then $13::text[] else tables end,
-    recent = $15::text[] || array(select r from unnest(recent) r where r like '{%' or not $7::boolean and ` + notFromDump + `
-               and substr(r, strpos(r, ' ')) not in (select substr(n, strpos(n, ' ')) from unnest($15::text[]) n)),
-    published_before = case when $7::boolean then null when ` + reached + ` then next_before else published_before end,
-    next_before = case when $7::boolean or coalesce(` + reached + `, true) then pg_snapshot_xmin(pg_current_snapshot()) else next_before end,
-    next_lsn = case when $7::boolean or coalesce(` + reached + `, true) then pg_current_wal_insert_lsn() else next_lsn end
-   where slot = $1 and epoch = $2
+    publication = case when publication = @publication then publication else @publication end, tables = case when tables <> @tables::text[] then @tables::text[] else tables end,
+    recent = ` + mergedRecent + `,
+    published_before = case when @fresh::boolean then null when ` + reached + ` then next_before else published_before end,
+    next_before = case when @fresh::boolean or coalesce(` + reached + `, true) then pg_snapshot_xmin(pg_current_snapshot()) else next_before end,
+    next_lsn = case when @fresh::boolean or coalesce(` + reached + `, true) then pg_current_wal_insert_lsn() else next_lsn end
+   where slot = @slot and epoch = @epoch
   returning slot),
-given as (select * from unnest($8::text[], $9::integer[], $10::bigint[]) as g (topic, partition, log_offset)),
+given as (select * from unnest(@topics::text[], @partitions::integer[], @offsets::bigint[]) as g (topic, partition, log_offset)),
 forgotten as (
   delete from walpost.checkpoint_offset o using mine
    where o.slot = mine.slot
-     and ($7::boolean and not exists (select from given g where g.topic = o.topic and g.partition = o.partition)
-       or (o.topic, o.partition) in (select * from unnest($17::text[], $18::integer[])))),
+     and (@fresh::boolean and not exists (select from given g where g.topic = o.topic and g.partition = o.partition)
+       or (o.topic, o.partition) in (select * from unnest(@foreign_topics::text[], @foreign_partitions::integer[])))),
 kept as (
   insert into walpost.checkpoint_offset (slot, topic, partition, log_offset, older_offset, newer_offset, first_offset)
   select mine.slot, g.topic, g.partition, g.log_offset, g.log_offset, g.log_offset, g.log_offset from mine, given g
   on conflict (slot, topic, partition) do update set log_offset = excluded.log_offset
-   where $7::boolean or checkpoint_offset.log_offset < excluded.log_offset)
+   where @fresh::boolean or checkpoint_offset.log_offset < excluded.log_offset)
 select count(*) from mine`
+
+// mergedRecent is the new value of recent. The given transactions replace those of their tables. Those of other tables
+// stay, unless they are of another history. The rows always stay.
+var mergedRecent = `@recent::text[] || array(
+  select kept.entry from ` + stored.RecentSQL("recent") + ` kept
+   where kept.is_row or not @fresh::boolean and ` + notFromDump + `
+     and kept.xid_table not in (select newer.xid_table from ` + stored.RecentSQL("@recent::text[]") + ` newer))`
 
 // shift keeps offsets of before, for a gap: after older_offset lies everything that
 // was written by transactions from published_before on, also by those that ended long
@@ -456,7 +463,7 @@ func (s *Store) load(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 	var topicID string
 	if _, err = pgx.ForEachRow(rows, []any{&p.Topic, &p.Number, &offset, &older, &topicID}, func() error {
 		c.Offsets[p], c.Older[p] = offset, older
-		if id, ok := strings.CutPrefix(topicID, c.KafkaCluster+" "); ok {
+		if id, ok := stored.TopicID(topicID).In(c.KafkaCluster); ok {
 			if c.TopicIDs == nil {
 				c.TopicIDs = make(map[string]string)
 			}
@@ -512,8 +519,12 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 			c.LSN = 0 // the position would vouch for quarantine entries that a restore has removed
 		}
 		var mine int
-		err := conn.QueryRow(ctx, s.statement(save), s.slot, s.epoch, c.SystemID, c.Timeline, c.LSN.String(), c.KafkaCluster, fresh,
-			topics, numbers, offsets, formatProducers(c.Producers), c.Publication, c.Tables, c.Ahead, c.Recent, unpublished, foreign, ofForeign).Scan(&mine)
+		err := conn.QueryRow(ctx, s.statement(save), pgx.StrictNamedArgs{
+			"slot": s.slot, "epoch": s.epoch, "system_id": c.SystemID, "timeline": c.Timeline, "lsn": c.LSN.String(), "kafka_cluster": c.KafkaCluster,
+			"fresh": fresh, "topics": topics, "partitions": numbers, "offsets": offsets, "foreign_topics": foreign, "foreign_partitions": ofForeign,
+			"producers": formatProducers(c.Producers), "publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent,
+			"unpublished": unpublished,
+		}).Scan(&mine)
 		if err == nil && mine == 1 && s.polls {
 			_, err = conn.Exec(ctx, fromCursor, s.slot, s.epoch) // in the same transaction: the connection is pg.Pooled
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // topic_id is the id of the Kafka cluster, a space, and the id that the topic had there when it had records. It is
@@ -13,8 +15,11 @@ import (
 const addTopicID = `alter table walpost.checkpoint_offset
   add column if not exists topic_id text`
 
+// topicIDInCluster is a partition's topic id if that is of cluster $2, and else null.
+var topicIDInCluster = stored.TopicIDInSQL("topic_id", "$2::text")
+
 // lacksID is a condition on the offsets of slot $1 in cluster $2. An empty topic may be made anew without a loss.
-const lacksID = `slot = $1 and log_offset > 0 and not coalesce(starts_with(topic_id, $2 || ' '), false)`
+var lacksID = `slot = $1 and log_offset > 0 and ` + topicIDInCluster + ` is null`
 
 // TopicsWithoutID are the topics with records whose ids in that Kafka cluster are not kept yet.
 func (s *Store) TopicsWithoutID(ctx context.Context, cluster string) (names []string, err error) {
@@ -27,16 +32,17 @@ func (s *Store) TopicsWithoutID(ctx context.Context, cluster string) (names []st
 // TopicIDs are the ids that are kept for that Kafka cluster, by the names of the topics.
 func (s *Store) TopicIDs(ctx context.Context, cluster string) (ids map[string]string, err error) {
 	err = s.do(ctx, "read the ids of topics", func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `select jsonb_object_agg(topic, substr(topic_id, length($2) + 2)) from walpost.checkpoint_offset
-			where slot = $1 and starts_with(topic_id, $2 || ' ')`, s.slot, cluster).Scan(&ids)
+		return conn.QueryRow(ctx, `select jsonb_object_agg(topic, `+topicIDInCluster+`) from walpost.checkpoint_offset
+			where slot = $1 and `+topicIDInCluster+` is not null`, s.slot, cluster).Scan(&ids)
 	})
 	return ids, err
 }
 
 // keepIDsSQL gives a partition that is new the id that its topic has here already: the topic may have been made anew unseen.
-const keepIDsSQL = `
+var keepIDsSQL = `
 update walpost.checkpoint_offset o set topic_id = coalesce(
-         (select min(topic_id) from walpost.checkpoint_offset where slot = $1 and topic = o.topic and starts_with(topic_id, $2 || ' ')), $2 || ' ' || g.id)
+         (select min(topic_id) from walpost.checkpoint_offset where slot = $1 and topic = o.topic and ` + topicIDInCluster + ` is not null),
+         ` + stored.TopicIDSQL("$2::text", "g.id") + `)
   from unnest($4::text[], $5::text[]) as g (name, id)
  where topic = g.name and ` + lacksID + ` and exists (select from walpost.checkpoint c where c.slot = $1 and c.epoch = $3 and c.kafka_cluster = $2)`
 

@@ -8,18 +8,17 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
-// The version of the tables is stored in the comment of walpost.checkpoint: every role can read it
+// storeVersion writes the version of the tables into the comment of walpost.checkpoint: every role can read that
 // without a grant, pg_dump keeps it, and it is dropped with the table.
-const versionPrefix = "walpost schema version "
-
 func storeVersion() string {
-	return fmt.Sprintf("comment on table walpost.checkpoint is '%s%d'", versionPrefix, len(migrations))
+	return "comment on table walpost.checkpoint is '" + stored.VersionComment(len(migrations)) + "'"
 }
 
 func storedVersion(table string) string {
-	return `substring(obj_description(` + table + `, 'pg_class') from '^` + versionPrefix + `([0-9]{1,9})$')::integer`
+	return stored.VersionSQL(`obj_description(` + table + `, 'pg_class')`)
 }
 
 // schemaSQL needs no privilege. Releases that stored no version wrote version 1 or 2, and one column

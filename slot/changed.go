@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 const changedHint = `rows inserted in between may be missing from the stream: "walpost recover" publishes them from the table`
@@ -107,8 +109,8 @@ func (p *Published) difference(now *Published) *Error {
 			return changed(ErrTable, "table %s was written anew, and may have been unlogged", was.Table)
 		}
 		for _, entry := range is.Suspect {
-			if _, name, _ := strings.Cut(entry, " "); is.OID == was.OID && was.Rewritten != nil && !slices.Contains(was.Rewritten, entry) {
-				return changed(ErrTable, "partition %s of %s was written anew, and may have been unlogged", name, was.Table)
+			if is.OID == was.OID && was.Rewritten != nil && !slices.Contains(was.Rewritten, entry) {
+				return changed(ErrTable, "partition %s of %s was written anew, and may have been unlogged", stored.RewrittenPartition(entry).Name(), was.Table)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Advance moves a slot that is not in use, and gives its new position. What committed
@@ -48,12 +49,12 @@ type User struct {
 // have a word in its place. A name with a dot is that of a cursor, and each database has its own.
 // Any session can give itself such a name, and would keep an operator from dropping the slot. So its role must have
 // a relay's rights: to read a slot (rds_replication gives that on Amazon RDS), or to write the checkpoint.
-const usersSQL = `
+var usersSQL = `
 select min(pid), application_name, coalesce(host(min(client_addr)), '') from pg_stat_activity
- where application_name ~ ('^walpost/' || $1 || '/[0-9a-f]{12}$') and ($1 not like '%.%' or datname = current_database())
+ where application_name ~ ('^walpost/' || $1 || '/[0-9a-f]{12}$') and (not ` + stored.IsCursorSQL("$1") + ` or datname = current_database())
    and exists (select from pg_roles r where pg_has_role(usesysid, r.oid, 'member') and (r.rolsuper or r.rolreplication or r.rolname = 'rds_replication'
          or datname = current_database() and coalesce((select has_table_privilege(r.oid, c.oid, 'update') from pg_class c join pg_namespace n on n.oid = c.relnamespace
-                                                        where n.nspname = 'walpost' and c.relname = 'checkpoint'), $1 like '%.%')))
+                                                        where n.nspname = 'walpost' and c.relname = 'checkpoint'), ` + stored.IsCursorSQL("$1") + `)))
  group by application_name order by 1`
 
 // Users are the relays of a slot that are connected to this server.

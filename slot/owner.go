@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -22,8 +21,8 @@ select n.nspname, c.relname
 // to the server for one outbox is gone for the other. The mark is of the Published with which the
 // slot was made, or read last.
 func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication string, tables []Table) error {
-	var before Published
-	if mark == "" || json.Unmarshal([]byte(mark), &before) != nil {
+	before := marked(mark)
+	if before == nil {
 		return nil
 	}
 	if len(before.Tables) == 0 && len(tables) > 0 {

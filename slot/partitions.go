@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition. The
@@ -68,7 +70,7 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 				HintText: fix + "; rows written meanwhile are shown as a gap",
 			})
 		case p.Rewritten:
-			entry := fmt.Sprintf("%d/%d %s", p.OID, p.Toast, p.Table)
+			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.Table.String()))
 			t.Rewritten = append(t.Rewritten, entry)
 			if !p.Column {
 				t.Suspect = append(t.Suspect, entry)

@@ -2,9 +2,9 @@ package slot
 
 import (
 	"context"
-	"strings"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Anchor is what a table still has from before WrittenSince.
@@ -50,17 +50,14 @@ func (s *Snapshot) hasOlder(ctx context.Context, def *Definition) (older bool, e
 }
 
 func (s *Snapshot) hasRecent(ctx context.Context, def *Definition, recent []string, older bool) (there bool, err error) {
-	for _, entry := range recent {
-		xid, table, _ := strings.Cut(entry, " ")
-		if table != def.String() {
-			continue
-		}
-		within := 0 // without older rows, a later id may be that of a row in the gap
-		if older {
-			within = subtransactions
-		}
-		err := s.conn.QueryRow(ctx, "select exists (select from "+def.from()+" where (select "+pg.Age("$1::text::xid")+") - "+pg.Age("xmin")+" between 0 and $2::int)", xid, within).Scan(&there)
-		return there, err
+	xid, found := stored.LastTransaction(recent, def.String())
+	if !found {
+		return older, nil
 	}
-	return older, nil
+	within := 0 // without older rows, a later id may be that of a row in the gap
+	if older {
+		within = subtransactions
+	}
+	err = s.conn.QueryRow(ctx, "select exists (select from "+def.from()+" where (select "+pg.Age("$1::text::xid")+") - "+pg.Age("xmin")+" between 0 and $2::int)", xid, within).Scan(&there)
+	return there, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // numbers are those that a sequence gives to the rows of a table, one by one.
@@ -175,10 +176,8 @@ func (s *Snapshot) usualHoles(ctx context.Context, def *Definition, column strin
 // firstSQL gives the number from which on none may be lacking: that of the rows which were published
 // last, or else of the newest row from before WrittenSince.
 func (s *Snapshot) firstSQL(def *Definition, column string, recent []string) string {
-	for _, entry := range recent {
-		if xid, table, _ := strings.Cut(entry, " "); table == def.Table.String() {
-			return "select min(" + column + ") from " + def.from() + " where " + pg.Age("xmin") + " <= (select " + pg.Age(pg.QuoteLiteral(xid)+"::xid") + ")"
-		}
+	if xid, found := stored.LastTransaction(recent, def.Table.String()); found {
+		return "select min(" + column + ") from " + def.from() + " where " + pg.Age("xmin") + " <= (select " + pg.Age(pg.QuoteLiteral(xid)+"::xid") + ")"
 	}
 	if s.opt.WrittenSince == "" {
 		return "null"

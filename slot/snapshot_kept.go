@@ -3,13 +3,13 @@ package slot
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Kept says what is known of rows that were deleted from a table.
@@ -131,12 +131,9 @@ func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, s
 		copied, err = s.copied(ctx, def)
 		k.Older = !copied
 	}
-	for _, entry := range recent {
-		xid, table, _ := strings.Cut(entry, " ")
-		if err == nil && (k.Older || same) && table == def.Table.String() {
-			err = s.conn.QueryRow(ctx, "select pg_relation_filenode($2::bigint::oid) is not distinct from $2::bigint::oid, exists (select from "+def.from()+nearSQL,
-				xid, int64(def.OID)).Scan(&k.Sampled, &k.All)
-		}
+	if xid, found := stored.LastTransaction(recent, def.Table.String()); found && err == nil && (k.Older || same) {
+		err = s.conn.QueryRow(ctx, "select pg_relation_filenode($2::bigint::oid) is not distinct from $2::bigint::oid, exists (select from "+def.from()+nearSQL,
+			xid, int64(def.OID)).Scan(&k.Sampled, &k.All)
 	}
 	k.Older = k.Older || same && k.Sampled
 	if !k.Sampled {

@@ -3,7 +3,6 @@ package slot
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -14,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Numbered is a row of a table whose rows have growing numbers: all that have its number or a lower
@@ -111,9 +111,9 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 	if !any {
 		return ByID, nil
 	}
-	for _, entry := range by.Rows {
-		var last Numbered
-		if json.Unmarshal([]byte(entry), &last) != nil || last.Table != def.PublishedAs().String() {
+	for _, row := range stored.LastRows(by.Rows) {
+		last := Numbered(row)
+		if last.Table != def.PublishedAs().String() {
 			continue
 		}
 		rows := newRowReader(s.conn, def)
@@ -221,11 +221,8 @@ func Former(ctx context.Context, conn *pgx.Conn, publication string, tables []*D
 		rows.most = longRow
 		return rows.has(ctx, last)
 	}
-	for _, entry := range recent {
-		var last Numbered
-		if json.Unmarshal([]byte(entry), &last) != nil {
-			continue
-		}
+	for _, row := range stored.LastRows(recent) {
+		last := Numbered(row)
 		at := slices.IndexFunc(tables, func(def *Definition) bool { return def.String() == last.Table })
 		if at < 0 {
 			continue

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Table names a table exactly as the catalogue has it: upper case stays upper
@@ -119,11 +120,11 @@ func Identify(ctx context.Context, conn *pgx.Conn, tables []Table) (oids []uint3
 
 // The mark that a relay has left names the tables that it has published. One that came from a
 // dump has OIDs of other tables.
-const movedSQL = `
+var movedSQL = `
 select n.nspname, c.relname
-  from walpost.checkpoint k, jsonb_path_query(nullif(k.publication, '')::jsonb, '$.Tables[*]') t
-  join pg_class c on c.oid::bigint = (t ->> 'OID')::bigint and c.relkind in ('r', 'p') join pg_namespace n on n.oid = c.relnamespace
- where t ->> 'Schema' = $1 and t ->> 'Name' = $2 and (k.written_by is null or k.written_by::xid = k.xmin)
+  from walpost.checkpoint k, ` + stored.MarkTablesSQL("k.publication") + ` t
+  join pg_class c on c.oid = t.oid and c.relkind in ('r', 'p') join pg_namespace n on n.oid = c.relnamespace
+ where t.schema = $1 and t.name = $2 and (k.written_by is null or k.written_by::xid = k.xmin)
  order by k.updated_at desc limit 1`
 
 // NameNow is what the outbox table is called that had that name; zero: no relay has published from one

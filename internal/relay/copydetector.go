@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -85,18 +85,18 @@ type copyCheck struct {
 }
 
 // check is called at the beginning of each session, before the relay fences others off.
-func (c *copyCheck) check(ctx context.Context, h slot.History, stored *checkpoint.Checkpoint) error {
-	if err := InDoubt(stored); err != nil {
+func (c *copyCheck) check(ctx context.Context, h slot.History, saved *checkpoint.Checkpoint) error {
+	if err := InDoubt(saved); err != nil {
 		return err
 	}
 	if c.opt.CopyDetector == nil {
 		return nil
 	}
-	promoted := stored == nil || stored.SystemID != "" && (stored.SystemID != h.SystemID || stored.Timeline != 0 && stored.Timeline != h.Timeline) // 0: no relay has used this slot
-	if stored == nil {
-		stored = &checkpoint.Checkpoint{}
+	promoted := saved == nil || saved.SystemID != "" && (saved.SystemID != h.SystemID || saved.Timeline != 0 && saved.Timeline != h.Timeline) // 0: no relay has used this slot
+	if saved == nil {
+		saved = &checkpoint.Checkpoint{}
 	}
-	server, serving := c.opt.CopyDetector.Join(ctx, h.SystemID, stored.DatabaseID, stored.Installation, slices.Contains(stored.InVain, noGroup))
+	server, serving := c.opt.CopyDetector.Join(ctx, h.SystemID, saved.DatabaseID, saved.Installation, stored.ParseInVain(saved.InVain).GroupCoordinator)
 	if server == "" {
 		c.elsewhereSince = time.Time{}
 		return nil

@@ -7,15 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/checkpoint"
-)
-
-// Optional things that the relay waits for when it starts. Where it was not there, it will not be there
-// at the next start either, which waits less.
-const (
-	noCoordinator = "transaction coordinator"
-	noGroup       = "group coordinator"
-	noLeader      = "leader"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // inVain is what was waited for in vain, as the checkpoint has it.
@@ -36,18 +28,9 @@ func (c *chores) noteInVain(ctx context.Context) {
 	status := c.sink.Status()
 	protection := status.Protection
 	_, group := c.copies.off()
-	what := []string{}
-	for _, missing := range []struct {
-		name string
-		is   bool
-	}{{noCoordinator, protection.NoCoordinator}, {noGroup, group}, {noLeader, protection.NoLeader}} {
-		if missing.is {
-			what = append(what, missing.name)
-		}
-	}
-	for _, name := range status.Deleted {
-		what = append(what, checkpoint.MissingTopic+name)
-	}
+	what := stored.InVain{
+		TransactionCoordinator: protection.NoCoordinator, GroupCoordinator: group, Leader: protection.NoLeader, DeletedTopics: status.Deleted,
+	}.Entries()
 	if c.inVain.is(what) {
 		return
 	}

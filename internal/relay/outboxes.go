@@ -3,10 +3,9 @@ package relay
 import (
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -30,41 +29,44 @@ func newOutboxes() *outboxes {
 func (o *outboxes) add(oid uint32, table int, name slot.Table) {
 	o.index[oid] = table
 	delete(o.gone, oid)
-	o.note(entry(oid, name))
+	o.note(stored.Table{OID: oid, Name: name.String()})
 }
 
 // entry is how a checkpoint keeps a table.
-func entry(oid uint32, name slot.Table) string { return fmt.Sprintf("%d %s", oid, name) }
+func entry(oid uint32, name slot.Table) string {
+	return stored.Table{OID: oid, Name: name.String()}.String()
+}
 
 // recall adds what a checkpoint says. lookup finds a configured table.
 func (o *outboxes) recall(entries []string, lookup func(schema, name string) (int, bool)) {
 	for _, entry := range entries {
-		number, name, _ := strings.Cut(entry, " ")
-		oid, err := strconv.ParseUint(number, 10, 32)
-		table, nameErr := slot.ParseTable(name)
+		was, err := stored.ParseTable(entry)
+		table, nameErr := slot.ParseTable(was.Name)
 		if err != nil || nameErr != nil {
 			continue
 		}
-		if _, known := o.index[uint32(oid)]; known {
+		if _, known := o.index[was.OID]; known {
 			continue
 		}
 		if i, ok := lookup(table.Schema, table.Name); ok {
-			o.add(uint32(oid), i, table)
+			o.add(was.OID, i, table)
 			continue
 		}
-		o.gone[uint32(oid)] = name
-		o.note(entry)
+		o.gone[was.OID] = was.Name
+		o.note(was)
 	}
 }
 
 // note makes a new list, because a checkpoint may be written with the old one.
-func (o *outboxes) note(entry string) {
-	number, _, _ := strings.Cut(entry, " ")
-	before := o.entries()
+func (o *outboxes) note(table stored.Table) {
+	entry, before := table.String(), o.entries()
 	if slices.Contains(before, entry) {
 		return
 	}
-	now := slices.DeleteFunc(slices.Clone(before), func(e string) bool { return strings.HasPrefix(e, number+" ") })
+	now := slices.DeleteFunc(slices.Clone(before), func(e string) bool {
+		other, _ := stored.ParseTable(e)
+		return other.OID == table.OID
+	})
 	now = append(now, entry)
 	o.list.Store(&now)
 }
@@ -85,8 +87,8 @@ func replaced(entries []string, now *slot.Published) bool {
 // replacement says whether a table took the name of an older one.
 func replacement(entries []string, t slot.PublishedTable) bool {
 	return slices.ContainsFunc(entries, func(entry string) bool {
-		number, name, _ := strings.Cut(entry, " ")
-		return name == t.Table.String() && number != strconv.FormatUint(uint64(t.OID), 10)
+		was, _ := stored.ParseTable(entry)
+		return was.Name == t.Table.String() && was.OID != t.OID
 	})
 }
 

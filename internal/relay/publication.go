@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -215,7 +216,7 @@ func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(slot.Pub
 // keeps them.
 func replacedIn(err error) (entries []string) {
 	for _, t := range slot.Replaced(err) {
-		entries = append(entries, entry(0, t))
+		entries = append(entries, stored.Table{Name: t.String(), Replaced: true}.String())
 	}
 	return entries
 }

@@ -1,17 +1,15 @@
 package relay
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -54,8 +52,7 @@ func (r *recent) add(xid, table uint32, tables []string) {
 		return
 	}
 	// A new list, because a checkpoint may be written with the old one.
-	list := slices.DeleteFunc(slices.Clone(r.list), func(entry string) bool { return strings.HasSuffix(entry, " "+tables[table]) })
-	r.list = append(list, fmt.Sprintf("%d %s", xid, tables[table]))
+	r.list = stored.WithLastTransaction(r.list, tables[table], xid)
 }
 
 // newestRows are what the newest event of each table says. Once everything is published that was
@@ -107,7 +104,7 @@ func (n *newestRows) numbered(tables []string, column func(table string) string)
 		if row.relation == nil || i >= len(tables) {
 			continue
 		}
-		last := slot.Numbered{Table: tables[i], Column: column(tables[i]), Says: make(map[string]string)}
+		last := stored.LastRow{Table: tables[i], Column: column(tables[i]), Says: make(map[string]string)}
 		found, begin := false, 0
 		for at, end := range row.ends {
 			name := row.relation.Columns[at].Name
@@ -123,8 +120,8 @@ func (n *newestRows) numbered(tables []string, column func(table string) string)
 				last.Number, found = number, err == nil
 			}
 		}
-		if entry, err := json.Marshal(last); found && err == nil {
-			list = append(list, string(entry))
+		if found {
+			list = append(list, last.String())
 		}
 	}
 	return list

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -42,8 +43,8 @@ func planScan(f scanFacts) scanPlan {
 	plan := scanPlan{Recovery: sink.Recovery{Offsets: map[sink.Partition]int64{}, Inherited: map[sink.Partition]bool{}}}
 	c := f.stored
 	if c != nil {
-		plan.InVain.Coordinator, plan.InVain.Leader = slices.Contains(c.InVain, noCoordinator), slices.Contains(c.InVain, noLeader)
-		plan.InVain.Topics = c.MissingTopics()
+		missing := stored.ParseInVain(c.InVain)
+		plan.InVain.Coordinator, plan.InVain.Leader, plan.InVain.Topics = missing.TransactionCoordinator, missing.Leader, missing.DeletedTopics
 	}
 	switch {
 	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID && !c.Original:

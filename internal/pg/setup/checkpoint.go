@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -136,7 +137,7 @@ func lostCheckpoint(ctx context.Context, conn *pgx.Conn, opt Options, info *slot
 			return nil, err
 		}
 		if def != nil {
-			gap.Tables = append(gap.Tables, fmt.Sprintf("%d %s", def.OID, t))
+			gap.Tables = append(gap.Tables, stored.Table{OID: def.OID, Name: t.String()}.String())
 		}
 	}
 	return gap, nil

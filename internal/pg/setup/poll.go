@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
 )
@@ -182,7 +183,7 @@ func lostQuarantine(ctx context.Context, conn *pgx.Conn, opt Options, cursor ste
 		}, false, nil
 	}
 	if rows && !lost {
-		if err := conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where starts_with(slot || '.', $1 || '.'))", opt.Slot).Scan(&known); err != nil {
+		if err := conn.QueryRow(ctx, "select exists (select from walpost.checkpoint where $1 in (slot, "+stored.ShareCursorSQL("slot")+"))", opt.Slot).Scan(&known); err != nil {
 			return nil, false, failed("read the checkpoint", err)
 		}
 	}

@@ -1,21 +1,21 @@
 // Package stored encodes and decodes the structured strings in walpost's own tables. No other package
-// parses one, in Go or in SQL.
+// parses one, in Go or in SQL. Every later release must read what an earlier one wrote, so the formats never change.
 //
-// Every later release must read what an earlier one wrote, so the formats never change.
+//	tables                                 Table
+//	recent                                 LastTransaction, LastRow, GapFlags
+//	counted_in                             StatsPeriod
+//	slot                                   Source
+//	checkpoint.in_vain                     InVain
+//	checkpoint.producers                   Producer
+//	checkpoint.publication                 MarkTablesSQL, RewrittenPartition
+//	checkpoint_offset.topic_id             TopicID
+//	gap.reason                             GapKind
+//	gap.detail, problem, closed_because    GapDetail, GapProblem, BackfillSummary, GivenUp
+//	quarantine.detail                      QuarantineDetail
+//	the comment of walpost.checkpoint      VersionComment
 //
-//	column                                    type
-//	checkpoint.tables, gap.tables             Table
-//	checkpoint.recent, gap.recent             LastTransaction, LastRow, GapFlags
-//	checkpoint.in_vain                        Unavailable
-//	checkpoint.producers                      Producer
-//	checkpoint.counted_in, gap.counted_in     StatsPeriod
-//	checkpoint.publication                    DecodeMark, RewrittenPartition
-//	checkpoint_offset.topic_id                TopicID
-//	gap.reason                                GapKind
-//	gap.detail, problem, closed_because       GapDetail, GapProblem, BackfillSummary, GivenUp
-//	quarantine.detail                         QuarantineDetail
-//	slot, in every table                      Share
+// A column that holds one JSON document is decoded by encoding/json, into a struct of the package that writes it.
 //
-// A function whose name ends in SQL returns an SQL expression that does the same in a statement. Its
-// arguments are SQL expressions too, never values.
+// A function whose name ends in SQL returns a part of a statement. Its arguments are SQL expressions, never values.
+// The package has no connection, and imports nothing else of walpost.
 package stored

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/slot"
 )
@@ -95,12 +96,12 @@ select t.oid from unnest($1::bigint[]) as t (oid)
                 where a.relid::oid::bigint <> t.oid and a.relid::oid::bigint = any ($1::bigint[]))`
 
 // renamedSQL finds the tables that once had the name of an outbox table.
-const renamedSQL = `
-select n.nspname, c.relname, split_part(e, ' ', 2)
-  from walpost.checkpoint k, unnest(k.tables) e
-  join pg_class c on c.oid = split_part(e, ' ', 1)::oid and c.relkind in ('r', 'p') and not c.relispartition
+var renamedSQL = `
+select n.nspname, c.relname, was.name
+  from walpost.checkpoint k, ` + stored.TablesSQL("k.tables") + ` was
+  join pg_class c on c.oid = was.oid and c.relkind in ('r', 'p') and not c.relispartition
   join pg_namespace n on n.oid = c.relnamespace
- where k.slot = $1 and split_part(e, ' ', 2) = any ($2) and c.oid::bigint <> all ($3)
+ where k.slot = $1 and was.name = any ($2) and c.oid::bigint <> all ($3)
  order by c.oid`
 
 // Renamed returns the tables that once had the names of the given ones, and those names by OID. It also marks each

@@ -167,24 +167,27 @@ func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
 // unconfiguredTables is the doubt about a table of the gaps that the configuration does not name any more.
 // A gap may know a table by a partition's OID, or after a dump only by its name.
 func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
-	read := make(map[string]bool)
+	readOIDs, read := make(map[uint32]bool), make(map[string]bool)
 	for _, def := range j.rows.Tables() {
-		read[strconv.FormatUint(uint64(def.OID), 10)], read[def.String()], read[def.PublishedAs().String()] = true, true, true
+		readOIDs[def.OID], read[def.String()], read[def.PublishedAs().String()] = true, true, true
 	}
 	for _, gap := range j.Gaps {
 		for _, entry := range gap.Entries {
-			oid, name, _ := strings.Cut(entry, " ")
-			if oid == "0" || read[oid] || read[name] {
+			table, err := stored.ParseTable(entry)
+			if err != nil {
+				return nil, err
+			}
+			if table.Replaced || readOIDs[table.OID] || read[table.Name] {
 				continue
 			}
-			parent, err := j.rows.Above(ctx, name)
+			parent, err := j.rows.Above(ctx, table.Name)
 			if err != nil {
 				return nil, err
 			}
 			if read[parent] {
 				continue
 			}
-			if doubt, err := j.unconfiguredTable(ctx, gap, entry); err != nil || doubt != nil {
+			if doubt, err := j.unconfiguredTable(ctx, gap, table); err != nil || doubt != nil {
 				return doubt, err
 			}
 		}
@@ -193,9 +196,9 @@ func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
 }
 
 // unconfiguredTable is nil if another slot has read the table since before the gap, or if it has no new rows.
-func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, entry string) (*slot.Error, error) {
-	oid, name, _ := strings.Cut(entry, " ")
-	others, err := j.otherSlots(ctx, entry)
+func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table stored.Table) (*slot.Error, error) {
+	name := table.Name
+	others, err := j.otherSlots(ctx, table.String())
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +209,7 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, entry s
 	if gap.Asked {
 		j.opt.Log.Info("looking for new rows in a table that the relay does not read, for some minutes at most; new events wait meanwhile", zap.String("table", name))
 	}
-	written, known, err := j.rows.Written(ctx, oid, name, gap.Asked)
+	written, known, err := j.rows.Written(ctx, strconv.FormatUint(uint64(table.OID), 10), name, gap.Asked)
 	if err != nil || known && !written {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // topicMissing is sink.TopicMissing, as the quarantine stores it. This package must not import sink.
@@ -45,11 +46,11 @@ func (l *Live) blocks() (why, hint string) {
 // missingSQL finds a topic that a relay has found missing, and of which its checkpoint has records. An invented topic has none.
 // When the topic is made again, its waiting events are published before the relay notes the gap. So the last of them, which
 // stays in quarantine, counts for longer than that takes. The relays of other outboxes keep no rows of this table.
-const missingSQL = `
+var missingSQL = `
 select slot, topic, waits from (
   select slot, topic, state = 'topic' as waits from walpost.quarantine q
    where reason = '` + topicMissing + `' and (state = 'topic' or state = 'published' and resolved_at > now() - interval '2 minutes')
-     and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, unnest(c.tables) t where substr(t, strpos(t, ' ') + 1) = $2))
+     and (slot = $1 or source_table = $2 or slot in (select c.slot from walpost.checkpoint c, ` + stored.TablesSQL("c.tables") + ` t where t.name = $2))
   union
   select slot, topic, true from (` + checkpoint.DeletedTopicsSQL + `) d where slot = $1
   union

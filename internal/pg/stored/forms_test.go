@@ -1,0 +1,195 @@
+package stored
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+func same[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s (-want +got):\n%s", what, diff)
+	}
+}
+
+var tableEntries = map[string]Table{
+	"16391 public.outbox_events":     {OID: 16391, Name: "public.outbox_events"},
+	`4294967295 "7 up"."0 it's ""x"`: {OID: 4294967295, Name: `"7 up"."0 it's ""x"`},
+	`100 public."00 a"`:              {OID: 100, Name: `public."00 a"`},
+	`0 public."my outbox"`:           {Name: `public."my outbox"`, Replaced: true},
+	`00 public."my outbox"`:          {Name: `public."my outbox"`, Dumped: true},
+}
+
+func TestTable(t *testing.T) {
+	t.Parallel()
+	for entry, want := range tableEntries {
+		got, err := ParseTable(entry)
+		must.OK(t, err)
+		equal(t, entry, got, want)
+		equal(t, "encoded", want.String(), entry)
+		equal(t, "name of the entry", TableName(entry), want.Name)
+		equal(t, "name of the name", TableName(want.Name), want.Name)
+	}
+	for _, entry := range []string{"", "public.outbox", "-1 public.outbox", "4294967296 public.outbox"} {
+		if got, err := ParseTable(entry); err == nil {
+			t.Errorf("%q: got %+v, want an error", entry, got)
+		}
+	}
+}
+
+func TestFindTable(t *testing.T) {
+	t.Parallel()
+	entries := []string{"public.bare", "120 public.a", "12 public.b"}
+	got, found := FindTable(entries, 12)
+	equal(t, "found", found, true)
+	equal(t, "table", got, Table{OID: 12, Name: "public.b"})
+	_, found = FindTable(entries, 1)
+	equal(t, "a prefix of an OID", found, false)
+}
+
+const lastRowEntry = `{"table":"public.\"a b\"","column":"id","number":90,"says":{"id":"0a1b2c3d","note":""}}`
+
+var recentEntries = []string{"771 public.outbox_events", lastRowEntry, `772 public."a b"`, `4294967295 "wanted:1 x".new`}
+
+var lastTransactions = map[string]string{
+	"public.outbox_events": "771", `public."a b"`: "772", `"wanted:1 x".new`: "4294967295", `b"`: "", "public.outbox": "",
+}
+
+func TestLastTransaction(t *testing.T) {
+	t.Parallel()
+	for table, want := range lastTransactions {
+		xid, found := LastTransaction(recentEntries, table)
+		equal(t, table, xid, want)
+		equal(t, table+" found", found, want != "")
+	}
+	before := slices.Clone(recentEntries)
+	same(t, "replaced", WithLastTransaction(before, `public."a b"`, 800), []string{before[0], before[1], before[3], `800 public."a b"`})
+	same(t, "the argument", before, recentEntries)
+}
+
+func TestLastRow(t *testing.T) {
+	t.Parallel()
+	row := LastRow{Table: `public."a b"`, Column: "id", Number: 90, Says: map[string]string{"id": "0a1b2c3d", "note": ""}}
+	equal(t, "encoded", row.String(), lastRowEntry)
+	same(t, "decoded", LastRows(append([]string{"only"}, recentEntries...)), []LastRow{row})
+}
+
+func TestGapFlags(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		entries []string
+		flags   GapFlags
+	}{
+		{[]string{}, GapFlags{}},
+		{[]string{"only", "new"}, GapFlags{Only: true, NewTables: true}},
+		{[]string{"asked", "wanted:all"}, GapFlags{Asked: true, WantedAll: true}},
+		{[]string{"wanted:2026-03-04T05:06:07.000000008Z"}, GapFlags{WantedFrom: time.Date(2026, 3, 4, 6, 6, 7, 8, time.FixedZone("", 3600))}},
+	} {
+		same(t, "encoded", c.flags.Entries(), c.entries)
+		flags, others, err := CutGapFlags(slices.Concat(recentEntries, c.entries))
+		must.OK(t, err)
+		same(t, "flags", flags, c.flags)
+		same(t, "others", others, recentEntries)
+	}
+	if _, _, err := CutGapFlags([]string{"wanted:yesterday"}); err == nil {
+		t.Error("a malformed time is accepted")
+	}
+}
+
+func TestInVain(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		entries []string
+		value   InVain
+	}{
+		{[]string{}, InVain{}},
+		{[]string{"transaction coordinator", "leader"}, InVain{TransactionCoordinator: true, Leader: true}},
+		{[]string{"group coordinator", "topic leader", "topic a.1"}, InVain{GroupCoordinator: true, DeletedTopics: []string{"leader", "a.1"}}},
+	} {
+		same(t, "encoded", c.value.Entries(), c.entries)
+		same(t, "decoded", ParseInVain(append(c.entries, "of a newer release")), c.value)
+	}
+}
+
+func TestProducer(t *testing.T) {
+	t.Parallel()
+	for entry, want := range map[string]Producer{"0/0": {}, "9223372036854775807/32767": {ID: 1<<63 - 1, Epoch: 32767}} {
+		got, err := ParseProducer(entry)
+		must.OK(t, err)
+		equal(t, entry, got, want)
+		equal(t, "encoded", want.String(), entry)
+	}
+	if _, err := ParseProducer("7"); err == nil {
+		t.Error("a producer without an epoch is accepted")
+	}
+}
+
+const topicID TopicID = "j7sGsMTzyKC9KiR6yuXspA _viIBf1FRleIyj0UJGDOdA"
+
+var topicIDByCluster = map[string]string{"j7sGsMTzyKC9KiR6yuXspA": "_viIBf1FRleIyj0UJGDOdA", "j7sGs": "", "": ""}
+
+func TestTopicID(t *testing.T) {
+	t.Parallel()
+	for cluster, want := range topicIDByCluster {
+		id, ok := topicID.In(cluster)
+		equal(t, cluster, id, want)
+		equal(t, cluster+" ok", ok, want != "")
+	}
+}
+
+// statsPeriods has a period and an earlier one.
+var statsPeriods = map[[2]StatsPeriod]bool{
+	{"16387 00000001 1798666067.303862 never", "16387 00000001 1798666067.303862 never"}: true,
+	{"16387 00000002 1798666067.303862 never", "16387 00000001 1798666067.303862 never"}: false,
+	{"16387 00000001 1798666067.3 1798666070.5", "16387 00000001 1798666067.3"}:          true,
+	{"16387 00000001 1798666067.31", "16387 00000001 1798666067.3"}:                      false,
+	{"16387 00000001 1798666067.3", "16387 00000001 1798666067.3 1798666070.5"}:          false,
+	{"16387 00000001 1798666067.3", ""}:                                                  false,
+	{"", "16387 00000001 1798666067.3"}:                                                  false,
+	{"", ""}:                                                                             false,
+}
+
+func TestStatsPeriod(t *testing.T) {
+	t.Parallel()
+	for p, want := range statsPeriods {
+		equal(t, string(p[0]+" after "+p[1]), p[0].Continues(p[1]), want)
+	}
+}
+
+type sourceParts struct {
+	isCursor  bool
+	cursor    string
+	share, of int
+}
+
+var sources = map[Source]sourceParts{
+	"orders_2of4":             {false, "orders_2of4", 1, 1},
+	"orders_2of4.poll":        {true, "orders_2of4.poll", 1, 1},
+	"orders_2of4.poll.1of4":   {true, "orders_2of4.poll", 1, 4},
+	"orders_2of4.poll.2of4":   {true, "orders_2of4.poll", 2, 4},
+	"orders_2of4.poll.10of16": {true, "orders_2of4.poll", 10, 16},
+}
+
+func TestSource(t *testing.T) {
+	t.Parallel()
+	for s, want := range sources {
+		cursor, share, of := s.Share()
+		equal(t, string(s), sourceParts{s.IsCursor(), cursor, share, of}, want)
+		equal(t, "slot", s.Slot(), "orders_2of4")
+		if of > 1 {
+			equal(t, "encoded", ShareName(cursor, share, of), string(s))
+		}
+	}
+}
+
+func TestRewrittenPartition(t *testing.T) {
+	t.Parallel()
+	p := NewRewrittenPartition(16400, 16415, `public."day 1"`)
+	equal(t, "encoded", p, `16400/16415 public."day 1"`)
+	equal(t, "name", p.Name(), `public."day 1"`)
+}

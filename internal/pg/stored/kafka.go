@@ -1,0 +1,42 @@
+package stored
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Producer is an entry of checkpoint.producers: "id/epoch".
+type Producer struct {
+	ID    int64
+	Epoch int16
+}
+
+// String returns the entry.
+func (p Producer) String() string { return fmt.Sprintf("%d/%d", p.ID, p.Epoch) }
+
+// ParseProducer decodes an entry.
+func ParseProducer(entry string) (p Producer, err error) {
+	if _, err := fmt.Sscanf(entry, "%d/%d", &p.ID, &p.Epoch); err != nil {
+		return Producer{}, fmt.Errorf("producer %q: %w", entry, err)
+	}
+	return p, nil
+}
+
+// TopicID is checkpoint_offset.topic_id: the id of a Kafka cluster, a space, and the topic's id in that cluster.
+type TopicID string
+
+// In returns the topic's id, if it is of the given cluster.
+func (t TopicID) In(cluster string) (id string, ok bool) {
+	if id, ok := strings.CutPrefix(string(t), cluster+" "); ok {
+		return id, true
+	}
+	return "", false
+}
+
+// TopicIDInSQL is the result of In, or null.
+func TopicIDInSQL(topicID, cluster string) string {
+	return `case when starts_with(` + topicID + `, ` + cluster + ` || ' ') then substr(` + topicID + `, length(` + cluster + `) + 2) end`
+}
+
+// TopicIDSQL is the TopicID of a cluster and a topic's id.
+func TopicIDSQL(cluster, id string) string { return cluster + ` || ' ' || ` + id }

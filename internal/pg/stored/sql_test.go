@@ -1,0 +1,128 @@
+package stored
+
+import (
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
+
+// value returns the only value of a query.
+func value[T any](t *testing.T, conn *pgx.Conn, sql string, args ...any) (v T) {
+	t.Helper()
+	must.OK(t, conn.QueryRow(t.Context(), "select "+sql, args...).Scan(&v))
+	return v
+}
+
+// TestSQL checks each SQL fragment against the literals that the Go decoders are tested with.
+func TestSQL(t *testing.T) {
+	t.Parallel()
+	conn, err := pgx.Connect(t.Context(), testkit.Postgres(t, 0).NewDB(t))
+	must.OK(t, err)
+	defer func() { _ = conn.Close(t.Context()) }()
+
+	t.Run("tables", func(t *testing.T) {
+		from := " from " + TablesSQL("array[$1::text]") + " t"
+		for entry, want := range tableEntries {
+			var got Table
+			must.OK(t, conn.QueryRow(t.Context(), "select oid, name, replaced, dumped"+from+" where entry = $1", entry).Scan(&got.OID, &got.Name, &got.Replaced, &got.Dumped))
+			equal(t, entry, got, want)
+			equal(t, "OID", value[int64](t, conn, EntryOIDSQL+" from cast($1 as text) t", entry), int64(want.OID))
+			equal(t, "dumped", value[string](t, conn, EntryAsDumpedSQL+" from cast($1 as text) t", entry), Table{Name: want.Name, Dumped: true}.String())
+		}
+		equal(t, "no OID in a bare name", value[bool](t, conn, "oid is null and name = $1"+from, `"7 up".outbox`), true)
+	})
+
+	t.Run("recent", func(t *testing.T) {
+		for table, want := range lastTransactions {
+			equal(t, table, value[string](t, conn, LastTransactionSQL("$1::text[]", "$2"), recentEntries, table), want)
+		}
+		same(t, "rows", value[[]string](t, conn, "array_agg(row_table) from "+RecentSQL("$1::text[]")+" r where is_row", recentEntries), []string{LastRows(recentEntries)[0].Table})
+	})
+
+	t.Run("gap flags", func(t *testing.T) {
+		with := func(recent []string, f GapFlags) []string {
+			return value[[]string](t, conn, WithGapFlagsSQL("$1::text[]", "$2::text[]"), recent, f.Entries())
+		}
+		recent := []string{lastRowEntry, `7 "wanted:1 x".new`, "only", "asked", "wanted:2026-03-04T05:06:07Z"}
+		same(t, "asked again", with(recent, GapFlags{Asked: true}), []string{recent[0], recent[1], "only", recent[4], "asked"})
+		same(t, "all wanted", with(recent, GapFlags{Asked: true, WantedAll: true}), []string{recent[0], recent[1], "only", "asked", "wanted:all"})
+		equal(t, "only", value[bool](t, conn, OnlyFlagSQL("$1::text[]"), recent), true)
+		equal(t, "not only", value[bool](t, conn, OnlyFlagSQL("$1::text[]"), recentEntries), false)
+	})
+
+	t.Run("mark", func(t *testing.T) {
+		const mark = `{"Name":"walpost","OID":16423,"Insert":true,"Tables":[{"Schema":"7 up","Name":"it's \"x\"","OID":4294967295,"Membership":16424}]}`
+		equal(t, "tables", value[string](t, conn, "concat_ws('|', oid, schema, name) from "+MarkTablesSQL("$1")+" t", mark), `4294967295|7 up|it's "x"`)
+		equal(t, "no mark", value[int](t, conn, "count(*) from "+MarkTablesSQL("$1")+" t", ""), 0)
+		for oid, want := range map[uint32]bool{4294967295: true, 16423: false} {
+			equal(t, "has table", value[bool](t, conn, MarkHasTableSQL("$1", "$2::oid"), mark, oid), want)
+			equal(t, "has entry", value[bool](t, conn, EntryInMarkSQL+" from cast($1 as text) publication, cast($2 as text) t", mark, Table{OID: oid, Name: "a.b"}.String()), want)
+		}
+		equal(t, "no mark has a table", value[bool](t, conn, MarkHasTableSQL("$1", "1"), ""), false)
+
+		const a, b = `[{"Schema":"public","Name":"a","OID":1}]`, `[{"Schema":"public","Name":"b","OID":2}]`
+		with, has := MarkWithUnpublishedSQL("$1::text", "$2::text::jsonb"), MarkHasUnpublishedSQL("$1::text", "$2::text::jsonb")
+		withA := value[string](t, conn, with, mark, a)
+		withBoth := value[string](t, conn, with, withA, b)
+		same(t, "unpublished", []bool{
+			value[bool](t, conn, has, mark, a), value[bool](t, conn, has, withA, b), value[bool](t, conn, has, withBoth, a), value[bool](t, conn, has, withBoth, b),
+		}, []bool{false, false, true, true})
+	})
+
+	t.Run("topic id", func(t *testing.T) {
+		for cluster, want := range topicIDByCluster {
+			equal(t, cluster, value[string](t, conn, "coalesce("+TopicIDInSQL("$1::text", "$2::text")+", '')", topicID, cluster), want)
+			if want != "" {
+				equal(t, "encoded", value[TopicID](t, conn, TopicIDSQL("$1::text", "$2::text"), cluster, want), topicID)
+			}
+		}
+	})
+
+	t.Run("statistics", func(t *testing.T) {
+		for p, want := range statsPeriods {
+			equal(t, string(p[0]+" after "+p[1]), value[bool](t, conn, StatsPeriodContinuesSQL("$1::text", "$2::text"), p[0], p[1]), want)
+		}
+		now := value[StatsPeriod](t, conn, StatsPeriodSQL("'00000007000000000000002A'"))
+		prefix := value[StatsPeriod](t, conn, "oid || ' 00000007' from pg_database where datname = current_database()")
+		equal(t, string(now), now.Continues(prefix), true)
+	})
+
+	t.Run("sources", func(t *testing.T) {
+		for s, want := range sources {
+			equal(t, string(s), value[bool](t, conn, IsCursorSQL("$1::text"), s), want.isCursor)
+			equal(t, string(s), value[string](t, conn, ShareCursorSQL("$1::text"), s), want.cursor)
+			for other, parts := range sources {
+				equal(t, string(s+" and "+other), value[bool](t, conn, SameRelaySQL("$1::text", "$2::text"), s, other), want.cursor == parts.cursor && want.of == parts.of)
+			}
+		}
+	})
+
+	t.Run("gap texts", func(t *testing.T) {
+		summary := BackfillSummary(3, 5)
+		for _, p := range []string{"", summary, summary + "; rows were deleted", GivenUp + summary, "bad value " + summary} {
+			equal(t, p, value[bool](t, conn, BackfilledSQL("$1::text"), p), GapProblem(p).Published())
+			equal(t, p, value[bool](t, conn, GivenUpSQL("$1::text"), p), p == GivenUp+summary)
+		}
+		equal(t, "reason", value[string](t, conn, GivenUpReasonSQL("$1::text"), "given up: it's a test"), "it's a test")
+	})
+
+	t.Run("quarantine details", func(t *testing.T) {
+		for _, d := range []QuarantineDetail{"", "too large; raise it", "too large; raise it; not tried: no leader; start a broker"} {
+			equal(t, string(d), value[bool](t, conn, NotTriedSQL("$1::text"), d), d.NotTried() != "")
+			with := value[QuarantineDetail](t, conn, WithNotTriedSQL("$1::text", "$2::text"), d, "denied; grant it")
+			equal(t, string(d), with, QuarantineDetail(d.Refusal())+"; not tried: denied; grant it")
+		}
+	})
+
+	t.Run("version", func(t *testing.T) {
+		equal(t, "encoded", VersionComment(12), "walpost schema version 12")
+		for comment, want := range map[string]int{VersionComment(12): 12, VersionComment(12) + " of 13": 0, "": 0} {
+			equal(t, comment, value[int](t, conn, "coalesce("+VersionSQL("$1::text")+", 0)", comment), want)
+		}
+	})
+}
