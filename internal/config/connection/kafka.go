@@ -5,8 +5,29 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/sink"
 )
+
+// KafkaClient returns a client for a command that only reads. Unless command is empty, it is appended to the
+// client id. The caller calls CloseIdle.
+func KafkaClient(cfg *config.Config, readFile func(path string) ([]byte, error), command string) (*client.Client, error) {
+	opt, err := SinkOptions(cfg, readFile)
+	if err != nil {
+		return nil, err
+	}
+	if command != "" {
+		opt.ClientID += "-" + command
+	}
+	s := opt.Security
+	return client.New(client.Options{
+		Brokers: opt.Brokers, ClientID: opt.ClientID, RequestTimeout: opt.RequestTimeout,
+		Security: client.Security{
+			TLS: s.TLS, Mechanism: s.Mechanism, Username: s.Username, Password: s.Password,
+			Reread: s.Reread, RereadTLS: s.RereadTLS, OAuth: (*client.OAuth)(s.OAuth),
+		},
+	})
+}
 
 // SinkOptions are those of the configuration.
 func SinkOptions(cfg *config.Config, readFile func(path string) ([]byte, error)) (sink.Options, error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/sink"
 )
 
 // Options of Run.
@@ -35,16 +35,10 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 	if err != nil {
 		return health.CheckReport{}, err
 	}
-	var kafka *sink.Kafka
+	var kafka *client.Client
 	brokerCreates := opt.Connector != nil && !cfg.Topics.Create
 	if cfg.Sink == config.SinkKafka {
-		options, err := connection.SinkOptions(cfg, opt.ReadFile)
-		if err != nil {
-			return health.CheckReport{}, err
-		}
-		options.ClientID += "-check"
-		options.Acked, options.Topics.Ask = func([]sink.Ack) {}, brokerCreates
-		if kafka, err = sink.New(options); err != nil {
+		if kafka, err = connection.KafkaClient(cfg, opt.ReadFile, "check"); err != nil {
 			return health.CheckReport{}, err
 		}
 	}
@@ -59,7 +53,7 @@ func Run(ctx context.Context, opt Options) (health.CheckReport, error) {
 		cluster := kafka.Inspect(ctx, func() kafkafacts.Wanted {
 			postgres.Wait()
 			return db.wanted()
-		})
+		}, brokerCreates)
 		postgres.Wait()
 		wanted := db.wanted()
 		kafkaReport = health.CheckKafka(health.CheckKafkaFacts{

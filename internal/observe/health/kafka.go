@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -31,22 +32,22 @@ func kafkaCause(reason string) string {
 // probeFinding is the failure of the metadata request. It is nil where the fault lies with the caller's own
 // settings or network, which an instance on this machine shows by getting through.
 func (f *Facts) probeFinding() *Finding {
-	e, ok := errors.AsType[*sink.DeliveryError](f.Kafka.Err)
+	e, ok := errors.AsType[*client.Error](f.Kafka.Err)
 	if !ok {
 		return nil
 	}
 	code := KafkaUnreachable
-	if e.Class != sink.Passing {
+	if e.Verdict.Class != client.Passing {
 		code = KafkaRefuses
 	}
 	found := finding(code, "Kafka cannot be used from here: "+e.Error(), e.Hint())
-	found.Cause = cmp.Or(kafkaCause(e.Reason), found.Cause)
+	found.Cause = cmp.Or(kafkaCause(e.Verdict.Reason), found.Cause)
 	if l := f.Relay; l != nil {
 		hold := l.clusterHold()
 		switch {
 		case hold != nil:
 			found.Since = hold.Since
-		case l.KafkaContact.After(f.Kafka.At), (code == KafkaRefuses || e.Reason == "connection") && !l.KafkaContact.IsZero(): // a listener hangs up on a client without TLS or SASL
+		case l.KafkaContact.After(f.Kafka.At), (code == KafkaRefuses || e.Verdict.Reason == client.ReasonConnection) && !l.KafkaContact.IsZero(): // a listener hangs up on a client without TLS or SASL
 			return nil
 		default:
 			found.Since = l.KafkaContact

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -59,6 +60,11 @@ func (f *Facts) losesSlot() {
 	f.Exposed = map[int64]Exposure{3: {40, earlier.Add(-time.Hour), noon}}
 }
 
+// probeError is the same failure as a command's client reports it.
+func probeError(e *sink.DeliveryError) error {
+	return &client.Error{Partition: -1, Verdict: client.Verdict{Class: client.Class(e.Class), Reason: e.Reason, Hint: e.HintText}}
+}
+
 func holdOf(err *sink.DeliveryError) Hold {
 	return Hold{Topic: err.Topic, Reason: err.Reason, Detail: err.Error(), Hint: err.Hint(), Transient: err.Class == sink.Passing, Since: earlier}
 }
@@ -81,12 +87,15 @@ func TestDiagnose(t *testing.T) {
 		{"from another machine", "", func(f *Facts) { f.Relay = nil }},
 		{"no relay", "no_relay", (*Facts).exits},
 		{"starting", "starting", func(f *Facts) { f.Slot.Active, f.Relay = false, &Instance{State: "starting"} }},
-		{"broker down", "kafka_unreachable", func(f *Facts) { f.stalls(KafkaUnreachable, kafkaDown, holdOf(kafkaDown)); f.Kafka.Err = kafkaDown }},
-		{"broker down, beside the standby", "kafka_unreachable", func(f *Facts) { f.standsBy(); f.Kafka.Err = kafkaDown }},
-		{"only this shell cannot reach Kafka", "", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = kafkaDown, noon.Add(time.Second) }},
-		{"only this shell has a wrong password", "", func(f *Facts) { f.Kafka.Err = wrongLogin }},
+		{"broker down", "kafka_unreachable", func(f *Facts) {
+			f.stalls(KafkaUnreachable, kafkaDown, holdOf(kafkaDown))
+			f.Kafka.Err = probeError(kafkaDown)
+		}},
+		{"broker down, beside the standby", "kafka_unreachable", func(f *Facts) { f.standsBy(); f.Kafka.Err = probeError(kafkaDown) }},
+		{"only this shell cannot reach Kafka", "", func(f *Facts) { f.Kafka.Err, f.Relay.KafkaContact = probeError(kafkaDown), noon.Add(time.Second) }},
+		{"only this shell has a wrong password", "", func(f *Facts) { f.Kafka.Err = probeError(wrongLogin) }},
 		{"wrong Kafka password", "kafka_refuses", func(f *Facts) { f.stalls(KafkaRefuses, wrongLogin, holdOf(wrongLogin)); f.Slot.Active = false }},
-		{"wrong Kafka password, from another machine", "kafka_refuses no_relay", func(f *Facts) { f.exits(); f.Instances, f.Kafka.Err = []slot.User{{}}, wrongLogin }},
+		{"wrong Kafka password, from another machine", "kafka_refuses no_relay", func(f *Facts) { f.exits(); f.Instances, f.Kafka.Err = []slot.User{{}}, probeError(wrongLogin) }},
 		{"wrong PostgreSQL password", "not_permitted", func(f *Facts) {
 			f.Relay, f.Unreachable = nil, &pg.Error{Text: "password authentication failed", HintText: "check the password", Err: &pgconn.PgError{Code: "28P01"}}
 		}},

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -9,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/topology"
 	"github.com/walpost/walpost/sink"
@@ -37,12 +39,13 @@ func (g *Gatherer) probe(ctx context.Context) health.Probe {
 		return health.Probe{}
 	}
 	p := health.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
-	kafka, err := KafkaToAsk(g.Config, g.ReadFile)
+	kafka, err := connection.KafkaClient(g.Config, g.ReadFile, "status")
 	if p.Err = err; err != nil {
 		return p
 	}
 	defer kafka.CloseIdle()
-	if p.Cluster, p.Err = kafka.Reach(ctx, probePatience); p.Err != nil && len(kafka.Status().Holds) == 0 {
+	p.Cluster, p.Err = kafka.Reach(ctx, probePatience)
+	if e, ok := errors.AsType[*client.Error](p.Err); ok && e.Pending {
 		p.Cluster, p.Err = kafka.Reach(ctx, slowPatience)
 	}
 	return p
