@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -258,7 +257,7 @@ func (f *fence) giveUp(err error) bool {
 	if !ok {
 		return false
 	}
-	why, hint, _ := strings.Cut(given.Error(), "; ")
+	why, hint := given.explain()
 	f.k.log.Warn("no fence against predecessors: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", hint))
 	f.off, f.id, f.inVain = given.Error(), "", !errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
 	return true
