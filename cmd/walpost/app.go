@@ -69,7 +69,7 @@ func (a *app) loadResolved(cmd *cobra.Command, need config.Need) (*config.Config
 	if err != nil {
 		return nil, err
 	}
-	return ops.ResolvePatterns(cmd.Context(), cfg, false)
+	return a.ResolvePatterns(cmd.Context(), cfg, false)
 }
 
 // logger writes to stderr, in the form that the configuration asks for. The caller defers logging.Flush.

@@ -30,7 +30,9 @@ at once unless you pass --plan.`,
   walpost cleanup --retention-published 72h --yes
   walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.Cleanup(cmd.Context(), f, a.printCleanup) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return ops.Cleanup(cmd.Context(), &a.App, f, a.printCleanup)
+		},
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")

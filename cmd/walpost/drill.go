@@ -102,7 +102,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if err != nil {
 		return opt, err
 	}
-	if err := ops.NeedsTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
+	if err := ops.RequireOutboxTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
 		return opt, err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -282,7 +282,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	case drill.RoleRelay:
 		return a.drillRelay(intake, ctx, drillConfig(&cfg, spec), spec)
 	case drill.RoleReplay:
-		return a.ReplayTopic(ctx, drillConfig(&cfg, spec))
+		return ops.ReplayTopic(ctx, &a.App, drillConfig(&cfg, spec))
 	default:
 		return cli.UsageError(fmt.Sprintf("unknown role %q", role), `see "walpost drill --help"`)
 	}

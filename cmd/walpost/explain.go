@@ -63,7 +63,7 @@ func (a *app) explain(cmd *cobra.Command, file string, all bool) error {
 	} else {
 		err = printExplanation(cli.Verbatim(a.Stdout), verdict, file, entries, all)
 		if a.ConnectorState != "" {
-			cli.PrintNote(a.Stderr, a.ConnectorState)
+			a.Note(a.ConnectorState)
 		}
 	}
 	if err != nil || code == cli.OK {

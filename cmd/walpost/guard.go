@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command/ops"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -24,7 +25,9 @@ now.`,
 		Example: `  walpost guard --once --guard-wal-budget 50GiB
   walpost guard --once --guard-on-critical release`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.Guard(cmd.Context(), once, a.printVerdict) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return ops.Guard(cmd.Context(), &a.App, once, a.printVerdict)
+		},
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "check once and exit, for example from cron")
 	config.AddFlags(cmd.Flags(), func(o *config.Option) bool { return o.Name == "guard.wal_budget" || o.Name == "guard.on_critical" })

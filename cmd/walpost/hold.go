@@ -5,13 +5,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command/ops"
-	"github.com/walpost/walpost/internal/config"
 )
 
 func newHoldCommand(a *app) *cobra.Command {
@@ -30,7 +27,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Example: `  walpost hold add --aggregate order/4711 --reason "litigation"
   walpost hold add --tenant acme --until 2027-06-30 --reason "audit"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.AddHold(cmd.Context(), f) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return ops.AddHold(cmd.Context(), &a.App, f) },
 	}
 	flags := add.Flags()
 	flags.StringVar(&f.Aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
@@ -43,16 +40,16 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Short:   "List the legal holds",
 		Example: `  walpost hold list`,
 		Args:    noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.OnHolds(cmd.Context(), func(ctx context.Context, conn *pgx.Conn, _ *config.Config) error { return a.listHolds(ctx, conn) })
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.listHolds(cmd.Context()) },
 	}
 	remove := &cobra.Command{
 		Use:     "remove ID",
 		Short:   "Lift a legal hold",
 		Example: `  walpost hold remove 3 --reason "case closed"`,
 		Args:    cobra.ExactArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.RemoveHold(cmd.Context(), f, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return ops.RemoveHold(cmd.Context(), &a.App, f, args[0])
+		},
 	}
 	remove.Flags().StringVar(&f.Reason, "reason", "", "why the hold is lifted")
 	remove.Flags().BoolVar(&f.Plan, "plan", false, "show what would happen without changing anything")
@@ -71,8 +68,8 @@ type reportHold struct {
 	Since     time.Time  `json:"since"`
 }
 
-func (a *app) listHolds(ctx context.Context, conn *pgx.Conn) error {
-	list, err := checkpoint.RetentionHolds(ctx, conn)
+func (a *app) listHolds(ctx context.Context) error {
+	list, err := ops.ListHolds(ctx, &a.App)
 	if err != nil {
 		return err
 	}

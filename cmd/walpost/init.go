@@ -101,7 +101,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if cfg.Postgres.HasPatterns() && f.print {
 		return cli.UsageError("--print: only the database knows which tables a pattern matches", "omit --print, or name the tables in full")
 	}
-	if cfg, err = ops.ResolvePatterns(cmd.Context(), cfg, true); err != nil {
+	if cfg, err = a.ResolvePatterns(cmd.Context(), cfg, true); err != nil {
 		return err
 	}
 	check, err := rows.CheckTable(cfg)
@@ -138,7 +138,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if f.print {
 		return a.printSQL(opt, setup.SQL)
 	}
-	result, granted, err := a.Init(cmd.Context(), cfg, opt, f.reason)
+	result, granted, err := ops.Init(cmd.Context(), &a.App, cfg, opt, f.reason)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
 	sql, err := text(opt)
 	if err != nil {
-		return ops.Exit(err)
+		return ops.WithExitCode(err)
 	}
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {

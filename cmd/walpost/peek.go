@@ -25,7 +25,7 @@ REPLICATION and one free replication slot.`,
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.Peek(cmd.Context(), f, func(out *ops.Peeked) error { return a.printPeeked(out, f) })
+			return ops.Peek(cmd.Context(), &a.App, f, func(out *ops.Peeked) error { return a.printPeeked(out, f) })
 		},
 	}
 	cmd.Flags().IntVar(&f.Limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
@@ -56,7 +56,7 @@ func (a *app) printPeeked(out *ops.Peeked, f ops.PeekOptions) error {
 		}
 	}
 	if n := f.Limit; n > 0 && len(out.Events) >= n && out.Events[n-1].Quarantine != nil {
-		cli.PrintNote(a.Stderr, fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
+		a.Note(fmt.Sprintf("these are the first %d events in quarantine; --limit shows more", n))
 	}
 	s := out.Slot
 	switch {

@@ -27,15 +27,18 @@ the command itself with --offline.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	sub := func(use, short, example string, args cobra.PositionalArgs, do func(*ops.QuarantineRun, context.Context) error) *cobra.Command {
+	sub := func(use, short, example string, args cobra.PositionalArgs, run func(ctx context.Context, args []string) error) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Example: example, Args: args}
 		c.RunE = func(cmd *cobra.Command, args []string) error {
 			flags := cmd.Flags()
 			f.HasToTopic, f.HasKey, f.HasPayload, f.OffersAll = flags.Changed("to-topic"), flags.Changed("key"), flags.Changed("payload"), flags.Lookup("all") != nil
-			return a.Quarantine(cmd.Context(), f, args, do)
+			return run(cmd.Context(), args)
 		}
 		cmd.AddCommand(c)
 		return c
+	}
+	inShares := func(do func(*ops.QuarantineRun, context.Context) error) func(context.Context, []string) error {
+		return func(ctx context.Context, args []string) error { return ops.OnQuarantine(ctx, &a.App, f, args, do) }
 	}
 	some := func(c *cobra.Command) {
 		c.Flags().StringVar(&f.Topic, "in-topic", "", "select the events of this `topic`")
@@ -47,13 +50,14 @@ the command itself with --offline.`,
 		c.Flags().DurationVar(&f.Wait, "wait", 30*time.Second, "how long to wait for the relay without progress")
 		addOfflineFlags(c, &f.Offline)
 	}
-	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs, a.listQuarantine)
+	list := sub("list", "List refused events and how many events each one blocks", "  walpost quarantine list --code MESSAGE_TOO_LARGE", noArgs,
+		func(ctx context.Context, _ []string) error { return a.listQuarantine(ctx, f) })
 	some(list)
 	list.Flags().IntVar(&f.Limit, "limit", 50, "maximum number of events to show")
 	show := func(r *ops.QuarantineRun, ctx context.Context) error { return a.showQuarantined(ctx, r, onlyPayload) }
-	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), show).
+	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), inShares(show)).
 		Flags().BoolVar(&onlyPayload, "payload", false, "print only the payload")
-	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, (*ops.QuarantineRun).Retry)
+	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, inShares((*ops.QuarantineRun).Retry))
 	retry.Long = `Publish refused events after you have fixed the cause, followed in order by the events
 that they block. Given its ID, retry also publishes a discarded event, after any newer
 events of its aggregate.`
@@ -61,7 +65,7 @@ events of its aggregate.`
 	acts(retry)
 	retry.Flags().BoolVar(&f.All, "all", false, "select all events")
 	retry.Flags().BoolVar(&f.Overwrite, "overwrite", false, "allow a discarded event into a compacted topic, where it becomes the latest value of its key")
-	discard := sub("discard ID...", "Give up events and unblock their aggregates", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, (*ops.QuarantineRun).Discard)
+	discard := sub("discard ID...", "Give up events and unblock their aggregates", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, inShares((*ops.QuarantineRun).Discard))
 	some(discard)
 	acts(discard)
 	discard.Long = `Give up an event so that later events of its aggregate are published. The event stays in
@@ -70,7 +74,7 @@ it, unless its row was too large.`
 	discard.Flags().StringVar(&f.Reason, "reason", "", "reason, stored with the event")
 	replace := sub("replace [ID...]", "Publish events with a different topic, key or payload",
 		"  walpost quarantine replace 17 --payload event.json --reason \"too large\"\n  walpost quarantine replace --without-topic --to-topic orders --reason \"bad type\"",
-		cobra.ArbitraryArgs, (*ops.QuarantineRun).Replace)
+		cobra.ArbitraryArgs, inShares((*ops.QuarantineRun).Replace))
 	some(replace)
 	acts(replace)
 	replace.Flags().StringVar(&f.ToTopic, "to-topic", "", "new `topic`, which must exist")
@@ -81,12 +85,13 @@ it, unless its row was too large.`
 	replace.Flags().BoolVar(&f.Overwrite, "overwrite", false, "allow a move to or within a compacted topic, where an old event becomes the latest value of its key")
 	replace.Long = `Publish refused events with a different topic, key or payload. Everything else,
 including the headers, stays the same.`
-	some(sub("export", "Print refused and blocked events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs, (*ops.QuarantineRun).Export))
+	some(sub("export", "Print refused and blocked events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs,
+		func(ctx context.Context, _ []string) error { return ops.ExportQuarantine(ctx, &a.App, f) }))
 	return cmd
 }
 
-func (a *app) listQuarantine(r *ops.QuarantineRun, ctx context.Context) error {
-	l, err := r.List(ctx)
+func (a *app) listQuarantine(ctx context.Context, f *ops.QuarantineOptions) error {
+	l, err := ops.ListQuarantine(ctx, &a.App, f)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	f.Wanted = wanted
-	return a.Recover(cmd.Context(), f.RecoverOptions, a.printRecoveryPlan)
+	return ops.Recover(cmd.Context(), &a.App, f.RecoverOptions, a.printRecoveryPlan)
 }
 
 func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {

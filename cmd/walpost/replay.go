@@ -31,7 +31,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 				f.Selector = selectors[i]
 			}
 			f.HasRate = cmd.Flags().Changed("rate")
-			return a.Replay(cmd.Context(), f)
+			return ops.Replay(cmd.Context(), &a.App, f)
 		},
 	}
 	flags := cmd.Flags()

@@ -128,7 +128,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	case errors.Is(context.Cause(hard), errOutOfRoom) && !relay.IsFenced(err):
 		return errOutOfRoom
 	case err == nil:
-		a.DropOnStop(context.WithoutCancel(hard), cfg, log)
+		ops.DropOnStop(context.WithoutCancel(hard), &a.App, cfg, log)
 		log.Info("stopped")
 		return nil
 	case relay.IsFenced(err):

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +26,7 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 	var out bytes.Buffer
 	a.Stdout = &out
 	var worst *health.Verdict
-	err := a.InShares(ops.SharesOf(cfg), func() error {
+	err := a.ForEachShare(ops.SharesOf(cfg), func() error {
 		if a.Share != ops.SharesOf(cfg)[0] {
 			_, _ = fmt.Fprintln(a.Stdout)
 		}
@@ -35,7 +34,7 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 		if found != nil && (worst == nil || found.Verdict.Severity.Worse(worst.Severity)) {
 			worst = &found.Verdict
 			all.Verdict = *worst
-			all.Verdict.Text += " (" + strings.TrimSuffix(ops.InShare(a.Share), ": ") + ")"
+			all.Verdict.Text += " (" + ops.ShareLabel(a.Share) + ")"
 		}
 		if !a.JSON() {
 			return err
@@ -46,11 +45,11 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 		}
 		all.Healthy = all.Healthy && one.Healthy
 		for _, p := range one.Problems {
-			p.Text = ops.InShare(a.Share) + p.Text
+			p.Text = ops.ShareLabel(a.Share) + ": " + p.Text
 			all.Problems = append(all.Problems, p)
 		}
 		for _, f := range one.Findings {
-			f.Text = ops.InShare(a.Share) + f.Text
+			f.Text = ops.ShareLabel(a.Share) + ": " + f.Text
 			all.Findings = append(all.Findings, f)
 		}
 		out.Reset()

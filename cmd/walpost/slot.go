@@ -20,7 +20,7 @@ func newSlotCommand(a *app) *cobra.Command {
 	sub := func(c *cobra.Command, do func(*ops.SlotRun, context.Context) error) {
 		f := &ops.SlotOptions{}
 		c.Args = noArgs
-		c.RunE = func(cmd *cobra.Command, _ []string) error { return a.OnSlot(cmd.Context(), f, do) }
+		c.RunE = func(cmd *cobra.Command, _ []string) error { return ops.OnSlot(cmd.Context(), &a.App, f, do) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.To, "to", "", "new position, as an `LSN`; the end of the WAL by default")

@@ -70,7 +70,7 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report, error) {
 	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
-		return nil, ops.Exit(err)
+		return nil, ops.WithExitCode(err)
 	}
 	if f.WrongSource != nil && !f.HadSlot {
 		return nil, f.WrongSource
@@ -90,7 +90,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return nil, err
 	}
 	if f.Unreachable != nil && (!described || f.Maintenance == nil) {
-		return &r, ops.Exit(f.Unreachable)
+		return &r, ops.WithExitCode(f.Unreachable)
 	}
 	for _, err := range f.Skipped {
 		a.Warn(err.Error(), problem.Hint(err))
@@ -113,7 +113,7 @@ func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
 		return &problem.Error{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
 	}
 	for _, x := range found {
-		cli.PrintNote(a.Stderr, "as announced: "+x.Text)
+		a.Note("as announced: " + x.Text)
 	}
 	return nil
 }

@@ -98,11 +98,11 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	defer logging.Flush(release.Log)
-	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := ops.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
-		return ops.Exit(err)
+		return err
 	}
-	return a.TakeSlot(cmd.Context(), cfg, plan, release)
+	return ops.TakeSlot(cmd.Context(), &a.App, cfg, plan, release)
 }
 
 func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) takeover.Options {
@@ -152,9 +152,9 @@ func planExit(p *takeover.Plan) error {
 
 // printPlan is takeover --plan.
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
-	plan, err := a.LookAtTakeover(cmd.Context(), cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := ops.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
-		return ops.Exit(err)
+		return err
 	}
 	if a.JSON() {
 		err = cli.WriteJSON(a.Stdout, newPlanReport(cfg.Debezium.Config, plan))

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,13 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/command/ops"
-	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -275,59 +269,6 @@ func TestTakeoverPlan(t *testing.T) {
 	}
 	if slot["backlog_bytes"] == nil || slot["backlog_bytes"] != slot["lag_bytes"] {
 		t.Errorf("the deprecated backlog_bytes is %v, and lag_bytes %v", slot["backlog_bytes"], slot["lag_bytes"])
-	}
-}
-
-// TestNoteTakeover: the checkpoint follows the slot only where Debezium has had it since. Else an operator may have moved
-// the slot, or made it anew, and the relay has to see that.
-func TestNoteTakeover(t *testing.T) {
-	t.Parallel()
-	r := newPlanRig(t)
-	r.exec("create schema walpost")
-	r.exec(checkpoint.Statements()...)
-	r.slot("s", "create publication s for table outbox")
-	at := r.confirmed("s")
-	const before = pglogrepl.LSN(100)
-	for name, test := range map[string]struct {
-		stored pglogrepl.LSN
-		held   bool
-		want   pglogrepl.LSN
-	}{
-		"nothing is known": {0, false, before},
-		"older":            {before - 1, false, before},
-		"newer":            {before + 1, false, at},
-		"until now":        {0, true, at},
-	} {
-		r.exec("delete from walpost.checkpoint", "insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, producers) values ('s', '7', 1, '"+before.String()+"', '', '{1/0}')")
-		must.OK(t, ops.NoteTakeover(t.Context(), r.cfg, "s", test.stored, test.held))
-		c, err := checkpoint.Read(t.Context(), r.conn, "s")
-		if err != nil || c.LSN != test.want || len(c.Producers) > 0 {
-			t.Errorf("%s: the checkpoint is at %s, want %s; producers %v, %v", name, c.LSN, test.want, c.Producers, err)
-		}
-	}
-}
-
-// TestDropOnStop: slot.drop.on.stop gives up no event that is committed already.
-func TestDropOnStop(t *testing.T) {
-	t.Parallel()
-	r := newPlanRig(t)
-	r.slot("s", "create publication s for all tables")
-	core, logs := observer.New(zap.WarnLevel)
-	a := &ops.App{Stderr: io.Discard, Connector: &connectorconfig.Spec{SlotDropOnStop: true, PublicationAutocreate: "disabled", TableInclude: []string{`public\.outbox`}}}
-	a.Connector.Router.TopicPrefix = "app"
-	cfg := &config.Config{Sink: config.SinkKafka, Postgres: config.Postgres{DSN: r.cfg.ConnString(), Slot: "s", Publication: "s"}}
-	there := func() (is bool) {
-		must.OK(t, r.conn.QueryRow(t.Context(), "select exists (select from pg_replication_slots where slot_name = 's')").Scan(&is))
-		return is
-	}
-	a.DropOnStop(t.Context(), cfg, zap.New(core))
-	if !there() || logs.FilterMessageSnippet("slot kept").Len() != 1 {
-		t.Errorf("there is an event, and the slot is there: %t; %v", there(), logs.All())
-	}
-	r.exec("select pg_replication_slot_advance('s', pg_current_wal_insert_lsn())", "insert into other values (1)")
-	a.DropOnStop(t.Context(), cfg, zap.New(core))
-	if there() {
-		t.Errorf("there is no event, and the slot is kept: %v", logs.All())
 	}
 }
 

@@ -68,7 +68,7 @@ func addWindow(flags *pflag.FlagSet, f *ops.VerifyOptions) {
 func (a *app) noteSettle(cmd *cobra.Command, f *ops.VerifyOptions) {
 	now := time.Now()
 	if _, to, _ := f.Window(now); to.Equal(now.Add(-f.Settle)) && !cmd.Flags().Changed("settle") && !a.JSON() {
-		cli.PrintNote(a.Stderr, "the events of the last minute are left out; --settle 0s compares them, too")
+		a.Note("the events of the last minute are left out; --settle 0s compares them, too")
 	}
 }
 
@@ -77,7 +77,7 @@ func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
 	if err != nil {
 		return err
 	}
-	if err := ops.NeedsTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
+	if err := ops.RequireOutboxTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -91,18 +91,18 @@ func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
 		return err
 	}
 	if f.Daily != "" {
-		return a.VerifyDays(cmd.Context(), cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
+		return ops.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
 			return verified(r, len(gaps) > 0), a.printVerified(r, gaps, pending)
 		})
 	}
-	report, gaps, err := a.VerifyWindow(cmd.Context(), cfg, f, opt)
+	report, gaps, err := ops.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
 	if err != nil {
 		return err
 	}
 	if len(report.Deleting) == 0 {
 		a.noteSettle(cmd, f)
 	}
-	if err := a.printVerified(report, gaps, ops.MendPending(cmd.Context(), cfg, report)); err != nil || ops.IsProven(report, gaps) {
+	if err := a.printVerified(report, gaps, ops.MendPending(cmd.Context(), &a.App, cfg, report)); err != nil || ops.IsProven(report, gaps) {
 		return err
 	}
 	if ops.IsUncomparable(report, gaps) {
@@ -435,7 +435,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 				what = thousands(verify.MostReplayed) + " of the " + thousands(n) + " events that are missing or wrong, behind what the topics have; then run verify again"
 			}
 			if r.Counts[verify.Changed]+r.Counts[verify.WrongKey]+r.Counts[verify.WrongTopic] > 0 {
-				cli.PrintNote(a.Stderr, "after a restore or a failover, look at these records first. One with the header "+sink.ReplacedHeader+
+				a.Note("after a restore or a failover, look at these records first. One with the header " + sink.ReplacedHeader +
 					" is what an operator has published in place of the event, and a replay would publish the first form")
 			}
 			_, err = fmt.Fprintf(cli.Verbatim(a.Stdout), "\nThis publishes %s:\n%s\n", what, again)

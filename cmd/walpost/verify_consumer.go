@@ -58,7 +58,7 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *ops.VerifyOptions, opt verif
 	if opt.From, opt.To, err = f.Window(time.Now()); err != nil {
 		return err
 	}
-	report, err := a.CompareConsumer(cmd.Context(), cfg, opt, f.Limit)
+	report, err := ops.CompareConsumer(cmd.Context(), &a.App, cfg, opt, f.Limit)
 	if err != nil {
 		return err
 	}

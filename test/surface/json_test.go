@@ -15,7 +15,7 @@ import (
 // outputs names what each function prints as JSON. When a function moves, change its key and keep the name.
 var outputs = map[string]string{
 	"internal/command/ops App.Say":                   "any message",
-	"internal/command/ops App.operate":               "any operation",
+	"internal/command/ops Session.Operate":           "any operation",
 	"internal/command/ops App.PrintSteps":            "any operation --plan",
 	"cmd/walpost app.check":                          "check",
 	"cmd/walpost app.printCleanup":                   "cleanup",
@@ -31,7 +31,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.listHolds":                      "hold list",
 	"cmd/walpost app.printSetup":                     "init",
 	"cmd/walpost app.printSQL":                       "init --print",
-	"internal/command/ops App.proposeMapping":        "init (proposed mapping)",
+	"internal/command/ops proposeMapping":            "init (proposed mapping)",
 	"cmd/walpost app.printKafkaOnly":                 "kafka-only",
 	"cmd/walpost app.printPeeked":                    "peek",
 	"internal/command/ops QuarantineRun.exportEvent": "quarantine export",
@@ -43,7 +43,7 @@ var outputs = map[string]string{
 	"cmd/walpost app.printCursorStatus":              "status (poll)",
 	"cmd/walpost app.sharesStatus":                   "status (shares)",
 	"cmd/walpost app.printVerified":                  "verify",
-	"internal/command/ops App.VerifyDays":            "verify --daily",
+	"internal/command/ops VerifyDays":                "verify --daily",
 	"cmd/walpost app.printConsumer":                  "verify consumer",
 	"cmd/walpost app.printVersion":                   "version",
 	"sink printable":                                 "run --sink stdout",

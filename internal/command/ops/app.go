@@ -19,8 +19,9 @@ const (
 	FormatJSON  = "json"
 )
 
-// App is what the commands share during one run of the program. Flags stay with the caller, which
-// supplies the two functions that need them.
+// App is one run of the program: its output streams, the way to load its configuration, and the Debezium connector
+// that the configuration names. It has no connections; Run opens them in a Session. Flags stay in cmd/walpost, which
+// supplies Load and RunRelay.
 type App struct {
 	Stdout io.Writer // results
 	Stderr io.Writer // everything else
@@ -47,14 +48,17 @@ type App struct {
 	storage        takeover.Storage      // of the connector's position
 }
 
-// commandName is the last word of the command.
-func (a *App) commandName() string { return a.Command[strings.LastIndexByte(a.Command, ' ')+1:] }
+// Name returns the last word of the command, such as "drop".
+func (a *App) Name() string { return a.Command[strings.LastIndexByte(a.Command, ' ')+1:] }
 
 // JSON says whether the result is for a program.
 func (a *App) JSON() bool { return a.Format == FormatJSON }
 
 // Warn prints a warning with its hint.
 func (a *App) Warn(text, hint string) { cli.PrintWarning(a.Stderr, text, a.WithFlags(hint)) }
+
+// Note prints a line of progress.
+func (a *App) Note(text string) { cli.PrintNote(a.Stderr, text) }
 
 // WithFlags is CompleteHint, also before the configuration is loaded.
 func (a *App) WithFlags(hint string) string {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
@@ -27,75 +26,74 @@ type CleanupOptions struct {
 	Reason    string
 }
 
+var cleanupSpec = Spec{Purpose: "cleanup", Direct: true}
+
 // Cleanup deletes the rows that are old enough, or shows the plan.
-func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+func Cleanup(ctx context.Context, a *App, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	if err := NeedsTable(cfg, "there is nothing to clean up", "PostgreSQL removes the messages with its WAL"); err != nil {
+	if err := RequireOutboxTable(cfg, "there is nothing to clean up", "PostgreSQL removes the messages with its WAL"); err != nil {
 		return err
 	}
 	if f.Forget != "" {
-		return a.forgetTopic(ctx, cfg, f)
+		if err := RequireReason(f.Reason, f.Plan); err != nil {
+			return err
+		}
+		return a.Run(ctx, cfg, cleanupSpec, func(s *Session) error { return forgetTopic(ctx, s, f) })
 	}
 	if cfg.Retention.Published == 0 {
 		return cli.UsageError("nothing says how long published rows stay", "set retention.published, or --retention-published 72h")
 	}
-	conn, err := a.operatorConn(ctx, cfg, "cleanup")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if cfg.Source != config.SourcePoll { // a cursor names its table
-		if err := a.ownSlot(ctx, conn, cfg); err != nil {
+	return a.Run(ctx, cfg, cleanupSpec, func(s *Session) error { return deleteRows(ctx, s, f, show) })
+}
+
+func deleteRows(ctx context.Context, s *Session, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+	if s.Config.Source != config.SourcePoll { // a cursor names its table
+		if err := s.RefuseForeignSlot(ctx); err != nil {
 			return err
 		}
 	}
-	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
+	translation, err := s.Translation(ctx)
 	if err != nil {
 		return StartExit(err)
 	}
-	tables, err := cleanup.Tables(ctx, conn, translation, cfg)
+	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
-	ask := a.askingRelayOrKafka(ctx, conn, cfg)
+	ask := askingRelayOrKafka(ctx, s)
 	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
-		p := cli.NewProgress(a.Stderr, nil)
+		p := cli.NewProgress(s.Stderr, nil)
 		defer p.End()
-		s := cleanup.Sweeper(cfg, conn)
-		s.Plan, s.Wait = plan, f.Wait
-		s.Ask = ask
-		s.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
-		results, err := s.Sweep(ctx, tables)
-		switch {
-		case errors.Is(err, checkpoint.ErrNoStore):
-			return nil, &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`}
-		case errors.Is(err, retention.ErrBusy):
+		sweeper := cleanup.Sweeper(s.Config, s.Conn)
+		sweeper.Plan, sweeper.Wait = plan, f.Wait
+		sweeper.Ask = ask
+		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
+		results, err := sweeper.Sweep(ctx, tables)
+		if errors.Is(err, retention.ErrBusy) {
 			return nil, &problem.Error{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
-		case err != nil:
-			return nil, Exit(err)
 		}
-		return results, nil
+		return results, RequireStore(err, `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`)
 	}
 	planned, err := sweep(ctx, true)
 	if err != nil {
 		return err
 	}
-	steps := cleanupSteps(planned, cfg.Retention.Published)
-	look := f.Plan || !f.Yes && cli.IsTerminal(a.Stdout)
+	steps := cleanupSteps(planned, s.Config.Retention.Published)
+	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)
 	if look {
 		if err := show(steps, planned); err != nil {
 			return err
 		}
 		if !f.Plan {
-			cli.PrintNote(a.Stderr, "nothing is deleted yet: --yes does it")
+			s.Note("nothing is deleted yet: --yes does it")
 		}
 		return blocked(planned)
 	}
 	done := planned
-	err = a.operate(ctx, conn, cfg.Postgres.Slot, Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
+	err = s.Operate(ctx, Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
 		if done, err = sweep(ctx, false); err != nil {
 			return "", err
 		}
@@ -108,19 +106,11 @@ func (a *App) Cleanup(ctx context.Context, f CleanupOptions, show func(steps []s
 }
 
 // forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
-func (a *App) forgetTopic(ctx context.Context, cfg *config.Config, f CleanupOptions) error {
-	if err := needReason(f.Reason, f.Plan); err != nil {
-		return err
-	}
-	slot := cfg.Postgres.Slot
-	conn, err := a.operatorConn(ctx, cfg, "cleanup")
+func forgetTopic(ctx context.Context, s *Session, f CleanupOptions) error {
+	slot := s.Config.Postgres.Slot
+	had, err := retention.HadRecords(ctx, s.Conn, slot, f.Forget, askingRelayOrKafka(ctx, s)())
 	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	had, err := retention.HadRecords(ctx, conn, slot, f.Forget, a.askingRelayOrKafka(ctx, conn, cfg)())
-	if err != nil {
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	}
 	if !had {
 		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": no relay has found it missing, or it had no records",
@@ -131,11 +121,11 @@ func (a *App) forgetTopic(ctx context.Context, cfg *config.Config, f CleanupOpti
 		`keep the events that wait for the topic in quarantine: "walpost quarantine discard" gives them up`,
 	}}
 	if f.Plan {
-		return a.PrintSteps(op.Plan)
+		return s.PrintSteps(op.Plan)
 	}
-	return a.operate(ctx, conn, slot, op, func(ctx context.Context, _ string) (string, error) {
-		if err := retention.ForgetTopic(ctx, conn, slot, f.Forget); err != nil {
-			return "", Exit(pg.Describe(err))
+	return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+		if err := retention.ForgetTopic(ctx, s.Conn, slot, f.Forget); err != nil {
+			return "", pg.Describe(err)
 		}
 		return "cleanup keeps no rows for topic " + f.Forget + " any more", nil
 	})

@@ -10,8 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay/cleanup"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -21,18 +20,18 @@ import (
 
 // askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
 // Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
-func (a *App) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) func() retention.Live {
+func askingRelayOrKafka(ctx context.Context, s *Session) func() retention.Live {
 	var ofKafka retention.Live
-	relay, at := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
-	if relay == nil || !HasSession(ctx, conn, relay) { // what another relay says can only keep more rows
+	relay, at := status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot), time.Now()
+	if relay == nil || !hasSession(ctx, s.Conn, relay) { // what another relay says can only keep more rows
 		var err error
-		if ofKafka, err = a.lossesInKafka(ctx, conn, cfg); err != nil {
+		if ofKafka, err = lossesInKafka(ctx, s); err != nil {
 			ofKafka.Unknown = err.Error()
 		}
 	}
 	return func() retention.Live {
 		if time.Since(at) >= time.Second {
-			relay, at = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot), time.Now()
+			relay, at = status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot), time.Now()
 		}
 		live := cleanup.LiveOf(relay)
 		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
@@ -41,8 +40,8 @@ func (a *App) askingRelayOrKafka(ctx context.Context, conn *pgx.Conn, cfg *confi
 }
 
 // lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.
-func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (found retention.Live, err error) {
-	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
+func lossesInKafka(ctx context.Context, s *Session) (found retention.Live, err error) {
+	left, err := checkpoint.Read(ctx, s.Conn, s.Config.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) { // the sweep says that
 		return found, nil
 	}
@@ -53,11 +52,11 @@ func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	if len(had) == 0 || slices.ContainsFunc(left.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost }) {
 		return found, nil // such a gap keeps all rows
 	}
-	if len(cfg.Kafka.Brokers) == 0 {
-		cli.PrintNote(a.Stderr, "no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
+	if len(s.Config.Kafka.Brokers) == 0 {
+		s.Note("no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
 		return found, nil
 	}
-	kafka, err := a.kafkaToAsk(cfg)
+	kafka, err := s.KafkaReader()
 	if err != nil {
 		return found, err
 	}
@@ -75,4 +74,12 @@ func (a *App) lossesInKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Con
 	}
 	found.Lost, err = LostTopic(ctx, kafka, had, left.TopicIDs)
 	return found, err
+}
+
+// hasSession reports whether the relay with this status is connected to this database. The relay of another
+// database, or of a clone, can have the same slot name and address.
+func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
+	// The server cuts a long name off. Without the instance it tells nothing.
+	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
+	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
 }

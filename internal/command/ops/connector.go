@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -104,9 +103,9 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 	}
 }
 
-// connectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
+// ConnectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
 // publication.
-func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
 		return err
@@ -117,7 +116,15 @@ func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	if err != nil {
 		return err
 	}
-	if opt.Change, err = publicationChange(ctx, look); err != nil {
+	err = a.Run(ctx, cfg, Spec{Application: look.Application, Server: AnyHost}, func(s *Session) error {
+		step, err := start.Plan(ctx, s.Conn, start.Options{Spec: look.Spec, Tables: look.Tables})
+		if step == nil {
+			return err
+		}
+		opt.Change = &setup.PublicationChange{Statement: step.Statement, Note: step.Note}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
@@ -125,17 +132,4 @@ func (a *App) connectorSetup(ctx context.Context, cfg *config.Config, opt *setup
 	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
 		cfg.Origin("postgres.snapshot") == "default" && a.Connector.SnapshotMode != "no_data"
 	return nil
-}
-
-func publicationChange(ctx context.Context, opt debezium.Options) (*setup.PublicationChange, error) {
-	conn, err := pg.Connect(ctx, opt.Config, opt.Application)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	step, err := start.Plan(ctx, conn, start.Options{Spec: opt.Spec, Tables: opt.Tables})
-	if step == nil {
-		return nil, err
-	}
-	return &setup.PublicationChange{Statement: step.Statement, Note: step.Note}, nil
 }

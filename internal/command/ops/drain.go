@@ -12,44 +12,43 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
 // "walpost drain" waits until the slot has confirmed everything that is committed.
 
-func (a *App) Drain(ctx context.Context, wait time.Duration, plan bool) error {
-	r, done, err := a.onSlot(ctx, &SlotOptions{Wait: 30 * time.Second})
-	if err != nil {
+// Drain waits until every committed event is in Kafka or quarantined. It runs a relay if none is running.
+func Drain(ctx context.Context, a *App, wait time.Duration, plan bool) error {
+	return OnSlot(ctx, a, &SlotOptions{Wait: 30 * time.Second}, func(r *SlotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
+}
+
+func (r *SlotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
+	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 		return err
 	}
-	defer done()
-	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-		return Exit(err)
-	}
-	if err := r.checkOwner(ctx); err != nil {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
 	op := Operation{Plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, health.Size(r.info.LagBytes))}}
 	if !r.info.Active {
 		op.Plan = append(op.Plan, "take the slot for that, with a relay in this process, unless another one starts first")
 	}
-	left, err := r.inQuarantine(ctx)
+	q, err := r.Quarantine(ctx)
 	if err != nil {
 		return err
 	}
-	if left > 0 {
-		op.Plan = append(op.Plan, fmt.Sprintf("do not wait for %s in quarantine", health.Plural(left, "event")))
+	if q.Events > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("do not wait for %s in quarantine", health.Plural(q.Events, "event")))
 	}
 	if plan {
-		return a.PrintSteps(op.Plan)
+		return r.PrintSteps(op.Plan)
 	}
-	if err := a.refuseOtherKafka(ctx, r.conn, r.cfg, r.info); err != nil {
+	if err := r.RefuseOtherKafka(ctx, r.SlotConn, r.info); err != nil {
 		return err
 	}
 	alone := false
-	err = a.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
-		outcome, alone, err = a.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
+	err = r.Operate(ctx, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		outcome, alone, err = r.WithRelay(ctx, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
 		return outcome, err
 	})
 	if err == nil && alone {
@@ -61,19 +60,19 @@ func (a *App) Drain(ctx context.Context, wait time.Duration, plan bool) error {
 // drained waits until the slot has confirmed everything up to now.
 func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, error) {
 	began := time.Now()
-	end, _, err := slot.EndedWithin(ctx, r.checkpointConn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
+	end, _, err := slot.EndedWithin(ctx, r.Conn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
 	if err != nil {
-		return "", Exit(err)
+		return "", err
 	}
-	p := cli.NewProgress(r.app.Stderr, func(n int64) string { return health.Size(&n) })
+	p := cli.NewProgress(r.Stderr, func(n int64) string { return health.Size(&n) })
 	defer p.End()
 	for asked := time.Now(); ; {
-		info, err := slot.Inspect(ctx, r.conn, r.info.Name)
+		info, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
 		if err == nil {
-			err = slot.CheckSlot(info, r.conn.Config().Database)
+			err = slot.CheckSlot(info, r.SlotConn.Config().Database)
 		}
 		if err != nil {
-			return "", Exit(err)
+			return "", err
 		}
 		at := *info.ConfirmedFlushLSN
 		switch {
@@ -90,8 +89,8 @@ func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			for _, p := range r.holding(ctx) {
 				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), problem.Hint(p)+"; nothing is lost, and drain can be run again"
 			}
-			if r.app.Running != nil {
-				p.Note(fmt.Sprintf("%s have passed; the relay of this command stops, and waits up to %s for the events in flight (relay.drain_timeout)", wait, r.cfg.Relay.DrainTimeout))
+			if r.Running != nil {
+				p.Note(fmt.Sprintf("%s have passed; the relay of this command stops, and waits up to %s for the events in flight (relay.drain_timeout)", wait, r.Config.Relay.DrainTimeout))
 			}
 			return "", late
 		case !info.Active && time.Since(began) > 5*time.Second:
@@ -101,7 +100,7 @@ func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 			if list := r.holding(ctx); len(list) > 0 {
 				p.Note(list[0].Error() + "; " + problem.Hint(list[0]))
 			} else if info.InRecovery && info.CurrentLSN < end {
-				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.conn).HintText)
+				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.SlotConn).HintText)
 			}
 		}
 		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))
@@ -117,11 +116,11 @@ const comparesWithin = 2 * time.Minute
 // awaitCompared waits until the relay knows whether the slot was advanced before its start. It notes the gap first, if there is one.
 func (r *SlotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
 	for began := time.Now(); ; {
-		live := r.app.askRelay(ctx, r.cfg, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
-		recovers := live != nil && orEmpty(live.Reason) == "recovering"
-		left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
-		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-			return Exit(pg.Describe(err))
+		live := r.QueryRelay(ctx, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
+		recovers := live != nil && OrEmpty(live.Reason) == "recovering"
+		left, err := r.Checkpoint(ctx)
+		if err != nil {
+			return err
 		}
 		if left == nil || left.Advanced == nil && !recovers {
 			return nil
@@ -145,7 +144,7 @@ const notCompared = "no relay has found out yet whether the slot was advanced pa
 
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *SlotRun) holding(ctx context.Context) Problems {
-	if live := r.app.askRelay(ctx, r.cfg, r.info); live != nil {
+	if live := r.QueryRelay(ctx, r.info); live != nil {
 		return ProblemsOf(live.Findings())
 	}
 	return nil
@@ -153,39 +152,27 @@ func (r *SlotRun) holding(ctx context.Context) Problems {
 
 // published says so, if it is true of all events.
 func (r *SlotRun) published(ctx context.Context, end string) (string, error) {
-	gaps, denied, err := status.OpenGaps(ctx, r.checkpointConn, r.info.Name)
+	gaps, denied, err := status.OpenGaps(ctx, r.Conn, r.info.Name)
 	if err != nil {
-		return "", Exit(err)
+		return "", err
 	}
 	if denied != nil {
 		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: problem.Hint(denied)}
 	}
-	if r.cfg.Messages() {
+	if r.Config.Messages() {
 		checkpoint.OfMessages(gaps)
 	}
 	if len(gaps) > 0 {
 		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, GapProblem(gaps[0])), HintText: gaps[0].Hint()}
 	}
-	left, err := r.inQuarantine(ctx)
+	q, err := r.Quarantine(ctx)
 	if err != nil {
 		return "", err
 	}
-	if left > 0 {
-		return fmt.Sprintf(`everything up to %s is published, but for %d events in quarantine: "walpost quarantine list" shows them`, end, left), nil
+	if q.Events > 0 {
+		return fmt.Sprintf(`everything up to %s is published, but for %d events in quarantine: "walpost quarantine list" shows them`, end, q.Events), nil
 	}
 	return "everything up to " + end + " is published", nil
-}
-
-// inQuarantine counts the events there; 0 where there is no quarantine.
-func (r *SlotRun) inQuarantine(ctx context.Context) (int64, error) {
-	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, Exit(pg.Describe(err))
-	}
-	return q.Events, nil
 }
 
 // ownWAL is more than what a relay and this command write at their ends.
@@ -203,17 +190,17 @@ func (r *SlotRun) moveToEnd(ctx context.Context) (err error) {
 			return err
 		}
 		advance := func() error {
-			_, err := slot.Advance(ctx, r.conn, r.info.Name, r.to)
+			_, err := slot.Advance(ctx, r.SlotConn, r.info.Name, r.to)
 			return err
 		}
 		if last {
 			err = advance()
 		} else {
 			r.skipped.Ahead = ownWAL
-			err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, r.from, r.skipped, advance)
+			err = checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, r.from, r.skipped, advance)
 		}
 		if err != nil {
-			return Exit(err)
+			return err
 		}
 	}
 	return nil

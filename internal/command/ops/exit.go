@@ -2,12 +2,9 @@ package ops
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/jackc/pgerrcode"
-	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/observe/admin"
@@ -15,57 +12,63 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// Exit gives an error of PostgreSQL, or of package slot, the exit code of its cause.
-func Exit(err error) error {
-	code := cli.Failure
-	state := pg.SQLState(err)
-	e, typed := errors.AsType[*slot.Error](err)
-	if typed {
-		state = e.SQLState
+// WithExitCode gives an error that has no exit code the code of its cause. Run applies it to a command's result.
+func WithExitCode(err error) error {
+	if err == nil || problem.Code(err) != 0 {
+		return err
 	}
-	switch {
-	case typed && (errors.Is(e.Kind, slot.ErrInUse) || state == pgerrcode.LockNotAvailable || state == pgerrcode.QueryCanceled):
-	case typed && (e.Kind == slot.ErrTable || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied):
-		code = cli.Usage
-	case typed:
-		code = cli.Decision
-	case strings.HasPrefix(state, "28"), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege: // role, password, pg_hba, database
-		code = cli.Usage
-	}
-	return &problem.Error{Code: code, Err: err}
+	return &problem.Error{Code: exitCodeOf(err), Err: err}
 }
 
-// StoreExit is Exit for a read of walpost's own tables. It adds a hint where they are missing, outdated or not
-// granted.
-func StoreExit(err error, conn *pgx.Conn) error {
-	hint := ""
-	_, typed := errors.AsType[*slot.Error](err)
+func exitCodeOf(err error) int {
+	if e, ok := errors.AsType[*slot.Error](err); ok {
+		switch {
+		case errors.Is(e.Kind, slot.ErrInUse), e.SQLState == pgerrcode.LockNotAvailable, e.SQLState == pgerrcode.QueryCanceled:
+			return cli.Failure // a later attempt may succeed
+		case e.Kind == slot.ErrTable, e.Kind == slot.ErrServer, e.Kind == slot.ErrDenied:
+			return cli.Usage
+		}
+		return cli.Decision
+	}
 	switch state := pg.SQLState(err); {
-	case typed: // it says what to do
-	case state == pgerrcode.InsufficientPrivilege:
-		role := pg.QuoteIdent(conn.Config().User)
-		hint = "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role
-	case pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
-		hint = `"walpost init" makes the tables, and upgrades old ones`
+	case pgerrcode.IsInvalidAuthorizationSpecification(state), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege:
+		return cli.Usage // a wrong role, password, pg_hba.conf entry or database
 	}
-	if hint == "" {
-		return Exit(err)
-	}
-	return &problem.Error{Code: cli.Usage, Err: err, HintText: hint}
+	return cli.Failure
 }
 
-// StartExit gives a fault of the start its exit code: what only a person can
-// decide about the slot is a decision. What else PostgreSQL says may change, and so may the addresses of this machine:
-// another start can do better. The rest is the configuration's fault.
+// KeepExitCode fixes the exit code that err has so far, which is Failure if it has none, so that Run derives no other.
+func KeepExitCode(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &problem.Error{Code: cli.ExitCode(err), Err: err}
+}
+
+// Coded returns the outermost problem.Error in err's chain that sets an exit code, or nil. Commands set exit codes;
+// the packages below them use the same type only for hints.
+func Coded(err error) *problem.Error {
+	for {
+		e, ok := errors.AsType[*problem.Error](err)
+		if !ok || e.Code != 0 {
+			return e
+		}
+		err = e.Err
+	}
+}
+
+// StartExit gives the exit code to an error from starting a relay or building its translator. An unfit slot or
+// publication needs an operator's decision. Other PostgreSQL errors and a taken listen address may pass, so a
+// supervisor should restart. Everything else is a configuration error.
 func StartExit(err error) error {
 	code := cli.Usage
 	e, typed := errors.AsType[*slot.Error](err)
-	_, refused := errors.AsType[*pg.Error](err)
-	_, unheard := errors.AsType[*admin.ListenError](err)
+	_, fromPostgres := errors.AsType[*pg.Error](err)
+	_, cannotListen := errors.AsType[*admin.ListenError](err)
 	switch {
 	case typed && (e.Kind == slot.ErrPublication || e.Kind == slot.ErrUnfit):
 		code = cli.Decision
-	case typed, refused, unheard, pg.SQLState(err) != "":
+	case typed, fromPostgres, cannotListen, pg.SQLState(err) != "":
 		code = cli.Failure
 	}
 	return &problem.Error{Code: code, Err: err}

@@ -22,28 +22,27 @@ import (
 // "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
 
 // Guard looks again and again, and shows what has changed.
-func (a *App) Guard(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
-	r, done, err := a.onSlot(ctx, &SlotOptions{})
-	if err != nil {
-		return err
-	}
-	defer done()
-	tick := time.NewTicker(r.cfg.Postgres.PollInterval)
+func Guard(ctx context.Context, a *App, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+	return OnSlot(ctx, a, &SlotOptions{}, func(r *SlotRun, ctx context.Context) error { return r.watch(ctx, once, show) })
+}
+
+func (r *SlotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+	tick := time.NewTicker(r.Config.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
-		a.Warn(risk.Text, risk.HintText)
+		r.Warn(risk.Text, risk.HintText)
 	}
 	said := guard.Stage(-1)
 	for {
-		v := guard.Judge(status.GuardInput(ctx, r.checkpointConn, r.cfg, r.info))
+		v := guard.Judge(status.GuardInput(ctx, r.Conn, r.Config, r.info))
 		if v.Stage != said {
 			if err := show(&v, r.info); err != nil {
 				return err
 			}
 			said = v.Stage
 		}
-		err := slot.CheckSlot(r.info, r.conn.Config().Database)
-		if err == nil && v.Releases() && r.cfg.Guard.OnCritical == config.GuardRelease {
+		err := slot.CheckSlot(r.info, r.SlotConn.Config().Database)
+		if err == nil && v.Releases() && r.Config.Guard.OnCritical == config.GuardRelease {
 			return r.release(ctx, &v)
 		}
 		if once {
@@ -60,8 +59,8 @@ func (a *App) Guard(ctx context.Context, once bool, show func(*guard.Verdict, *s
 		case <-ctx.Done():
 			return nil
 		}
-		if r.info, err = slot.Inspect(ctx, r.conn, r.info.Name); err != nil {
-			return Exit(err)
+		if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {
+			return err
 		}
 	}
 }
@@ -76,9 +75,9 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
 			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
 		}
-		return Exit(err)
+		return err
 	}
-	plan, err := guard.PlanRelease(ctx, r.conn, r.checkpointConn, r.info, rows.SlotTables(r.cfg.Postgres.Tables))
+	plan, err := guard.PlanRelease(ctx, r.SlotConn, r.Conn, r.info, rows.SlotTables(r.Config.Postgres.Tables))
 	if err != nil {
 		return exit(err)
 	}
@@ -87,7 +86,7 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + health.Size(r.info.RetainedBytes) + " of WAL go",
 	}}
 	// A relay that begins to stop does not interrupt its release.
-	return r.app.operate(context.WithoutCancel(ctx), r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
+	return r.Operate(context.WithoutCancel(ctx), op, func(ctx context.Context, _ string) (string, error) {
 		if err := plan.Release(ctx, v); err != nil {
 			return "", exit(err)
 		}
@@ -101,11 +100,11 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 // stillHeld is an error where a release has made no room. The server keeps the WAL from the last moment on of which it has
 // noted which transactions ran.
 func (r *SlotRun) stillHeld(ctx context.Context) error {
-	now, err := slot.Inspect(ctx, r.conn, r.info.Name)
+	now, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
-	v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
+	v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.Config.Guard.WALBudget), Before: guard.Release})
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {
 		return nil
 	}
@@ -117,15 +116,15 @@ func (r *SlotRun) stillHeld(ctx context.Context) error {
 }
 
 // ReleaseForRelay releases the slot, unless another instance has just done that.
-func (a *App) ReleaseForRelay(ctx context.Context, log *zap.Logger) error {
-	r, done, err := a.onSlot(context.WithoutCancel(ctx), &SlotOptions{})
-	if err != nil {
-		return err
-	}
-	defer done()
+func ReleaseForRelay(ctx context.Context, a *App, log *zap.Logger) error {
+	// The session opens even if the relay is stopping.
+	return OnSlot(context.WithoutCancel(ctx), a, &SlotOptions{}, func(r *SlotRun, _ context.Context) error { return r.releaseOnce(ctx, log) })
+}
+
+func (r *SlotRun) releaseOnce(ctx context.Context, log *zap.Logger) error {
 	// A second instance ends at its next look, too. The lock lets one of the two go first.
-	for deadline := time.Now().Add(r.cfg.Postgres.PollInterval*3/2 + 5*time.Second); ; {
-		first, err := guard.GoesFirst(ctx, r.checkpointConn, r.info.Name)
+	for deadline := time.Now().Add(r.Config.Postgres.PollInterval*3/2 + 5*time.Second); ; {
+		first, err := guard.GoesFirst(ctx, r.Conn, r.info.Name)
 		if err != nil {
 			return err
 		}
@@ -136,10 +135,10 @@ func (a *App) ReleaseForRelay(ctx context.Context, log *zap.Logger) error {
 		if r.info == nil {
 			return inUse
 		}
-		if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
+		if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 			return err
 		}
-		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.cfg.Guard.WALBudget), Before: guard.Release})
+		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.Config.Guard.WALBudget), Before: guard.Release})
 		switch {
 		case !v.Releases():
 			return nil

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/jackc/pgx/v5"
+	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
@@ -20,58 +18,69 @@ import (
 
 // These checks stop or warn a command whose configuration does not fit the relay or the database.
 
-// warnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
+// WarnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
 // never existed, as if all were well.
-func (a *App) warnOfUnknownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	name := SharesOf(cfg)[0]
-	if cfg.Source == config.SourcePoll && a.warnOfOtherShares(ctx, conn, name) {
+func (s *Session) WarnOfUnknownSlot(ctx context.Context) {
+	name := SharesOf(s.Config)[0]
+	if s.Config.Source == config.SourcePoll && s.warnOfOtherShares(ctx, name) {
 		return
 	}
-	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, name, a.NamedTables(cfg))); ok && unknown.Kind == slot.ErrNotFound {
-		a.Warn(unknown.Text, unknown.HintText)
+	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, s.Conn, name, s.NamedTables(s.Config))); ok && unknown.Kind == slot.ErrNotFound {
+		s.Warn(unknown.Text, unknown.HintText)
 	}
 }
 
-func (a *App) ownSlot(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	tables, err := a.tables(ctx, conn, cfg)
-	if err == nil {
-		err = source.CheckOwner(ctx, conn, cfg, tables)
-	}
+// RefuseForeignSlot is an error if the slot belongs to another outbox, whose events this command would not see.
+func (s *Session) RefuseForeignSlot(ctx context.Context) error {
+	tables, err := s.Tables(ctx)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
-	return nil
+	return source.CheckOwner(ctx, s.Conn, s.Config, tables)
 }
 
-// refuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
+// RefuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
 // did: the shell of an operator may lack the relay's settings. Only "walpost run" changes the template.
-func (a *App) refuseOtherTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	if a.Connector != nil { // its file names the topics, and there is no template
+func (s *Session) RefuseOtherTopics(ctx context.Context) error {
+	if s.Connector != nil { // its file names the topics, and there is no template
 		return nil
 	}
-	last, err := checkpoint.LastTopic(ctx, conn, cfg.Postgres.Slot)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	last, err := checkpoint.LastTopic(ctx, s.SlotConn, s.Config.Postgres.Slot)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
-	if last == "" || last == cfg.Topic {
+	if last == "" || last == s.Config.Topic {
 		return nil
 	}
 	return &problem.Error{
-		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", cfg.Postgres.Slot, last, cfg.Topic),
+		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", s.Config.Postgres.Slot, last, s.Config.Topic),
 		HintText: "add --topic " + shell.Quote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
 	}
 }
 
-// forgottenSource is source.ForgottenSource. A connector always has a slot.
-func (a *App) forgottenSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	if a.Connector != nil {
+// ForgottenSource is source.ForgottenSource. A connector always has a slot.
+func (s *Session) ForgottenSource(ctx context.Context) error {
+	if s.Connector != nil {
 		return nil
 	}
-	return source.ForgottenSource(ctx, conn, cfg)
+	return source.ForgottenSource(ctx, s.Conn, s.Config)
 }
 
-// NeedsTable refuses what cannot be where events are logical messages. why is one sentence.
-func NeedsTable(cfg *config.Config, why, hint string) error {
+// warnOfOtherShares tells an operator whose shell has another number of shares than the relay.
+func (s *Session) warnOfOtherShares(ctx context.Context, name string) (warned bool) {
+	cursor, _, of := checkpoint.ShareOf(name)
+	all, _ := checkpoint.Cursors(ctx, s.Conn) // the command itself tells of a server that does not answer
+	for _, other := range all {
+		if same, _, was := checkpoint.ShareOf(other); same == cursor && was != of && !slices.Contains(all, name) {
+			s.Warn(fmt.Sprintf("cursor %q was made with --shares %d, and not %d", cursor, was, of), fmt.Sprintf("give --shares %d", was))
+			return true
+		}
+	}
+	return false
+}
+
+// RequireOutboxTable refuses what cannot be where events are logical messages. why is one sentence.
+func RequireOutboxTable(cfg *config.Config, why, hint string) error {
 	if !cfg.Messages() {
 		return nil
 	}

@@ -2,13 +2,11 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/jackc/pgerrcode"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
@@ -29,30 +27,35 @@ type HoldOptions struct {
 	Plan                             bool
 }
 
-// OnHolds connects, and says what is missing where there is no table.
-func (a *App) OnHolds(ctx context.Context, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error) error {
+// runOnHolds calls do in a session that requires the table walpost.hold.
+func runOnHolds(ctx context.Context, a *App, do func(*Session) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	conn, err := a.operatorConn(ctx, cfg, "hold")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if err = do(ctx, conn, cfg); errors.Is(err, checkpoint.ErrNoStore) {
+	return a.Run(ctx, cfg, Spec{Purpose: "hold"}, func(s *Session) error {
+		err := do(s)
 		hint := `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
 			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
-				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(conn.Config().User)
+				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(s.Conn.Config().User)
 		}
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: hint}
-	}
-	return err
+		return RequireStore(err, hint)
+	})
 }
 
-func (a *App) AddHold(ctx context.Context, f *HoldOptions) error {
-	h := checkpoint.RetentionHold{Tenant: f.Tenant, Reason: f.Reason, By: operator()}
+// ListHolds returns the legal holds of the database.
+func ListHolds(ctx context.Context, a *App) (list []checkpoint.RetentionHold, err error) {
+	err = runOnHolds(ctx, a, func(s *Session) (err error) {
+		list, err = checkpoint.RetentionHolds(ctx, s.Conn)
+		return err
+	})
+	return list, err
+}
+
+// AddHold places a legal hold.
+func AddHold(ctx context.Context, a *App, f *HoldOptions) error {
+	h := checkpoint.RetentionHold{Tenant: f.Tenant, Reason: f.Reason, By: Operator()}
 	if f.Aggregate != "" {
 		of, err := replay.ParseAggregate(f.Aggregate)
 		if err != nil {
@@ -63,7 +66,7 @@ func (a *App) AddHold(ctx context.Context, f *HoldOptions) error {
 	if h.Tenant == "" && h.AggregateType == "" {
 		return cli.UsageError("which rows?", "name --aggregate or --tenant")
 	}
-	if err := needReason(f.Reason, f.Plan); err != nil {
+	if err := RequireReason(f.Reason, f.Plan); err != nil {
 		return err
 	}
 	if f.Until != "" {
@@ -83,17 +86,14 @@ func (a *App) AddHold(ctx context.Context, f *HoldOptions) error {
 	if f.Plan {
 		return a.PrintSteps(op.Plan)
 	}
-	return a.OnHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
-			id, err := checkpoint.AddRetentionHold(ctx, conn, h)
-			if errors.Is(err, checkpoint.ErrNoStore) {
-				return "", err
-			}
+	return runOnHolds(ctx, a, func(s *Session) error {
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			id, err := checkpoint.AddRetentionHold(ctx, s.Conn, h)
 			if err != nil {
-				return "", Exit(pg.Describe(err))
+				return "", DescribeUnlessNoStore(err)
 			}
 			covers := "its rows could not be counted"
-			if rows, err := a.countHeld(ctx, conn, cfg, id); err == nil {
+			if rows, err := countHeld(ctx, s, id); err == nil {
 				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
 					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
 				}
@@ -111,16 +111,16 @@ func (a *App) AddHold(ctx context.Context, f *HoldOptions) error {
 const mostHeld = 1000
 
 // countHeld counts them, and one more.
-func (a *App) countHeld(ctx context.Context, conn *pgx.Conn, cfg *config.Config, id int64) (int, error) {
-	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
+func countHeld(ctx context.Context, s *Session, id int64) (int, error) {
+	translation, err := s.Translation(ctx)
 	if err != nil {
 		return 0, err
 	}
-	tables, err := cleanup.Tables(ctx, conn, translation, cfg)
+	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
 	if err != nil {
 		return 0, err
 	}
-	return retention.CountHeld(ctx, conn, tables, id, mostHeld+1)
+	return retention.CountHeld(ctx, s.Conn, tables, id, mostHeld+1)
 }
 
 func HoldText(h *checkpoint.RetentionHold) string {
@@ -143,21 +143,22 @@ func HoldText(h *checkpoint.RetentionHold) string {
 	return text
 }
 
-func (a *App) RemoveHold(ctx context.Context, f *HoldOptions, number string) error {
+// RemoveHold lifts the legal hold with this number.
+func RemoveHold(ctx context.Context, a *App, f *HoldOptions, number string) error {
 	id, err := strconv.ParseInt(number, 10, 64)
 	if err != nil {
 		return cli.UsageError(fmt.Sprintf("%q is not the number of a hold", number), `"walpost hold list" shows them`)
 	}
-	if err := needReason(f.Reason, f.Plan); err != nil {
+	if err := RequireReason(f.Reason, f.Plan); err != nil {
 		return err
 	}
 	op := Operation{Reason: f.Reason, Plan: []string{fmt.Sprintf("end hold %d: its rows are deleted when they are old enough", id)}}
 	if f.Plan {
 		return a.PrintSteps(op.Plan)
 	}
-	return a.OnHolds(ctx, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
-			removed, err := checkpoint.RemoveRetentionHold(ctx, conn, id)
+	return runOnHolds(ctx, a, func(s *Session) error {
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			removed, err := checkpoint.RemoveRetentionHold(ctx, s.Conn, id)
 			if err == nil && !removed {
 				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}
 			}

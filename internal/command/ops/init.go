@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
@@ -25,26 +23,34 @@ import (
 // "walpost init" sets the database up, and warns of what will trouble a relay.
 
 // Init creates what opt names, and grants the privileges. reason is that of --copy.
-func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+func Init(ctx context.Context, a *App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+	result, granted, err := initialize(ctx, a, cfg, opt, reason)
+	return result, granted, WithExitCode(err)
+}
+
+// inspectSpec is the session of each check before and after the set-up. Package setup opens its own connections.
+var inspectSpec = Spec{Purpose: "init", Server: Newest}
+
+func initialize(ctx context.Context, a *App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
 	conn, err := connection.Postgres(cfg)
 	if err != nil {
-		return nil, nil, Exit(err)
+		return nil, nil, err
 	}
 	if a.Connector != nil {
-		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
-			return nil, nil, Exit(err)
+		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+			return nil, nil, err
 		}
 	}
 	if opt.Change == nil {
-		if opt.Change, err = addMatched(ctx, cfg); err != nil {
-			return nil, nil, Exit(err)
+		if opt.Change, err = addMatched(ctx, a, cfg); err != nil {
+			return nil, nil, err
 		}
 	}
-	if err := a.refuseNeedlessSlot(ctx, cfg); err != nil {
+	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
 		return nil, nil, err
 	}
 	if err := setup.CheckRoles(ctx, conn, opt); err != nil {
-		return nil, nil, Exit(err)
+		return nil, nil, err
 	}
 	var ends []func(error)
 	ended := func(err error) {
@@ -54,7 +60,7 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 	}
 	if opt.Copy {
 		for _, share := range SharesOf(cfg) {
-			end, err := a.leaveToOriginal(ctx, cfg.ForShare(share), reason)
+			end, err := leaveToOriginal(ctx, a, cfg.ForShare(share), reason)
 			if err != nil {
 				ended(err)
 				return nil, nil, err
@@ -69,11 +75,11 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 	result, err := run(ctx, conn, opt)
 	ended(err)
 	if err != nil {
-		return nil, nil, Exit(a.proposeMapping(ctx, cfg, err))
+		return nil, nil, proposeMapping(ctx, a, cfg, err)
 	}
 	granted, err := setup.Grant(ctx, conn, opt)
 	if err != nil {
-		return nil, nil, Exit(err)
+		return nil, nil, err
 	}
 	source.Of(cfg).DescribeGaps(result.Gaps)
 	if opt.Copy {
@@ -84,7 +90,10 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 		a.Warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
 			`"walpost verify" names them: it finds no row for them (unknown)`)
 	}
-	a.warnAfterSetup(ctx, cfg, opt, result)
+	_ = a.Run(ctx, cfg, inspectSpec, func(s *Session) error { // the set-up is done, so a failed connection is no error
+		warnAfterSetup(ctx, s, opt, result)
+		return nil
+	})
 	if a.Connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
 	}
@@ -95,104 +104,95 @@ func (a *App) Init(ctx context.Context, cfg *config.Config, opt setup.Options, r
 }
 
 // addMatched returns the change that adds the tables which a pattern has matched to an existing publication, or nil.
-func addMatched(ctx context.Context, cfg *config.Config) (*setup.PublicationChange, error) {
+func addMatched(ctx context.Context, a *App, cfg *config.Config) (change *setup.PublicationChange, err error) {
 	matched := slices.DeleteFunc(slices.Clone(cfg.Postgres.Tables), func(t config.Table) bool { return t.MatchedBy == nil })
 	if len(matched) == 0 {
 		return nil, nil
 	}
-	conn, err := Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	lacking, err := selection.Addable(ctx, conn, cfg.Postgres.Publication, rows.SlotTables(matched))
-	if len(lacking) == 0 {
-		return nil, err
-	}
-	return &setup.PublicationChange{Statement: selection.AddStatement(cfg.Postgres.Publication, lacking), Note: "added " + selection.Quoted(lacking)}, nil
+	err = a.Run(ctx, cfg, inspectSpec, func(s *Session) error {
+		lacking, err := selection.Addable(ctx, s.Conn, cfg.Postgres.Publication, rows.SlotTables(matched))
+		if len(lacking) == 0 {
+			return err
+		}
+		change = &setup.PublicationChange{Statement: selection.AddStatement(cfg.Postgres.Publication, lacking), Note: "added " + selection.Quoted(lacking)}
+		return nil
+	})
+	return change, err
 }
 
 // warnAfterSetup makes the checks that follow the set-up, on one connection.
-func (a *App) warnAfterSetup(ctx context.Context, cfg *config.Config, opt setup.Options, result *setup.Result) {
-	conn, err := Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	a.warnOfColumns(ctx, conn, cfg, opt.Tables)
-	warnings, err := setup.Review(ctx, conn, opt, result)
-	for _, w := range append(warnings, tablecheck.RetentionWarnings(ctx, conn, cfg, opt.Tables)...) {
-		a.Warn(w.Text, w.HintText)
+func warnAfterSetup(ctx context.Context, s *Session, opt setup.Options, result *setup.Result) {
+	warnOfColumns(ctx, s, opt.Tables)
+	warnings, err := setup.Review(ctx, s.Conn, opt, result)
+	for _, w := range append(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables)...) {
+		s.Warn(w.Text, w.HintText)
 	}
 	if err != nil {
-		a.Warn("could not "+err.Error(), "run init again")
+		s.Warn("could not "+err.Error(), "run init again")
 	}
-	if cfg.Source == config.SourcePoll {
-		a.warnOfCursors(ctx, conn, cfg)
+	if s.Config.Source == config.SourcePoll {
+		warnOfCursors(ctx, s)
 	}
-	if cfg.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
-		a.tellPublicationIsBack(ctx, conn)
+	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
+		tellPublicationIsBack(ctx, s)
 	}
 }
 
 // warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
-func (a *App) warnOfCursors(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	for _, share := range SharesOf(cfg) {
-		err := source.CheckCursor(ctx, conn, cfg.ForShare(share))
+func warnOfCursors(ctx context.Context, s *Session) {
+	for _, share := range SharesOf(s.Config) {
+		err := source.CheckCursor(ctx, s.Conn, s.Config.ForShare(share))
 		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
-			a.Warn("a relay will not start: "+refused.Error(), refused.Hint())
+			s.Warn("a relay will not start: "+refused.Error(), refused.Hint())
 		}
 	}
 }
 
 // tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
 // these events, so an operator must not pass over more of them than the server cannot read.
-func (a *App) tellPublicationIsBack(ctx context.Context, conn *pgx.Conn) {
-	if end, _, err := slot.Ended(ctx, conn); err == nil {
-		a.Warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
+func tellPublicationIsBack(ctx context.Context, s *Session) {
+	if end, _, err := slot.Ended(ctx, s.Conn); err == nil {
+		s.Warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
 			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
 	}
 }
 
 // refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.
-func (a *App) refuseNeedlessSlot(ctx context.Context, cfg *config.Config) error {
+func refuseNeedlessSlot(ctx context.Context, a *App, cfg *config.Config) error {
 	if cfg.Origin("source") != "default" {
 		return nil
 	}
-	conn, err := Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if pg.CheckSchemaOwners(ctx, conn.PgConn()) != nil {
-		return nil // the tables of another role are not read; the set-up refuses them, and says why
-	}
-	forgotten := a.forgottenSource(ctx, conn, cfg)
-	if forgotten != nil {
-		if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && info.Exists {
-			return nil
+	return a.Run(ctx, cfg, inspectSpec, func(s *Session) error {
+		if pg.CheckSchemaOwners(ctx, s.Conn.PgConn()) != nil {
+			return nil // the tables of another role are not read; the set-up refuses them, and says why
 		}
-	}
-	return forgotten
+		forgotten := s.ForgottenSource(ctx)
+		if forgotten != nil {
+			if info, err := slot.Inspect(ctx, s.Conn, cfg.Postgres.Slot); err == nil && info.Exists {
+				return nil
+			}
+		}
+		return forgotten
+	})
 }
 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
-func (a *App) warnOfColumns(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) {
-	idColumn, err := a.idColumn(cfg)
+func warnOfColumns(ctx context.Context, s *Session, tables []slot.Table) {
+	idColumn, err := s.IDColumn()
 	if err != nil {
 		return
 	}
-	a.warnOfMapping(ctx, conn, cfg)
-	if info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot); err == nil && cfg.Source != config.SourcePoll {
-		a.WarnOfServer(cfg, info)
+	warnOfMapping(ctx, s)
+	if info, err := slot.Inspect(ctx, s.Conn, s.Config.Postgres.Slot); err == nil && s.Config.Source != config.SourcePoll {
+		s.WarnOfServer(s.Config, info)
 	}
-	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, conn, cfg.Postgres.Slot, tables, idColumn)); ok {
-		a.Warn(reused.Error(), reused.Hint())
+	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn)); ok {
+		s.Warn(reused.Error(), reused.Hint())
 	}
-	counted, err := rows.Counted(ctx, conn, tables, idColumn)
+	counted, err := rows.Counted(ctx, s.Conn, tables, idColumn)
 	if err == nil && len(counted) > 0 {
-		a.Warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can give them once more, and consumers that remember ids drop the new events",
+		s.Warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can give them once more, and consumers that remember ids drop the new events",
 			"use UUIDs, as docs/contract.md says")
 	}
 }
@@ -208,26 +208,30 @@ func (a *App) WarnOfServer(cfg *config.Config, info *slot.Info) {
 }
 
 // warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
-func (a *App) warnOfMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config) {
-	if a.Connector != nil {
+func warnOfMapping(ctx context.Context, s *Session) {
+	if s.Connector != nil {
 		return
 	}
-	for _, w := range tablecheck.Warnings(ctx, conn, cfg) {
-		a.Warn(w.Text, w.HintText)
+	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config) {
+		s.Warn(w.Text, w.HintText)
 	}
 }
 
 // proposeMapping prints a configuration to stdout if init has failed for want of a mapping. It returns the error to report.
-func (a *App) proposeMapping(ctx context.Context, cfg *config.Config, failure error) error {
+func proposeMapping(ctx context.Context, a *App, cfg *config.Config, failure error) error {
 	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.Connector != nil {
 		return failure
 	}
-	conn, err := Connect(ctx, cfg, "init", pg.Newest)
-	if err != nil {
-		return errors.Join(failure, err)
+	var file string
+	connected := false
+	err := a.Run(ctx, cfg, inspectSpec, func(s *Session) (err error) {
+		connected = true
+		file, err = tablecheck.ProposeMapping(ctx, s.Conn, cfg)
+		return err
+	})
+	if !connected {
+		return errors.Join(WithExitCode(failure), err)
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	file, err := tablecheck.ProposeMapping(ctx, conn, cfg)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -26,22 +26,23 @@ import (
 // kafkaPatience is how long Kafka may take to say which cluster it is.
 const kafkaPatience = 2 * time.Second
 
-// refuseOtherKafka keeps an operator from telling a relay to publish into another Kafka cluster.
-func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) error {
+// RefuseOtherKafka is an error if the running relay publishes to another Kafka cluster than the session's
+// configuration names.
+func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
 	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
-	live := status.FetchLive(ctx, cfg.Admin.Listen, info)
+	live := status.FetchLive(ctx, s.Config.Admin.Listen, info)
 	if live != nil && live.Streaming {
 		theirs = live.Cluster
 	}
-	if !info.Active || theirs == "" || len(cfg.Kafka.Brokers) == 0 || cfg.Sink != config.SinkKafka {
+	if !info.Active || theirs == "" || len(s.Config.Kafka.Brokers) == 0 || s.Config.Sink != config.SinkKafka {
 		return nil
 	}
-	ours, err := a.kafkaCluster(ctx, cfg, kafkaPatience)
+	ours, err := s.kafkaCluster(ctx, kafkaPatience)
 	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
-		cli.PrintNote(a.Stderr, fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
+		s.Note(fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
 	}
 	if f := health.OtherKafka(info, theirs, ours); f != nil {
 		return &problem.Error{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
@@ -51,41 +52,46 @@ func (a *App) refuseOtherKafka(ctx context.Context, conn *pgx.Conn, cfg *config.
 
 // refuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
 // than the last relay did: the configuration of this one command may be wrong.
-func (a *App) refuseNewKafka(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
-	left, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+func (s *Session) refuseNewKafka(ctx context.Context) error {
+	left, err := checkpoint.Read(ctx, s.SlotConn, s.Config.Postgres.Slot)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
 	if left == nil || left.KafkaCluster == "" {
 		return nil
 	}
-	ours, _ := a.kafkaCluster(ctx, cfg, PublishPatience)
+	ours, _ := s.kafkaCluster(ctx, PublishPatience)
 	if !continuity.AnotherKafka(left.KafkaCluster, ours) {
 		return nil
 	}
 	return &problem.Error{
-		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", cfg.Postgres.Slot, left.KafkaCluster, ours),
+		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", s.Config.Postgres.Slot, left.KafkaCluster, ours),
 		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
 	}
 }
 
 // kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
-func (a *App) kafkaCluster(ctx context.Context, cfg *config.Config, patience time.Duration) (string, error) {
-	kafka, err := a.kafkaToAsk(cfg)
+func (s *Session) kafkaCluster(ctx context.Context, patience time.Duration) (string, error) {
+	kafka, err := s.KafkaReader()
 	if err != nil {
 		return "", err
 	}
 	return kafka.Reach(ctx, patience)
 }
 
-// kafkaToAsk is a sink that publishes nothing.
-func (a *App) kafkaToAsk(cfg *config.Config) (*sink.Kafka, error) {
-	return status.KafkaToAsk(cfg, a.ReadFile)
+// KafkaReader returns a client for metadata, offsets and topic settings.
+func (s *Session) KafkaReader() (*sink.Kafka, error) {
+	return status.KafkaToAsk(s.Config, s.ReadFile)
 }
 
-// commandSink makes a sink whose client id names the command. acked may be nil.
-func (a *App) commandSink(cfg *config.Config, command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
-	opt, err := connection.SinkOptions(cfg, a.ReadFile)
+// KafkaScanner returns a client that reads records, to compare them with the outbox.
+func (s *Session) KafkaScanner(ctx context.Context) (*sink.Kafka, error) {
+	return wire.KafkaToCompare(ctx, s.Config, s.ReadFile)
+}
+
+// NewSink makes a sink whose client id names the command. acked may be nil.
+func (s *Session) NewSink(command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+	opt, err := connection.SinkOptions(s.Config, s.ReadFile)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}
 	}

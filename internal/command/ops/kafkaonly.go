@@ -2,14 +2,11 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -18,32 +15,27 @@ import (
 // "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
 
 // KafkaOnly shows the events, or closes them if there is a reason.
-func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+func KafkaOnly(ctx context.Context, a *App, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	if cfg.Postgres.Shares > 1 {
-		shares, err := a.concerned(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
-			sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
-			return sum.Events > 0, err
-		})
-		if err != nil {
-			return err
-		}
-		return a.InShares(shares, func() error { return a.KafkaOnly(ctx, reason, plan, show) })
-	}
-	conn, err := a.operatorConn(ctx, cfg, "kafka-only")
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
+		return sum.Events > 0, err
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	list, err := a.compareKafkaOnly(ctx, conn, cfg)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
-	}
+	return a.RunShares(ctx, cfg, shares, Spec{Purpose: "kafka-only", NeedsStore: true}, func(s *Session) error {
+		return kafkaOnlyInShare(ctx, s, reason, plan, show)
+	})
+}
+
+func kafkaOnlyInShare(ctx context.Context, s *Session, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+	list, err := compareKafkaOnly(ctx, s)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	sum := checkpoint.KafkaOnlySummary{}
 	for _, e := range list {
@@ -54,15 +46,15 @@ func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func
 	}
 	switch {
 	case sum.Events == 0:
-		return a.Say("no event is known to be in Kafka only")
+		return s.Say("no event is known to be in Kafka only")
 	case reason != "":
 		op := Operation{Reason: reason, Plan: []string{fmt.Sprintf("note that %d events which only Kafka has are dealt with", sum.Events)}}
 		if plan {
-			return a.PrintSteps(op.Plan)
+			return s.PrintSteps(op.Plan)
 		}
-		return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
-			if err := checkpoint.CloseKafkaOnly(ctx, conn, cfg.Postgres.Slot, reason); err != nil {
-				return "", Exit(pg.Describe(err))
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			if err := checkpoint.CloseKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, reason); err != nil {
+				return "", pg.Describe(err)
 			}
 			return fmt.Sprintf("%d events are dealt with: %s", sum.Events, reason), nil
 		})
@@ -71,8 +63,8 @@ func (a *App) KafkaOnly(ctx context.Context, reason string, plan bool, show func
 }
 
 // compareKafkaOnly takes out what the database has after all, if this role may look.
-func (a *App) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]checkpoint.KafkaOnly, error) {
-	list, err := checkpoint.ListKafkaOnly(ctx, conn, cfg.Postgres.Slot)
+func compareKafkaOnly(ctx context.Context, s *Session) ([]checkpoint.KafkaOnly, error) {
+	list, err := checkpoint.ListKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot)
 	if err != nil {
 		return nil, err
 	}
@@ -85,19 +77,19 @@ func (a *App) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.
 	if len(ids) == 0 {
 		return list, nil
 	}
-	tables, err := a.tables(ctx, conn, cfg)
+	tables, err := s.Tables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	idColumn, err := a.idColumn(cfg)
+	idColumn, err := s.IDColumn()
 	if err != nil {
 		return nil, err
 	}
 	// What a sequence has given once, it may have given to another event since.
-	if counted, err := rows.Counted(ctx, conn, tables, idColumn); err != nil || len(counted) > 0 {
+	if counted, err := rows.Counted(ctx, s.Conn, tables, idColumn); err != nil || len(counted) > 0 {
 		return list, err
 	}
-	known, certain, err := rows.Known(ctx, conn, cfg.Postgres.Slot, tables, idColumn, ids)
+	known, certain, err := rows.Known(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn, ids)
 	if err != nil || !certain {
 		return list, err
 	}
@@ -105,8 +97,8 @@ func (a *App) compareKafkaOnly(ctx context.Context, conn *pgx.Conn, cfg *config.
 	for id := range known {
 		there = append(there, id)
 	}
-	if err := checkpoint.ComparedKafkaOnly(ctx, conn, cfg.Postgres.Slot, there); err != nil {
+	if err := checkpoint.ComparedKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, there); err != nil {
 		return nil, err
 	}
-	return checkpoint.ListKafkaOnly(ctx, conn, cfg.Postgres.Slot)
+	return checkpoint.ListKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot)
 }

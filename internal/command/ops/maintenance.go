@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 // Maintenance windows, in which delays raise no alerts.
@@ -22,23 +21,24 @@ import (
 // longestMaintenance keeps alarms from being forgotten.
 const longestMaintenance = 4 * time.Hour
 
-func (a *App) StartMaintenance(ctx context.Context, last time.Duration, reason string, plan bool) error {
+// StartMaintenance opens a maintenance window, or changes its end.
+func StartMaintenance(ctx context.Context, a *App, last time.Duration, reason string, plan bool) error {
 	if last <= 0 || last > longestMaintenance {
 		return cli.UsageError(fmt.Sprintf("--for %s: an alarm that is silent for long is forgotten", last), "give it up to 4h, and start it again when the work takes longer")
 	}
-	if err := needReason(reason, plan); err != nil {
+	if err := RequireReason(reason, plan); err != nil {
 		return err
 	}
 	op := Operation{Reason: reason, Plan: []string{"announce maintenance for " + last.String()}}
 	if plan {
 		return a.PrintSteps(op.Plan)
 	}
-	return a.onMaintenance(ctx, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
-		slot := cfg.Postgres.Slot
-		if err := checkpoint.StartMaintenance(ctx, conn, slot, last, reason, operator()); err != nil {
+	return operateInShares(ctx, a, op, func(ctx context.Context, s *Session) (string, error) {
+		slot := s.Config.Postgres.Slot
+		if err := checkpoint.StartMaintenance(ctx, s.Conn, slot, last, reason, Operator()); err != nil {
 			return "", err
 		}
-		m, err := checkpoint.ReadMaintenance(ctx, conn, slot)
+		m, err := checkpoint.ReadMaintenance(ctx, s.Conn, slot)
 		if err != nil || m == nil {
 			return "maintenance is announced", err
 		}
@@ -46,15 +46,16 @@ func (a *App) StartMaintenance(ctx context.Context, last time.Duration, reason s
 	})
 }
 
-func (a *App) StopMaintenance(ctx context.Context) error {
+// StopMaintenance closes the maintenance window, and waits until the relay has noticed.
+func StopMaintenance(ctx context.Context, a *App) error {
 	op := Operation{Plan: []string{"end the maintenance"}}
-	return a.onMaintenance(ctx, op, func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error) {
-		stopped, err := checkpoint.StopMaintenance(ctx, conn, cfg.Postgres.Slot)
+	return operateInShares(ctx, a, op, func(ctx context.Context, s *Session) (string, error) {
+		stopped, err := checkpoint.StopMaintenance(ctx, s.Conn, s.Config.Postgres.Slot)
 		if err == nil && !stopped {
 			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
 		}
 		if err == nil {
-			err = relayKnows(ctx, conn, cfg)
+			err = relayKnows(ctx, s.Conn, s.Config)
 		}
 		return "maintenance has ended", err
 	})
@@ -89,28 +90,20 @@ func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 	}
 }
 
-func (a *App) onMaintenance(ctx context.Context, op Operation, do func(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (string, error)) error {
+// operateInShares carries out the operation in every share. An error of do that has no exit code is PostgreSQL's.
+func operateInShares(ctx context.Context, a *App, op Operation, do func(context.Context, *Session) (string, error)) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	if cfg.Postgres.Shares > 1 {
-		return a.InShares(SharesOf(cfg), func() error { return a.onMaintenance(ctx, op, do) })
-	}
-	conn, err := a.operatorConn(ctx, cfg, "maintenance")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	a.warnOfUnknownSlot(ctx, conn, cfg)
-	return a.operate(ctx, conn, cfg.Postgres.Slot, op, func(ctx context.Context, _ string) (string, error) {
-		outcome, err := do(ctx, conn, cfg)
-		if errors.Is(err, checkpoint.ErrNoStore) {
-			return "", &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
-		}
-		if _, said := errors.AsType[*problem.Error](err); err != nil && !said {
-			return "", Exit(pg.Describe(err))
-		}
-		return outcome, err
+	return a.RunShares(ctx, cfg, SharesOf(cfg), Spec{Purpose: "maintenance", NeedsStore: true}, func(s *Session) error {
+		s.WarnOfUnknownSlot(ctx)
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			outcome, err := do(ctx, s)
+			if problem.Code(err) == 0 {
+				err = DescribeUnlessNoStore(err)
+			}
+			return outcome, err
+		})
 	})
 }

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -12,47 +13,41 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// An operation is a change that an operator asks for: its plan is printed, and plan and outcome go to the operator log.
-
-// Operation is what an operator tells walpost to do. --plan only prints the plan. Without
-// it, the plan is printed first, and then carried out.
+// Operation is a change that an operator asks for. Its plan and outcome are written to walpost.operator_log.
 type Operation struct {
-	Plan   []string // steps, each beginning with what is done
+	Plan   []string // the steps, each beginning with a verb
 	Reason string
-	// GivesUp says that the operation cannot be undone. It is refused when it cannot be
-	// written to the operator log.
+	// GivesUp marks an operation that cannot be undone. It is refused if it cannot be logged.
 	GivesUp bool
-	run     string // goes on with an earlier one; empty: a new one
+	// Run is the name of an earlier run that this one resumes. A new run gets a random name.
+	Run string
 }
 
-// operated is the result of an operation, or only its plan.
-type operated struct {
-	Run    string   `json:"run,omitempty"` // names it in walpost.operator_log
+// operationResult is the JSON of an operation, or of its plan alone.
+type operationResult struct {
+	Run    string   `json:"run,omitempty"` // its name in walpost.operator_log
 	Plan   []string `json:"plan"`
 	Result string   `json:"result,omitempty"`
 }
 
-// needReason is for operations that give something up: an operator may ask for the reason later.
-func needReason(reason string, plan bool) error {
-	if reason == "" && !plan {
+// RequireReason returns a usage error if --reason is empty and not optional, as it is with --plan.
+func RequireReason(reason string, optional bool) error {
+	if reason == "" && !optional {
 		return cli.UsageError("--reason is missing", "say why, for those who ask later: --reason \"test data\"")
 	}
 	return nil
 }
 
-// PrintSteps is what --plan does.
+// PrintSteps prints a plan, for --plan.
 func (a *App) PrintSteps(plan []string) error {
 	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, operated{Plan: plan})
+		return cli.WriteJSON(a.Stdout, operationResult{Plan: plan})
 	}
 	for i, step := range plan {
 		if _, err := fmt.Fprintf(a.Stdout, "%d. %s\n", i+1, step); err != nil {
@@ -62,77 +57,74 @@ func (a *App) PrintSteps(plan []string) error {
 	return nil
 }
 
-// entry is what the operator log has of it.
-func (op *Operation) entry(a *App, slot string) *checkpoint.Operation {
-	run := op.run
-	if run == "" {
-		run = strings.ToLower(rand.Text()[:12])
-	}
-	return &checkpoint.Operation{
-		Run: run, Slot: slot, Operator: operator(), Command: a.Command, Arguments: a.Arguments, Reason: op.Reason, Plan: op.Plan,
-	}
-}
-
-// operate says what is planned, writes it into walpost.operator_log, does it, and writes
-// and prints the outcome. The first signal ends the context of do.
-func (a *App) operate(ctx context.Context, conn *pgx.Conn, slot string, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
+// Operate logs and prints the plan, calls do with the run's name, and logs and prints the outcome. SIGINT and SIGTERM
+// cancel the context of do.
+func (s *Session) Operate(ctx context.Context, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	entry := op.entry(a, slot)
 	const hint = `"walpost init" makes walpost.operator_log; "walpost init --grant-relay ROLE" grants the privileges`
-	err := entry.Log(ctx, conn, "")
+	entry, err := s.LogPlan(ctx, op)
 	switch {
 	case err == nil:
 	case !errors.Is(err, checkpoint.ErrNoStore):
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	case op.GivesUp:
-		return &problem.Error{Code: cli.Usage, Err: fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), HintText: hint}
+		return RequireStore(fmt.Errorf("nothing is changed: what gives something up for good has to be logged: %w", err), hint)
 	default:
-		a.Warn("this is not logged: "+err.Error(), hint)
+		s.Warn("this is not logged: "+err.Error(), hint)
 	}
 	logged := err == nil
 	for _, step := range op.Plan {
-		cli.PrintNote(a.Stderr, step)
+		s.Note(step)
 	}
 	outcome, err := do(ctx, entry.Run)
 	if logged {
-		a.logOutcome(ctx, conn, entry, outcome, err)
+		s.LogOutcome(ctx, entry, outcome, err)
 	}
 	if err != nil {
 		return err
 	}
-	outcome = a.WithFlags(outcome)
-	if a.JSON() {
-		return cli.WriteJSON(a.Stdout, operated{entry.Run, op.Plan, outcome})
+	outcome = s.WithFlags(outcome)
+	if s.JSON() {
+		return cli.WriteJSON(s.Stdout, operationResult{entry.Run, op.Plan, outcome})
 	}
-	_, err = fmt.Fprintln(a.Stdout, outcome)
+	_, err = fmt.Fprintln(s.Stdout, outcome)
 	return err
 }
 
-// logOutcome comes also after an operation that was interrupted, which may have ended the
-// connection.
-func (a *App) logOutcome(ctx context.Context, conn *pgx.Conn, entry *checkpoint.Operation, outcome string, failed error) {
+// LogPlan writes an operation to the operator log. It returns the entry even if that fails.
+func (s *Session) LogPlan(ctx context.Context, op Operation) (*checkpoint.Operation, error) {
+	entry := &checkpoint.Operation{
+		Run: cmp.Or(op.Run, strings.ToLower(rand.Text()[:12])), Slot: s.Config.Postgres.Slot, Operator: Operator(),
+		Command: s.Command, Arguments: s.Arguments, Reason: op.Reason, Plan: op.Plan,
+	}
+	return entry, entry.Log(ctx, s.Conn, "")
+}
+
+// LogOutcome logs how an operation ended, and warns if it cannot. It reconnects if Conn is closed, so it also works
+// after an interrupted query and after the end of the session.
+func (s *Session) LogOutcome(ctx context.Context, entry *checkpoint.Operation, outcome string, failed error) {
 	if failed != nil {
 		outcome = "failed: " + logging.Scrub(failed.Error())
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
+	conn := s.Conn
 	if conn.IsClosed() {
-		again, err := pg.Connect(ctx, conn.Config(), conn.Config().RuntimeParams["application_name"])
-		if err != nil {
-			a.Warn("the outcome is not logged: "+err.Error(), "")
+		var err error
+		if conn, err = pg.Connect(ctx, conn.Config(), s.Application); err != nil {
+			s.Warn("the outcome is not logged: "+err.Error(), "")
 			return
 		}
-		defer func() { _ = again.Close(ctx) }()
-		conn = again
+		defer func() { _ = conn.Close(ctx) }()
 	}
 	if err := entry.Log(ctx, conn, outcome); err != nil {
-		a.Warn("the outcome is not logged: "+pg.Describe(err).Error(), "")
+		s.Warn("the outcome is not logged: "+pg.Describe(err).Error(), "")
 	}
 }
 
-// operator is the user and the machine of this process.
-func operator() string {
+// Operator returns "user@host" for this process.
+func Operator() string {
 	name := fmt.Sprint("uid ", os.Getuid())
 	if u, err := user.Current(); err == nil && u.Username != "" {
 		name = u.Username

@@ -2,13 +2,10 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
@@ -16,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -59,9 +55,7 @@ type peekedEvent struct {
 
 // peeking is one run of peek.
 type peeking struct {
-	app   *App
-	cfg   *config.Config
-	conn  *pgx.Conn
+	*Session
 	flags PeekOptions
 	info  *slot.Info
 	live  *admin.Status // nil: no instance answered
@@ -69,33 +63,31 @@ type peeking struct {
 }
 
 // Peek shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
-func (a *App) Peek(ctx context.Context, f PeekOptions, show func(*Peeked) error) error {
+func Peek(ctx context.Context, a *App, f PeekOptions, show func(*Peeked) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	at, name, err := Server(ctx, cfg, "peek", pg.Newest)
-	if err != nil {
+	return a.Run(ctx, cfg, Spec{Purpose: "peek", Server: Newest}, func(s *Session) error {
+		p := &peeking{Session: s, flags: f, out: Peeked{Events: []peekedEvent{}}}
+		return p.run(ctx, show)
+	})
+}
+
+func (p *peeking) run(ctx context.Context, show func(*Peeked) error) (err error) {
+	cfg := p.Config
+	if p.info, err = slot.Inspect(ctx, p.Conn, cfg.Postgres.Slot); err != nil {
 		return err
-	}
-	conn, err := pg.Connect(ctx, at, name)
-	if err != nil {
-		return Exit(err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	p := &peeking{app: a, cfg: cfg, conn: conn, flags: f, out: Peeked{Events: []peekedEvent{}}}
-	if p.info, err = slot.Inspect(ctx, conn, cfg.Postgres.Slot); err != nil {
-		return Exit(err)
 	}
 	if p.live = status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot); p.live != nil && !p.live.Relays(p.info) {
 		p.live = nil
 	}
-	if err := p.quarantine(ctx); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	if err := OptionalStore(p.quarantine(ctx)); err != nil {
+		return err
 	}
-	failed := slot.CheckSlot(p.info, at.Database)
+	failed := slot.CheckSlot(p.info, p.ConnConfig.Database)
 	if failed == nil {
-		failed = p.slot(ctx, at, name)
+		failed = p.slot(ctx)
 	}
 	if cfg.Messages() {
 		failed = slot.WithoutTable(failed)
@@ -106,12 +98,12 @@ func (a *App) Peek(ctx context.Context, f PeekOptions, show func(*Peeked) error)
 	if err := show(&p.out); err != nil || failed == nil {
 		return err
 	}
-	return Exit(failed)
+	return failed
 }
 
 // quarantine lists what is there.
 func (p *peeking) quarantine(ctx context.Context) error {
-	list, err := checkpoint.OpenQuarantined(ctx, p.conn, p.cfg.Postgres.Slot, p.flags.Limit)
+	list, err := checkpoint.OpenQuarantined(ctx, p.Conn, p.Config.Postgres.Slot, p.flags.Limit)
 	if err != nil {
 		return err
 	}
@@ -133,7 +125,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 		}
 		e.Aggregate = aggregate(q.Key, headers)
 		if q.State == checkpoint.StateBehind {
-			first, err := checkpoint.BlockingEvent(ctx, p.conn, p.cfg.Postgres.Slot, q.Topic, q.Key, q.ID)
+			first, err := checkpoint.BlockingEvent(ctx, p.Conn, p.Config.Postgres.Slot, q.Topic, q.Key, q.ID)
 			if err != nil {
 				return err
 			}
@@ -152,17 +144,17 @@ func (p *peeking) quarantine(ctx context.Context) error {
 }
 
 // slot lists what it will send.
-func (p *peeking) slot(ctx context.Context, at *pgx.ConnConfig, name string) error {
+func (p *peeking) slot(ctx context.Context) error {
 	reading, cancel := context.WithTimeout(ctx, p.flags.Wait)
 	defer cancel()
-	translation, err := p.app.readOnlyTranslation(reading, p.cfg, at)
+	translation, err := p.TranslationOf(reading, p.Config, p.ConnConfig)
 	if err != nil {
 		return err
 	}
 	n := 0
-	reached, err := rows.Peek(reading, p.cfg, at, name, translation, func(c *rows.Coming) (bool, error) {
-		known, err := checkpoint.KnowsPosition(ctx, p.conn, p.cfg.Postgres.Slot, checkpoint.Position{Commit: c.Commit, Ordinal: c.Ordinal})
-		if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+	reached, err := rows.Peek(reading, p.Config, p.ConnConfig, p.Application, translation, func(c *rows.Coming) (bool, error) {
+		known, err := checkpoint.KnowsPosition(ctx, p.Conn, p.Config.Postgres.Slot, checkpoint.Position{Commit: c.Commit, Ordinal: c.Ordinal})
+		if OptionalStore(err) != nil {
 			return false, err
 		}
 		if known { // in the list, or dealt with
@@ -190,9 +182,9 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 	if c.Err != nil {
 		return "the relay sets it aside: " + cli.SingleSpaced(c.Err.Error()), nil
 	}
-	first, err := checkpoint.BlockingEvent(ctx, p.conn, p.cfg.Postgres.Slot, c.Record.Topic, c.Record.Key, math.MaxInt64)
+	first, err := checkpoint.BlockingEvent(ctx, p.Conn, p.Config.Postgres.Slot, c.Record.Topic, c.Record.Key, math.MaxInt64)
 	switch {
-	case err != nil && !errors.Is(err, checkpoint.ErrNoStore):
+	case OptionalStore(err) != nil:
 		return "", err
 	case first != nil && first.State == checkpoint.StateTopic:
 		return fmt.Sprintf("event %d of its topic in quarantine", first.Number), nil
@@ -208,7 +200,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 			return "its topic, which takes nothing: " + h.Reason + hinted(h.Hint), nil
 		}
 	}
-	if r := p.live.Reason; r != nil && !strings.HasPrefix(orEmpty(p.live.Detail), "topic ") { // else that topic alone waits
+	if r := p.live.Reason; r != nil && !strings.HasPrefix(OrEmpty(p.live.Detail), "topic ") { // else that topic alone waits
 		return "the relay, which does not publish: " + *r + hinted(p.live.Hint), nil
 	}
 	return "its turn: the relay publishes", nil

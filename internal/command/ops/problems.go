@@ -27,7 +27,7 @@ func ProblemsOf(found []health.Finding) (list Problems) {
 // GapProblem describes an open gap.
 func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Hint()) }
 
-func orEmpty(s *string) string {
+func OrEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,14 +16,14 @@ import (
 // PublishedBefore returns the point before which all events are published or quarantined, in the form that
 // pg.WrittenAfter takes, or "" if it is unknown. behind reports that the relay did not confirm the latest commits
 // within wait.
-func PublishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wait time.Duration) (point string, behind bool, err error) {
-	name := cfg.Postgres.Slot
+func (s *Session) PublishedBefore(ctx context.Context, wait time.Duration) (point string, behind bool, err error) {
+	conn, name := s.Conn, s.Config.Postgres.Slot
 	for deadline := time.Now().Add(wait); ; {
 		cursor, err := checkpoint.ReadCursor(ctx, conn, name)
 		if err != nil {
-			return "", false, StoreExit(pg.Describe(err), conn)
+			return "", false, s.RequireReadableStore(pg.Describe(err))
 		}
-		if cursor == nil && cfg.Source == config.SourcePoll {
+		if cursor == nil && s.Config.Source == config.SourcePoll {
 			return "", true, nil
 		}
 		if cursor == nil {
@@ -43,8 +42,8 @@ func PublishedBefore(ctx context.Context, conn *pgx.Conn, cfg *config.Config, wa
 		return point, false, err
 	}
 	point, err = checkpoint.PublishedBefore(ctx, conn, name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return "", false, Exit(pg.Describe(err))
+	if err := OptionalStore(err); err != nil {
+		return "", false, err
 	}
 	return point, true, nil
 }
@@ -59,7 +58,7 @@ func WhileActive(ctx context.Context, conn *pgx.Conn, name string, wait time.Dur
 		point, err = confirmed(ctx, conn, name, wait)
 	}
 	if err != nil {
-		return "", Exit(err)
+		return "", err
 	}
 	return point, nil
 }

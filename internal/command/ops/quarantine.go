@@ -45,48 +45,104 @@ type QuarantineOptions struct {
 
 // QuarantineRun is one command on the quarantine.
 type QuarantineRun struct {
-	app   *App
-	cfg   *config.Config
-	conn  *pgx.Conn
-	slot  string
+	*Session
+	slot  string // the share that is being read
 	flags *QuarantineOptions
 	sel   checkpoint.Selection
 
 	values checkpoint.Values // nil: no event that is kept by reference has come yet
 }
 
-// Quarantine selects events by the options and the numbers in args, connects, and calls do.
-func (a *App) Quarantine(ctx context.Context, f *QuarantineOptions, args []string, do func(*QuarantineRun, context.Context) error) error {
-	cfg, err := a.Load(config.NeedPostgres)
+var quarantineSpec = Spec{Purpose: "quarantine", NeedsStore: true}
+
+// ListQuarantine reads the selected events of all shares, up to the limit.
+func ListQuarantine(ctx context.Context, a *App, f *QuarantineOptions) (list *Listing, err error) {
+	cfg, sel, err := loadSelection(a, f, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = a.Run(ctx, cfg, quarantineSpec, func(s *Session) (err error) {
+		list, err = newQuarantineRun(ctx, s, f, sel).list(ctx)
+		return err
+	})
+	return list, err
+}
+
+// ExportQuarantine prints the selected events of all shares as JSON lines.
+func ExportQuarantine(ctx context.Context, a *App, f *QuarantineOptions) error {
+	cfg, sel, err := loadSelection(a, f, nil)
 	if err != nil {
 		return err
 	}
-	r := &QuarantineRun{app: a, cfg: cfg, slot: cfg.Postgres.Slot, flags: f, sel: checkpoint.Selection{Reason: f.Code}}
+	return a.Run(ctx, cfg, quarantineSpec, func(s *Session) error { return newQuarantineRun(ctx, s, f, sel).export(ctx) })
+}
+
+// OnQuarantine calls do in each share that has events which the options and the numbers in args select.
+func OnQuarantine(ctx context.Context, a *App, f *QuarantineOptions, args []string, do func(*QuarantineRun, context.Context) error) error {
+	cfg, sel, err := loadSelection(a, f, args)
+	if err != nil {
+		return err
+	}
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		for _, number := range sel.Numbers { // also one that is blocked by another, or discarded
+			if q, err := checkpoint.ReadQuarantined(ctx, conn, share, number); q != nil || err != nil {
+				return true, err
+			}
+		}
+		events, _, err := checkpoint.CountQuarantined(ctx, conn, share, sel)
+		return events > 0, err
+	})
+	if err != nil {
+		return err
+	}
+	if len(shares) > 1 && (f.HasKey || f.Payload != "") {
+		return cli.UsageError("--key and --payload are for one event", "name its number alone")
+	}
+	return a.RunShares(ctx, cfg, shares, quarantineSpec, inAnyOf(len(shares), func(s *Session) error {
+		return do(newQuarantineRun(ctx, s, f, sel), ctx)
+	}))
+}
+
+// inAnyOf is do for so many shares, where it is enough that one of them has selected events. Those of another one may have left the
+// quarantine while the command was at work.
+func inAnyOf(shares int, do func(*Session) error) func(*Session) error {
+	return func(s *Session) error {
+		err := do(s)
+		if errors.Is(err, ErrNothingSelected) {
+			if shares--; shares > 0 {
+				return nil
+			}
+		}
+		return err
+	}
+}
+
+// loadSelection loads the configuration, and parses the options and the event numbers in args.
+func loadSelection(a *App, f *QuarantineOptions, args []string) (cfg *config.Config, sel checkpoint.Selection, err error) {
+	if cfg, err = a.Load(config.NeedPostgres); err != nil {
+		return nil, sel, err
+	}
+	sel.Reason = f.Code
 	switch {
 	case f.NoTopic && f.Topic != "":
-		return cli.UsageError("--in-topic and --without-topic exclude each other", "omit one")
+		return nil, sel, cli.UsageError("--in-topic and --without-topic exclude each other", "omit one")
 	case f.NoTopic || f.Topic != "":
-		r.sel.Topic = &f.Topic
+		sel.Topic = &f.Topic
 	}
 	for _, arg := range args {
 		id, err := strconv.ParseInt(arg, 10, 64)
 		if err != nil {
-			return cli.UsageError(fmt.Sprintf("%q is not the number of an event", arg), `"walpost quarantine list" shows them`)
+			return nil, sel, cli.UsageError(fmt.Sprintf("%q is not the number of an event", arg), `"walpost quarantine list" shows them`)
 		}
-		r.sel.Numbers = append(r.sel.Numbers, id)
+		sel.Numbers = append(sel.Numbers, id)
 	}
-	if cfg.Postgres.Shares > 1 && a.commandName() != "list" && a.commandName() != "export" {
-		return r.inShares(ctx, func() error { return a.Quarantine(ctx, f, args, do) })
-	}
-	if r.conn, err = a.operatorConn(ctx, cfg, "quarantine"); err != nil {
-		return err
-	}
-	defer func() { _ = r.conn.Close(context.WithoutCancel(ctx)) }()
-	a.warnOfUnknownSlot(ctx, r.conn, cfg)
-	if err = do(r, ctx); errors.Is(err, checkpoint.ErrNoStore) {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`}
-	}
-	return err
+	return cfg, sel, nil
+}
+
+// newQuarantineRun also warns if the database does not know the slot, whose quarantine would look empty.
+func newQuarantineRun(ctx context.Context, s *Session, f *QuarantineOptions, sel checkpoint.Selection) *QuarantineRun {
+	s.WarnOfUnknownSlot(ctx)
+	return &QuarantineRun{Session: s, slot: s.Config.Postgres.Slot, flags: f, sel: sel}
 }
 
 // QuarantinedEvent is an event for people and scripts.
@@ -116,7 +172,7 @@ type QuarantinedEvent struct {
 func (r *QuarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (QuarantinedEvent, error) {
 	e, err := r.uncounted(ctx, q)
 	if err == nil {
-		e.Behind, err = checkpoint.CountBehind(ctx, r.conn, r.slot, q)
+		e.Behind, err = checkpoint.CountBehind(ctx, r.Conn, r.slot, q)
 	}
 	return e, err
 }
@@ -130,7 +186,7 @@ func (r *QuarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined
 	case checkpoint.StateRefused, checkpoint.StateTopic:
 		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
 		var tried bool
-		if tried, err = checkpoint.IsBeingTried(ctx, r.conn, r.slot, q); tried {
+		if tried, err = checkpoint.IsBeingTried(ctx, r.Conn, r.slot, q); tried {
 			e.NextTry = "being tried"
 		}
 	case checkpoint.StateBehind:
@@ -156,38 +212,37 @@ func headerLines(q *checkpoint.Quarantined) (lines []string) {
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
 func (r *QuarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error) {
-	tables, err := r.app.tables(ctx, r.conn, r.cfg)
+	tables, err := r.Tables(ctx)
 	if err == nil {
-		list, err = setup.Stranded(ctx, r.conn, r.slot, tables)
+		list, err = setup.Stranded(ctx, r.Conn, r.slot, tables)
 	}
 	if err != nil {
-		r.app.Warn("the quarantines of other slots were not checked: "+err.Error(), "")
+		r.Warn("the quarantines of other slots were not checked: "+err.Error(), "")
 	}
 	for _, e := range list {
-		r.app.Warn(e.Text, e.HintText)
+		r.Warn(e.Text, e.HintText)
 	}
 	return list
 }
 
-// quarantineList is the result of list.
-type quarantineList struct {
+// Listing is the result of list.
+type Listing struct {
 	Slot      string
 	Summary   checkpoint.QuarantineSummary
 	Events    []QuarantinedEvent
 	Elsewhere []*slot.Error // quarantines of other slots that no relay empties
 }
 
-// List reads the selected events of all shares, up to the limit.
-func (r *QuarantineRun) List(ctx context.Context) (*quarantineList, error) {
+func (r *QuarantineRun) list(ctx context.Context) (*Listing, error) {
 	var summary checkpoint.QuarantineSummary
 	events := []QuarantinedEvent{}
-	for _, r.slot = range SharesOf(r.cfg) {
-		own, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
+	for _, r.slot = range SharesOf(r.Config) {
+		own, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
 		if err != nil {
 			return nil, err
 		}
 		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
-		found, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, r.flags.Limit-len(events))
+		found, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, r.flags.Limit-len(events))
 		if err != nil {
 			return nil, err
 		}
@@ -199,11 +254,11 @@ func (r *QuarantineRun) List(ctx context.Context) (*quarantineList, error) {
 			events = append(events, e)
 		}
 	}
-	return &quarantineList{r.cfg.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
+	return &Listing{r.Config.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
 }
 
 func (r *QuarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error) {
-	q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, r.sel.Numbers[0])
+	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, r.sel.Numbers[0])
 	if err == nil && q == nil {
 		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
 	}
@@ -216,19 +271,19 @@ func (r *QuarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) 
 		return q.Value, nil
 	}
 	if r.values == nil {
-		t, err := r.app.readOnlyTranslation(ctx, r.cfg, r.conn.Config())
+		t, err := r.Translation(ctx)
 		if err != nil {
-			return nil, err
+			return nil, KeepExitCode(err)
 		}
 		t.Again = func(context.Context) (route.Translator, error) { return t.Translator, nil } // no stream uses it
 		r.values = rows.Values(r.slot, t)
 	}
 	list := []checkpoint.Quarantined{*q}
-	err := r.values.Fill(ctx, r.conn, list)
+	err := r.values.Fill(ctx, r.Conn, list)
 	if err == nil && list[0].LacksValue() {
 		err = checkpoint.ErrRowMissing
 	}
-	return list[0].Value, err
+	return list[0].Value, KeepExitCode(err)
 }
 
 // Payload reads the payload of the event that is named.
@@ -249,12 +304,12 @@ func (r *QuarantineRun) Describe(ctx context.Context) (e QuarantinedEvent, q *ch
 		return e, nil, err
 	}
 	hint, err := r.hintFor(ctx, q)
-	e.Headers, e.Hint = headerLines(q), r.app.WithFlags(hint)
+	e.Headers, e.Hint = headerLines(q), r.WithFlags(hint)
 	return e, q, err
 }
 
-func (r *QuarantineRun) Export(ctx context.Context) error {
-	for _, r.slot = range SharesOf(r.cfg) {
+func (r *QuarantineRun) export(ctx context.Context) error {
+	for _, r.slot = range SharesOf(r.Config) {
 		if err := r.exportShare(ctx); err != nil {
 			return err
 		}
@@ -264,7 +319,7 @@ func (r *QuarantineRun) Export(ctx context.Context) error {
 
 func (r *QuarantineRun) exportShare(ctx context.Context) error {
 	for r.sel.After = 0; ; {
-		found, err := checkpoint.ListWithHeld(ctx, r.conn, r.slot, r.sel, 100)
+		found, err := checkpoint.ListWithHeld(ctx, r.Conn, r.slot, r.sel, 100)
 		if err != nil || len(found) == 0 {
 			return err
 		}
@@ -279,7 +334,7 @@ func (r *QuarantineRun) exportShare(ctx context.Context) error {
 
 // exportEvent warns of what the line lacks: an operator may keep the export as the only copy.
 func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
-	q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, number)
+	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
 	if err != nil || q == nil { // the relay has published it meanwhile
 		return err
 	}
@@ -293,31 +348,31 @@ func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
 	}
 	e.Headers = headerLines(q)
 	if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
-		r.app.Warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
+		r.Warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
 	} else if err != nil {
 		return err
 	}
-	inParts, err := checkpoint.HasParts(ctx, r.conn, r.slot, q)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
+	inParts, err := checkpoint.HasParts(ctx, r.Conn, r.slot, q)
+	if OptionalStore(err) != nil {
 		return err
 	}
 	if inParts || q.Row && q.Reason == sink.RowTooLarge {
-		r.app.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
+		r.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
 	}
-	return cli.WriteJSONLine(r.app.Stdout, e)
+	return cli.WriteJSONLine(r.Stdout, e)
 }
 
 // hintFor says what to do about one event, in the words of status; empty: nothing.
 func (r *QuarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
 	switch q.State {
 	case checkpoint.StateBehind:
-		first, err := checkpoint.HeldBy(ctx, r.conn, r.slot, q)
+		first, err := checkpoint.HeldBy(ctx, r.Conn, r.slot, q)
 		if err != nil || first == 0 {
 			return "", err
 		}
 		return fmt.Sprintf(`event %d is held behind event %d, and follows it by itself: "walpost quarantine show %[2]d" says what to do`, q.Number, first), nil
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		all, err := checkpoint.ReadQuarantine(ctx, r.conn, r.slot)
+		all, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
 		if err != nil {
 			return "", err
 		}

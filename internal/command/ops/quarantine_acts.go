@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -13,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -28,7 +28,7 @@ func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op Operation,
 		}
 		return op, 0, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
 	}
-	events, behind, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
+	events, behind, err := checkpoint.CountQuarantined(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
 		return op, 0, err
 	}
@@ -39,8 +39,8 @@ func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op Operation,
 	if behind > 0 {
 		op.Plan = append(op.Plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
 	}
-	if gaps, _ := checkpoint.OpenGaps(ctx, r.conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
-		r.app.Warn(gaps[0].String(), health.GapFirst)
+	if gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
+		r.Warn(gaps[0].String(), health.GapFirst)
 	}
 	return op, events, nil
 }
@@ -51,15 +51,15 @@ func (r *QuarantineRun) act(ctx context.Context, op Operation, events int64, do 
 		if events == 0 {
 			return r.nothingSelected(ctx)
 		}
-		return r.app.PrintSteps(op.Plan)
+		return r.PrintSteps(op.Plan)
 	}
 	if r.flags.Offline { // a refusal comes before the change, so that the corrected command still finds its events
-		if _, err := r.app.ownRelay(ctx, r.conn); err != nil {
+		if _, err := r.OwnRelayConfig(ctx); err != nil {
 			return err
 		}
 	}
 	op.Reason = r.flags.Reason
-	return r.app.operate(ctx, r.conn, r.slot, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }
 
 func (r *QuarantineRun) Retry(ctx context.Context) error {
@@ -81,9 +81,9 @@ func (r *QuarantineRun) Retry(ctx context.Context) error {
 			return &problem.Error{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
 		}
 		op.Plan = append(op.Plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
-		r.app.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
+		r.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
 	}
-	late, topics, err := checkpoint.CountDiscarded(ctx, r.conn, r.slot, r.sel)
+	late, topics, err := checkpoint.CountDiscarded(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
 		return err
 	}
@@ -105,11 +105,11 @@ func (r *QuarantineRun) Retry(ctx context.Context) error {
 		op.Plan = append(op.Plan, more...)
 	}
 	return r.act(ctx, op, refused+late, func(ctx context.Context) (string, error) {
-		events, _, err := checkpoint.CountQuarantined(ctx, r.conn, r.slot, r.sel)
+		events, _, err := checkpoint.CountQuarantined(ctx, r.Conn, r.slot, r.sel)
 		if err != nil {
 			return "", err
 		}
-		numbers, err := checkpoint.Retry(ctx, r.conn, r.slot, r.sel)
+		numbers, err := checkpoint.Retry(ctx, r.Conn, r.slot, r.sel)
 		if err != nil {
 			return "", err
 		}
@@ -128,19 +128,19 @@ func (r *QuarantineRun) Retry(ctx context.Context) error {
 func (r *QuarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
 	if sel := r.sel; sel.Reason == "" || sel.Reason == reason {
 		sel.Reason = reason
-		events, _, err = checkpoint.CountQuarantined(ctx, r.conn, r.slot, sel)
+		events, _, err = checkpoint.CountQuarantined(ctx, r.Conn, r.slot, sel)
 	}
 	return events, err
 }
 
 // finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
 func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
-	list, err := checkpoint.ListQuarantined(ctx, r.conn, r.slot, r.sel, int(events))
+	list, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, int(events))
 	if err != nil {
 		return "", err
 	}
 	if r.flags.Offline {
-		if _, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+		if _, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
 			return "", err
 		}
 	}
@@ -158,7 +158,7 @@ func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, er
 // withoutPayload plans what becomes of discarded events that were kept by reference, and whose rows are gone since.
 func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
 	for _, number := range r.sel.Numbers {
-		q, err := checkpoint.ReadQuarantined(ctx, r.conn, r.slot, number)
+		q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
 		if err == nil && q != nil && q.State == checkpoint.StateDiscarded {
 			_, err = r.valueOf(ctx, q)
 		}
@@ -172,7 +172,7 @@ func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err 
 }
 
 func (r *QuarantineRun) Discard(ctx context.Context) error {
-	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
+	if err := RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	op, events, err := r.chosen(ctx, "never publish")
@@ -199,7 +199,7 @@ func (r *QuarantineRun) Discard(ctx context.Context) error {
 		}
 		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.Reason)
 		if r.flags.Offline {
-			_, _, err = r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
+			_, _, err = r.WithRelay(ctx, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
 		}
 		return outcome, err
 	})
@@ -207,20 +207,20 @@ func (r *QuarantineRun) Discard(ctx context.Context) error {
 
 // betweenTries changes the selected events. Where the relay is trying some, it waits for the end of that try first.
 func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
-	tried, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel)
+	tried, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
 		return nil, err
 	}
 	if tried == 0 {
-		return change(r.conn)
+		return change(r.Conn)
 	}
 	wait := r.flags.Wait
 	if r.flags.Offline {
 		wait = 0 // no relay runs that could end the try
 	} else {
-		_, _ = fmt.Fprintf(r.app.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
+		_, _ = fmt.Fprintf(r.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
 	}
-	tried, err = checkpoint.BetweenTries(ctx, r.conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
+	tried, err = checkpoint.BetweenTries(ctx, r.Conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
 		numbers, err = change(db)
 		return err
 	})
@@ -242,7 +242,7 @@ func beingTried(before string, n int64) error {
 var ErrNothingSelected = errors.New("no such event is refused")
 
 func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
-	switch n, err := checkpoint.CountBeingTried(ctx, r.conn, r.slot, r.sel); {
+	switch n, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel); {
 	case err != nil:
 		return err
 	case n > 0:
@@ -267,7 +267,7 @@ func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, err
 	if !r.flags.Offline {
 		return r.tried(ctx, numbers)
 	}
-	outcome, _, err := r.app.withRelay(ctx, r.conn, func(ctx context.Context) (string, error) {
+	outcome, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) {
 		outcome, failed := r.tried(ctx, numbers)
 		if err := r.released(ctx); err != nil {
 			return "", err
@@ -278,11 +278,11 @@ func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, err
 }
 
 func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, error) {
-	p := cli.NewProgress(r.app.Stderr, nil)
+	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	var outcome string
 	err := r.waitUntilNone(ctx, func() (left int64, err error) {
-		o, err := checkpoint.OutcomeOf(ctx, r.conn, r.slot, numbers)
+		o, err := checkpoint.OutcomeOf(ctx, r.Conn, r.slot, numbers)
 		if err != nil {
 			return 0, err
 		}
@@ -293,10 +293,10 @@ func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
-			why, hint, _ := strings.Cut(checkpoint.NotTriedReason(o.Detail), "; ")
+			why := stored.QuarantineDetail(o.Detail).NotTried()
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, cli.SingleSpaced(why)),
-				HintText: hint + "; the relay tries them again by itself",
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, cli.SingleSpaced(why.Cause())),
+				HintText: why.Hint() + "; the relay tries them again by itself",
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
@@ -320,11 +320,11 @@ func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 
 // released waits until the relay has published everything that can be.
 func (r *QuarantineRun) released(ctx context.Context) error {
-	p := cli.NewProgress(r.app.Stderr, nil)
+	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	most := int64(0)
 	return r.waitUntilNone(ctx, func() (left int64, err error) {
-		left, err = checkpoint.Releasing(ctx, r.conn, r.slot)
+		left, err = checkpoint.Releasing(ctx, r.Conn, r.slot)
 		most = max(most, left)
 		p.Show("events held behind others", most-left, most)
 		return left, err
@@ -343,7 +343,7 @@ func (r *QuarantineRun) waitUntilNone(ctx context.Context, look func() (left int
 			least, moved = left, time.Now()
 		}
 		if time.Since(moved) > r.flags.Wait {
-			return NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.app.relayHeld(ctx, r.cfg, r.conn), "without one, add --offline; ")
+			return NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.RelayStall(ctx), "without one, add --offline; ")
 		}
 		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
 			return err

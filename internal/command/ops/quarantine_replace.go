@@ -39,7 +39,7 @@ type replacing struct {
 }
 
 func (r *QuarantineRun) Replace(ctx context.Context) error {
-	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
+	if err := RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	f := &replacing{run: r}
@@ -79,13 +79,13 @@ func (r *QuarantineRun) Replace(ctx context.Context) error {
 			return "", err
 		}
 		outcome, err := r.await(ctx, numbers)
-		if other, _ := checkpoint.ReplacedAgain(ctx, r.conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
+		if other, _ := checkpoint.ReplacedAgain(ctx, r.Conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
 			return "", &problem.Error{
 				Code: cli.Findings, Err: fmt.Errorf("another command has replaced event %d again meanwhile: the later form counts", other),
 				HintText: fmt.Sprintf(`"walpost quarantine show %d" tells that form, and whether it is published`, other),
 			}
 		}
-		if e, unpublished := errors.AsType[*problem.Error](err); unpublished && len(numbers) > 0 && e.HintText != "" {
+		if e := Coded(err); e != nil && len(numbers) > 0 && e.HintText != "" {
 			e.HintText += `. The events keep their new form, and each later try publishes that; another "replace" changes it again`
 		}
 		return outcome, err
@@ -97,7 +97,7 @@ func (f *replacing) read() (err error) {
 	r := f.run
 	if r.flags.HasToTopic {
 		f.topic = &r.flags.ToTopic
-		if bad := route.Refused(r.cfg.Topics.Allow, *f.topic); bad != nil {
+		if bad := route.Refused(r.Config.Topics.Allow, *f.topic); bad != nil {
 			return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
 		}
 	}
@@ -109,7 +109,7 @@ func (f *replacing) read() (err error) {
 			return cli.UsageError(err.Error(), "name a file that can be read")
 		}
 		if looksCutOff(f.payload) {
-			r.app.Warn(r.flags.Payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
+			r.Warn(r.flags.Payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
 		}
 	}
 	switch {
@@ -136,7 +136,7 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 	topics := r.describeTopics(ctx, name)
 	switch t := topics[name]; {
 	case topics == nil:
-	case f.topic != nil && !t.Exists && !t.Hidden && !r.cfg.Topics.Create:
+	case f.topic != nil && !t.Exists && !t.Hidden && !r.Config.Topics.Create:
 		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
 	case f.joins || f.rekeyed != "":
 		return r.refuseOverwrite(name, t, `give the event up with "walpost quarantine discard"`)
@@ -146,17 +146,17 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 
 // describeTopics is nil where Kafka does not answer, or is not configured.
 func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
-	if len(names) == 0 || len(r.cfg.Kafka.Brokers) == 0 {
+	if len(names) == 0 || len(r.Config.Kafka.Brokers) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	k, err := r.app.commandSink(r.cfg, r.app.commandName(), nil)
+	k, err := r.NewSink(r.Name(), nil)
 	if err == nil {
 		topics, err = k.DescribeTopics(ctx, names)
 	}
 	if err != nil {
-		r.app.Warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
+		r.Warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
 		return nil
 	}
 	return topics
@@ -172,9 +172,9 @@ func (r *QuarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead s
 			HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
 		}
 	case t.Hidden:
-		return compactionUnknown(name, sink.ErrHidden)
+		return CompactionUnknown(name, sink.ErrHidden)
 	case t.Unknown != nil:
-		return compactionUnknown(name, t.Unknown)
+		return CompactionUnknown(name, t.Unknown)
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func aggregateType(q *checkpoint.Quarantined) string {
 func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement) error) (n int, unfit []error, err error) {
 	sel := f.run.sel
 	for {
-		found, err := checkpoint.ListQuarantined(ctx, f.run.conn, f.run.slot, sel, 100)
+		found, err := checkpoint.ListQuarantined(ctx, f.run.Conn, f.run.slot, sel, 100)
 		if err != nil || len(found) == 0 {
 			return n, unfit, err
 		}
@@ -278,7 +278,7 @@ const replacedAtOnce = 4 << 20
 
 func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkpoint.Replacement, error) {
 	if q.Row { // the event is made of its value, which a list does not have
-		read, err := checkpoint.ReadQuarantined(ctx, f.run.conn, f.run.slot, q.Number)
+		read, err := checkpoint.ReadQuarantined(ctx, f.run.Conn, f.run.slot, q.Number)
 		if err != nil {
 			return checkpoint.Replacement{}, errors.Join(errNoTranslation, err)
 		}
@@ -316,7 +316,7 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 	if f.remaking == nil {
 		r := f.run
 		if f.topic == nil { // the template makes the topic
-			if err := r.app.refuseOtherTopics(ctx, r.conn, r.cfg); err != nil {
+			if err := r.RefuseOtherTopics(ctx); err != nil {
 				return fmt.Errorf("%w: %w", errNoTranslation, err)
 			}
 		}
@@ -325,11 +325,11 @@ func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) err
 			return errors.Join(errNoTranslation, err)
 		}
 		f.remaking = &rows.Remaking{
-			Translator: translator, Limit: int64(r.cfg.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
+			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
 			Parts: func(ctx context.Context, at checkpoint.Position) ([]byte, error) {
-				return checkpoint.ReadParts(ctx, r.conn, r.slot, at)
+				return checkpoint.ReadParts(ctx, r.Conn, r.slot, at)
 			},
-			Connect: func(context.Context) (*pgx.Conn, func(), error) { return r.conn, func() {}, nil },
+			Connect: func(context.Context) (*pgx.Conn, func(), error) { return r.Conn, func() {}, nil },
 		}
 	}
 	made, needed, err := f.remaking.Record(ctx, &one.Quarantined)
@@ -351,7 +351,7 @@ var errNoTranslation = errors.New("rows cannot be made into events")
 
 // translation is that of the relay, but for what is replaced.
 func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
-	app, cfg := f.run.app, *f.run.cfg
+	app, cfg := f.run.App, *f.run.Config
 	cfg.Postgres.Tables = slices.Clone(cfg.Postgres.Tables)
 	if f.key != nil {
 		for i := range cfg.Postgres.Tables {
@@ -367,9 +367,9 @@ func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
 			app.Connector = &spec
 		}
 	}
-	t, err := app.readOnlyTranslation(ctx, &cfg, f.run.conn.Config())
+	t, err := app.TranslationOf(ctx, &cfg, f.run.Conn.Config())
 	if err != nil {
-		return nil, err
+		return nil, KeepExitCode(err)
 	}
 	return t.Translator, nil
 }

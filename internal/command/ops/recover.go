@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -49,73 +50,64 @@ type RecoveryPlan struct {
 }
 
 // Recover fills or gives up gaps, or shows the plan.
-func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryPlan) error) error {
+func Recover(ctx context.Context, a *App, f RecoverOptions, show func(RecoveryPlan) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	if cfg.Postgres.Shares > 1 {
-		return a.recoverShares(ctx, cfg, f, show)
-	}
-	config, err := connection.Postgres(cfg)
-	if err != nil {
-		return Exit(err)
-	}
-	name, given := "walpost/"+cfg.Postgres.Slot+"/recover", config
-	config = pg.Newest(ctx, config, cfg.Postgres.Slot, name)
-	conn, err := pg.Connect(ctx, config, name)
-	if err != nil {
-		return Exit(err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	r := &recovering{app: a, show: show, cfg: cfg, config: config, given: given, conn: conn, books: conn, flags: f, wanted: f.Wanted}
-	if r.info, err = Inspect(ctx, conn, cfg); err != nil {
-		return Exit(err)
-	}
-	if r.info.InRecovery {
-		if r.books, err = Connect(ctx, cfg, "recover", pg.Writable); err != nil {
-			return err
+	owners := make(map[int64]string) // the share of each open gap, if there are several
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
+		gaps, err := checkpoint.OpenGaps(ctx, conn, share)
+		for _, g := range gaps {
+			owners[g.ID], named = share, named || len(f.Gaps) == 0 || slices.Contains(f.Gaps, g.ID)
 		}
-		defer func() { _ = r.books.Close(context.WithoutCancel(ctx)) }()
-		if r.books.PgConn().ParameterStatus("in_hot_standby") == "on" {
-			return cli.UsageError("only a standby answers, and gaps are noted on the primary: it is not known whether events are missing in Kafka",
-				"name the primary in --dsn beside the standby, also for the relay, and see that it runs")
+		return named, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range f.Gaps {
+		if cfg.Postgres.Shares > 1 && owners[id] == "" {
+			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
 		}
+	}
+	return a.RunShares(ctx, cfg, shares, Spec{Purpose: "recover", Server: SlotAndPrimary}, func(s *Session) error {
+		r := &recovering{Session: s, show: show, flags: f, wanted: f.Wanted, info: s.SlotInfo}
+		r.flags.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != s.Share })
+		return r.run(ctx)
+	})
+}
+
+func (r *recovering) run(ctx context.Context) (err error) {
+	f := r.flags
+	if r.info.InRecovery && r.Conn.PgConn().ParameterStatus("in_hot_standby") == "on" {
+		return cli.UsageError("only a standby answers, and gaps are noted on the primary: it is not known whether events are missing in Kafka",
+			"name the primary in --dsn beside the standby, also for the relay, and see that it runs")
+	}
+	if r.given, err = connection.Postgres(r.Config); err != nil {
+		return err
 	}
 	if err := r.look(ctx); err != nil {
-		return Exit(err)
+		return err
 	}
-	if err := r.app.ownSlot(ctx, r.books, cfg); err != nil {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
 	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
-		if two := slot.OnOlderPrimary(ctx, given, cfg.Postgres.Slot, name); two != nil {
-			return &problem.Error{Code: cli.Decision, Err: two}
-		}
-		if err := a.refuseClone(ctx, r.books, cfg); err != nil {
+		if err := r.refuseNewSlot(ctx); err != nil {
 			return err
-		}
-		if err := r.app.forgottenSource(ctx, r.books, cfg); err != nil {
-			return err
-		}
-		tables, err := r.app.tables(ctx, r.books, cfg)
-		if err == nil {
-			err = setup.CheckKnown(ctx, r.books, cfg.Postgres.Slot, tables)
-		}
-		if err != nil {
-			return Exit(err)
 		}
 	}
 	if f.GiveUp == "" {
-		if _, err := RefuseInDoubt(ctx, r.books, cfg); err != nil { // no relay would come to fill the gap
+		if _, err := r.RefuseInDoubt(ctx); err != nil { // no relay would come to fill the gap
 			return err
 		}
-		if err := r.app.refuseOtherKafka(ctx, r.books, cfg, r.info); err != nil {
+		if err := r.RefuseOtherKafka(ctx, r.Conn, r.info); err != nil {
 			return err
 		}
 	}
 	if f.Plan {
-		r.app.warnOfDeleting(ctx, r.books, cfg)
+		r.warnOfDeleting(ctx)
 	}
 	if len(r.gaps) == 0 && !r.lacksSlot() {
 		return r.noGap(ctx)
@@ -135,13 +127,13 @@ func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryP
 	case f.Plan:
 		return r.print(ctx)
 	case f.GiveUp != "":
-		return r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
+		return r.Operate(ctx, Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
 	}
 	if hint := r.grants(); hint != "" {
 		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
 	}
 	before := r.quarantined(ctx)
-	if err := r.app.operate(ctx, r.books, cfg.Postgres.Slot, Operation{Plan: r.steps(ctx)}, r.do); err != nil {
+	if err := r.Operate(ctx, Operation{Plan: r.steps(ctx)}, r.do); err != nil {
 		return err
 	}
 	if more := r.quarantined(ctx) - before; more > 0 {
@@ -150,15 +142,42 @@ func (a *App) Recover(ctx context.Context, f RecoverOptions, show func(RecoveryP
 	return nil
 }
 
+// refuseNewSlot is an error if the slot is missing for a reason that a new one would not fix: this is the wrong server,
+// a clone, a relay that polls, or a misspelt name.
+func (r *recovering) refuseNewSlot(ctx context.Context) error {
+	name := r.Config.Postgres.Slot
+	if two := slot.OnOlderPrimary(ctx, r.given, name, r.Application); two != nil {
+		return &problem.Error{Code: cli.Decision, Err: two}
+	}
+	if err := refuseClone(ctx, r.Session); err != nil {
+		return err
+	}
+	if err := r.ForgottenSource(ctx); err != nil {
+		return err
+	}
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	return setup.CheckKnown(ctx, r.Conn, name, tables)
+}
+
+// warnOfDeleting warns if the application deletes its outbox rows. That is only advice, so a failed query is ignored.
+func (r *recovering) warnOfDeleting(ctx context.Context) {
+	tables, err := r.Tables(ctx)
+	if err != nil || len(tables) == 0 {
+		return
+	}
+	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, tables); len(names) > 0 {
+		r.Warn(LostSlotText(names), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
+	}
+}
+
 // recovering is one run of recover.
 type recovering struct {
-	app     *App
+	*Session
 	show    func(RecoveryPlan) error
-	cfg     *config.Config
-	config  *pgx.ConnConfig
 	given   *pgx.ConnConfig // all hosts of the DSN
-	conn    *pgx.Conn       // where the slot is
-	books   *pgx.Conn       // where the checkpoint is: another one when the slot is on a standby
 	flags   RecoverOptions
 	wanted  checkpoint.Wanted
 	info    *slot.Info
@@ -177,21 +196,21 @@ type recovering struct {
 }
 
 func (r *recovering) look(ctx context.Context) (err error) {
-	err = slot.CheckSlot(r.info, r.config.Database)
+	err = slot.CheckSlot(r.info, r.ConnConfig.Database)
 	if err != nil && !errors.Is(err, slot.ErrNotFound) && !errors.Is(err, slot.ErrLost) {
 		return err
 	}
-	if r.slotErr = err; r.cfg.Messages() {
+	if r.slotErr = err; r.Config.Messages() {
 		r.slotErr = slot.WithoutTable(err)
 	}
-	r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
-	if errors.Is(err, checkpoint.ErrNoStore) && pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`}
-	}
+	r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: `"walpost init" makes the tables in which gaps are kept`}
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+			return problem.WithHint(err, `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`)
+		}
+		return problem.WithHint(err, `"walpost init" makes the tables in which gaps are kept`)
 	}
-	source.Of(r.cfg).DescribeGaps(r.gaps)
+	source.Of(r.Config).DescribeGaps(r.gaps)
 	if err == nil {
 		err = r.findTables(ctx)
 	}
@@ -208,7 +227,7 @@ func (r *recovering) look(ctx context.Context) (err error) {
 }
 
 func (r *recovering) findTables(ctx context.Context) error {
-	tables, err := r.app.tables(ctx, r.books, r.cfg)
+	tables, err := r.Tables(ctx)
 	for _, t := range tables {
 		r.tables = append(r.tables, config.Table{Schema: t.Schema, Name: t.Name})
 	}
@@ -244,7 +263,7 @@ func (r *recovering) ask() error {
 			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shell.Quote(r.flags.GiveUp), g.ID)
 		}
 	}
-	if len(r.gaps) < 2 || r.flags.GiveUp == "" && (!r.gaps[0].Apart || r.cfg.Messages()) {
+	if len(r.gaps) < 2 || r.flags.GiveUp == "" && (!r.gaps[0].Apart || r.Config.Messages()) {
 		return nil
 	}
 	list := Problems{&problem.Error{Text: fmt.Sprintf("nothing is %s: %d gaps are open, and --gap does not say which one is meant", done, len(r.gaps))}}
@@ -261,12 +280,14 @@ func (r *recovering) givingUp() (plan []string) {
 	for _, g := range r.gaps {
 		plan = append(plan, fmt.Sprintf("close gap %d without publishing anything: %s", g.ID, g))
 	}
-	plan = append(plan, DeletesGivenUp(r.cfg)...)
+	plan = append(plan, DeletesGivenUp(r.Config)...)
 	return plan
 }
 
 // lacksSlot is false where the relay polls.
-func (r *recovering) lacksSlot() bool { return r.slotErr != nil && r.cfg.Source != config.SourcePoll }
+func (r *recovering) lacksSlot() bool {
+	return r.slotErr != nil && r.Config.Source != config.SourcePoll
+}
 
 // needsSlot says that what is given up has no end, because there is no slot: "walpost init" would note the same
 // events once more.
@@ -279,24 +300,24 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 	made := ""
 	if r.needsSlot() {
 		if err := r.makeSlot(ctx); err != nil {
-			return "", Exit(err)
+			return "", err
 		}
 		made = `; the new slot holds WAL until "walpost run" reads it; if no relay will run again: "walpost slot drop --reason retired"`
 		if len(r.gaps) == 0 { // no relay had noted it before
 			var err error
-			if r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot); err != nil {
-				return "", Exit(pg.Describe(err))
+			if r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot); err != nil {
+				return "", pg.Describe(err)
 			}
 		}
 	}
 	for _, g := range r.gaps {
-		if _, err := checkpoint.CloseGap(ctx, r.books, r.cfg.Postgres.Slot, g.ID, stored.GivenUp+r.flags.GiveUp); err != nil {
-			return "", Exit(pg.Describe(err))
+		if _, err := checkpoint.CloseGap(ctx, r.Conn, r.Config.Postgres.Slot, g.ID, stored.GivenUp+r.flags.GiveUp); err != nil {
+			return "", pg.Describe(err)
 		}
 	}
 	// A gap that a replay has mended is closed in the same way as one whose events are lost. verify reads no messages and no marks.
-	if !r.cfg.Messages() && r.cfg.Postgres.MarkColumn == "" {
-		made += "; " + r.app.WithFlags(`this does not tell whether events are missing: "walpost verify --settle 0s" does, as far as the table has their rows`)
+	if !r.Config.Messages() && r.Config.Postgres.MarkColumn == "" {
+		made += "; " + r.WithFlags(`this does not tell whether events are missing: "walpost verify --settle 0s" does, as far as the table has their rows`)
 	}
 	return fmt.Sprintf("%s closed without publishing anything: %s%s", health.Plural(int64(len(r.gaps)), "gap"), r.flags.GiveUp, made), nil
 }
@@ -304,20 +325,20 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 func (r *recovering) do(ctx context.Context, _ string) (string, error) {
 	if r.slotErr != nil {
 		// A supervisor starts the relay again and again. A relay that found the slot and no request would stream newer events first.
-		if !r.cfg.Messages() {
-			if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, r.gaps, r.wanted); err != nil {
-				return "", Exit(pg.Describe(err))
+		if !r.Config.Messages() {
+			if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, r.gaps, r.wanted); err != nil {
+				return "", pg.Describe(err)
 			}
 		}
 		if err := r.makeSlot(ctx); err != nil {
-			return "", Exit(err)
+			return "", err
 		}
 		err := r.noteUnknown(ctx)
 		if err == nil {
-			r.gaps, err = checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
+			r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 		}
 		if err != nil {
-			return "", Exit(pg.Describe(err))
+			return "", pg.Describe(err)
 		}
 		left := r.left
 		if err := r.choose(); err != nil { // the gap of the slot is among them now
@@ -325,12 +346,12 @@ func (r *recovering) do(ctx context.Context, _ string) (string, error) {
 		}
 		r.left = left // that gap is no secret
 	}
-	if r.cfg.Messages() {
+	if r.Config.Messages() {
 		return "", r.open(ctx)
 	}
-	n, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, r.gaps, r.wanted)
+	n, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, r.gaps, r.wanted)
 	if err != nil {
-		return "", Exit(pg.Describe(err))
+		return "", pg.Describe(err)
 	}
 	if n == 0 && len(r.gaps) == 0 {
 		return "nothing is known to be missing in Kafka", nil
@@ -338,15 +359,15 @@ func (r *recovering) do(ctx context.Context, _ string) (string, error) {
 	if !r.flags.Offline {
 		return r.await(ctx)
 	}
-	outcome, _, err := r.app.withRelay(ctx, r.conn, r.await)
+	outcome, _, err := r.WithRelay(ctx, r.await)
 	return outcome, err
 }
 
 // open says of logical messages that nothing can be published again.
 func (r *recovering) open(ctx context.Context) error {
-	gaps, err := checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
+	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if err != nil {
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	}
 	var list Problems
 	for _, g := range checkpoint.OfMessages(gaps) {
@@ -362,11 +383,11 @@ func (r *recovering) noteUnknown(ctx context.Context) error {
 	if len(r.gaps) > 0 {
 		return nil // a relay may have filled them by now
 	}
-	gaps, err := checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
+	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if err != nil || len(gaps) > 0 {
 		return err
 	}
-	return checkpoint.NoteGap(ctx, r.books, r.cfg.Postgres.Slot, checkpoint.Gap{
+	return checkpoint.NoteGap(ctx, r.Conn, r.Config.Postgres.Slot, checkpoint.Gap{
 		To: r.start, Reason: checkpoint.SlotMissing,
 		Detail: fmt.Sprintf("%v, and nothing tells what was published from it", r.slotErr),
 	})
@@ -376,21 +397,21 @@ func (r *recovering) noteUnknown(ctx context.Context) error {
 func (r *recovering) makeSlot(ctx context.Context) error {
 	if errors.Is(r.slotErr, slot.ErrLost) {
 		const drop = `select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and not active`
-		if _, err := r.conn.Exec(ctx, drop, r.cfg.Postgres.Slot); err != nil {
+		if _, err := r.SlotConn.Exec(ctx, drop, r.Config.Postgres.Slot); err != nil {
 			return pg.Describe(err)
 		}
 	}
-	check, err := rows.CheckTable(r.cfg)
+	check, err := rows.CheckTable(r.Config)
 	if err != nil {
 		return err
 	}
 	opt := setup.Options{
-		Slot: r.cfg.Postgres.Slot, Publication: r.cfg.Postgres.Publication, Tables: rows.SlotTables(r.cfg.Postgres.Tables),
-		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.cfg.Messages(),
+		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: rows.SlotTables(r.Config.Postgres.Tables),
+		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.Config.Messages(),
 		Wait: max(r.flags.Wait, slot.DefaultWait),
 	}
-	if r.app.Connector != nil {
-		if err := r.app.connectorSetup(ctx, r.cfg, &opt); err != nil {
+	if r.Connector != nil {
+		if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
 			return err
 		}
 		opt.LaterSlot = false // what is missing comes from the table, and not with a first snapshot
@@ -402,7 +423,7 @@ func (r *recovering) makeSlot(ctx context.Context) error {
 	if r.start, err = pglogrepl.ParseLSN(result.StartLSN); err != nil {
 		return err
 	}
-	cli.PrintNote(r.app.Stderr, fmt.Sprintf("slot %q is made anew, from %s on", opt.Slot, result.StartLSN))
+	r.Note(fmt.Sprintf("slot %q is made anew, from %s on", opt.Slot, result.StartLSN))
 	return nil
 }
 
@@ -412,7 +433,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 	defer deadline.Stop()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
-	p := cli.NewProgress(r.app.Stderr, nil)
+	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	var held error
 	if r.info.Active {
@@ -428,10 +449,10 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 			return said, err
 		}
 		if time.Since(asked) > pg.LongWait {
-			held, asked = r.app.relayHeld(ctx, r.cfg, r.conn), time.Now()
+			held, asked = r.RelayStall(ctx), time.Now()
 		}
 		if held != nil {
-			said = held.Error() + "; " + r.app.WithFlags(problem.Hint(held))
+			said = held.Error() + "; " + r.WithFlags(problem.Hint(held))
 		}
 		p.Note(said)
 		select {
@@ -439,7 +460,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		case <-deadline.C:
-			return "", NotDone(fmt.Sprintf("the gaps are still open after %s", r.flags.Wait), r.app.relayHeld(ctx, r.cfg, r.conn), "")
+			return "", NotDone(fmt.Sprintf("the gaps are still open after %s", r.flags.Wait), r.RelayStall(ctx), "")
 		}
 	}
 }
@@ -447,17 +468,17 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 // awaitStream waits until the relay that has filled the gaps streams again. It gave the slot back while it read the
 // table, and "walpost status" would say in that moment that no relay runs.
 func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
-	if r.app.Running != nil || r.cfg.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
+	if r.Running != nil || r.Config.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, betweenSessions)
 	defer cancel()
 	for {
-		info, err := slot.Inspect(context.WithoutCancel(ctx), r.conn, r.cfg.Postgres.Slot)
+		info, err := slot.Inspect(context.WithoutCancel(ctx), r.SlotConn, r.Config.Postgres.Slot)
 		if err != nil {
 			return
 		}
-		live := status.FetchLive(ctx, r.cfg.Admin.Listen, info)
+		live := status.FetchLive(ctx, r.Config.Admin.Listen, info)
 		if info.Active && (live == nil || live.Streaming && !live.StillLooking()) {
 			return
 		}
@@ -488,9 +509,9 @@ func (r *recovering) split(open []checkpoint.Gap) (gaps, others []checkpoint.Gap
 }
 
 func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string, done bool, err error) {
-	open, err := checkpoint.OpenGaps(ctx, r.books, r.cfg.Postgres.Slot)
+	open, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if err != nil {
-		return "", false, Exit(pg.Describe(err))
+		return "", false, pg.Describe(err)
 	}
 	gaps, others := r.split(open)
 	for _, g := range gaps {
@@ -501,9 +522,9 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		}
 	}
 	if len(gaps) == 0 {
-		how, err := checkpoint.ClosedBecause(ctx, r.books, r.cfg.Postgres.Slot)
+		how, err := checkpoint.ClosedBecause(ctx, r.Conn, r.Config.Postgres.Slot)
 		if err != nil {
-			return "", false, Exit(pg.Describe(err))
+			return "", false, pg.Describe(err)
 		}
 		if len(others) > 0 {
 			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, GapProblem(others[0])), HintText: others[0].Hint()}
@@ -514,8 +535,8 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
 	}
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
-		if _, err := checkpoint.RequestRefill(ctx, r.books, r.cfg.Postgres.Slot, gaps, r.wanted); err != nil {
-			return "", false, Exit(pg.Describe(err))
+		if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, gaps, r.wanted); err != nil {
+			return "", false, pg.Describe(err)
 		}
 	}
 	if read := gaps[0].Read; read > 0 {
@@ -523,12 +544,12 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		p.Show("rows of the table", read, max(read, r.rows))
 		return "the relay publishes what is missing", false, nil
 	}
-	info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+	info, err := slot.Inspect(ctx, r.SlotConn, r.Config.Postgres.Slot)
 	if err == nil && info.InRecovery {
-		err = info.FindOpenTransaction(ctx, r.books)
+		err = info.FindOpenTransaction(ctx, r.Conn)
 	}
 	if err != nil {
-		return "", false, Exit(err)
+		return "", false, err
 	}
 	if info.Active {
 		r.relayed = time.Now()
@@ -546,7 +567,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
 		return "nothing is published from the table yet. " + health.UnagedText(p), false, nil
 	}
-	if r.app.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
+	if r.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay publishes what is missing", false, nil
 	}
 	if r.relayRuns(ctx, info) {
@@ -560,15 +581,12 @@ const betweenSessions = checkpoint.CountedWithin + 10*time.Second
 
 // relayRuns says whether there is a relay, though none has the slot: it gives the slot back while it reads the table.
 func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
-	return time.Since(r.relayed) < betweenSessions || status.FetchLive(ctx, r.cfg.Admin.Listen, info) != nil
+	return time.Since(r.relayed) < betweenSessions || status.FetchLive(ctx, r.Config.Admin.Listen, info) != nil
 }
 
 // quarantined counts the events there that do not wait for the backfill; 0 also where that is not known.
 func (r *recovering) quarantined(ctx context.Context) int64 {
-	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
-	if err != nil {
-		return 0
-	}
+	q, _ := r.Quarantine(ctx)
 	return q.Events - waitedForLoss(q)
 }
 

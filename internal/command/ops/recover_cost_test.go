@@ -1,6 +1,8 @@
 package ops
 
-import "testing"
+import (
+	"testing"
+)
 
 // TestCost: each letter is an event of that key, in upper case if Kafka has it.
 func TestCost(t *testing.T) {

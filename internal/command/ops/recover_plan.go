@@ -20,7 +20,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -32,7 +31,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 	if r.slotErr != nil {
 		steps = append(steps, r.making())
 	}
-	if r.cfg.Messages() {
+	if r.Config.Messages() {
 		gap := checkpoint.Gap{Messages: true}
 		if len(r.gaps) == 1 && r.gaps[0].Reason == checkpoint.Upgraded {
 			gap = r.gaps[0]
@@ -53,11 +52,11 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if !some && len(r.gaps) > 0 {
 			continue
 		}
-		n, written := WrittenSince(ctx, r.conn, t, r.cfg.Retention.TimeColumn, since)
+		n, written := WrittenSince(ctx, r.SlotConn, t, r.Config.Retention.TimeColumn, since)
 		r.rows += n
 		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
 		for _, was := range r.renamed(ctx, t) {
-			n, written := WrittenSince(ctx, r.conn, config.Table{Schema: was.Schema, Name: was.Name}, r.cfg.Retention.TimeColumn, since)
+			n, written := WrittenSince(ctx, r.SlotConn, config.Table{Schema: was.Schema, Name: was.Name}, r.Config.Retention.TimeColumn, since)
 			r.rows += n
 			rows[len(rows)-1] += fmt.Sprintf(", and of %s in %s, which had its name", written, was)
 		}
@@ -89,15 +88,15 @@ func (r *recovering) refuseFrom() error {
 
 // renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
 func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
-	idColumn, err := r.app.idColumn(r.cfg)
+	idColumn, err := r.IDColumn()
 	if err != nil {
 		return nil
 	}
-	def, err := slot.FindTable(ctx, r.conn, slot.Table{Schema: t.Schema, Name: t.Name})
+	def, err := slot.FindTable(ctx, r.SlotConn, slot.Table{Schema: t.Schema, Name: t.Name})
 	if err != nil || def == nil {
 		return nil
 	}
-	older, _, _ := rows.Renamed(ctx, r.conn, r.cfg.Postgres.Slot, []*slot.Definition{def}, idColumn)
+	older, _, _ := rows.Renamed(ctx, r.SlotConn, r.Config.Postgres.Slot, []*slot.Definition{def}, idColumn)
 	return older
 }
 
@@ -113,7 +112,7 @@ func publishing(rows []string) (steps []string) {
 }
 
 func (r *recovering) making() string {
-	return "make slot " + strconv.Quote(r.cfg.Postgres.Slot) + " anew: " + r.slotErr.Error()
+	return "make slot " + strconv.Quote(r.Config.Postgres.Slot) + " anew: " + r.slotErr.Error()
 }
 
 // lacking says how much of the tables Kafka lacks, where transaction ids do not tell what was
@@ -124,22 +123,21 @@ func (r *recovering) lacking(ctx context.Context) string {
 	}) {
 		return ""
 	}
-	cfg, err := r.app.Load(config.NeedPostgres | config.NeedSink)
+	cfg, err := r.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil || len(cfg.Kafka.Brokers) == 0 {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, compareTime)
 	defer cancel()
-	conn, err := Connect(ctx, cfg, "recover", pg.Newest)
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	opt := verify.Options{Slot: cfg.Postgres.Slot, TimeColumn: cfg.Retention.TimeColumn, To: time.Now(), Margin: 10 * time.Minute, Shared: true, Whole: true}
-	if err := conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
-		return ""
-	}
-	report, err := r.app.compared(ctx, cfg, conn, opt)
+	var report *verify.Report
+	err = r.Run(ctx, cfg, readerSpec, func(s *Session) (err error) {
+		opt := verify.Options{Slot: cfg.Postgres.Slot, TimeColumn: cfg.Retention.TimeColumn, To: time.Now(), Margin: 10 * time.Minute, Shared: true, Whole: true}
+		if err := s.Conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
+			return err
+		}
+		report, err = Compare(ctx, s, opt)
+		return err
+	})
 	if sink.IsDenied(err) {
 		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + problem.HintOr(err, `"walpost verify" names the right`)
 	}
@@ -165,6 +163,9 @@ func (r *recovering) lacking(ctx context.Context) string {
 	return text
 }
 
+// readerSpec is a second session, whose connection a comparison has to itself.
+var readerSpec = Spec{Purpose: "recover", Server: Newest}
+
 // compareTime bounds how long a plan may read the topics.
 const compareTime = time.Minute
 
@@ -172,7 +173,7 @@ const compareTime = time.Minute
 func (r *recovering) print(ctx context.Context) error {
 	steps := r.steps(ctx)
 	for i := range steps {
-		steps[i] = r.app.WithFlags(steps[i])
+		steps[i] = r.WithFlags(steps[i])
 	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
@@ -183,28 +184,28 @@ func (r *recovering) print(ctx context.Context) error {
 func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)
 	switch {
-	case r.cfg.Messages() || r.cfg.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
+	case r.Config.Messages() || r.Config.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
 		return &Cost{}, "" // no backfill
-	case len(r.cfg.Kafka.Brokers) == 0:
+	case len(r.Config.Kafka.Brokers) == 0:
 		return nil, "kafka.brokers is not set"
 	}
 	ctx, cancel := context.WithTimeout(ctx, CostTime)
 	defer cancel()
-	estimated, err := r.estimate(ctx, gaps)
+	var estimated Cost
+	err := r.Run(ctx, r.Config, readerSpec, func(s *Session) (err error) {
+		estimated, err = r.estimate(ctx, s, gaps)
+		return err
+	})
 	if err != nil {
 		return nil, WhyNoCost(ctx, err)
 	}
 	return &estimated, ""
 }
 
-func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost Cost, err error) {
-	e := Estimate{Config: r.cfg}
-	if e.Conn, err = Connect(ctx, r.cfg, "recover", pg.Newest); err != nil {
-		return cost, err
-	}
-	defer func() { _ = e.Conn.Close(context.WithoutCancel(ctx)) }()
+func (r *recovering) estimate(ctx context.Context, reader *Session, gaps []checkpoint.Gap) (cost Cost, err error) {
+	e := Estimate{Config: r.Config, Conn: reader.Conn}
 	if r.lacksSlot() && len(r.flags.Gaps) == 0 {
-		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.cfg.Postgres.Slot, r.info.SystemID)
+		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.Config.Postgres.Slot, r.info.SystemID)
 		if err != nil {
 			return cost, pg.Describe(err)
 		}
@@ -213,13 +214,13 @@ func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost 
 	for i := range gaps {
 		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
 	}
-	if e.Translation, err = r.app.readOnlyTranslation(ctx, r.cfg, e.Conn.Config()); err != nil {
+	if e.Translation, err = reader.Translation(ctx); err != nil {
 		return cost, err
 	}
 	if e.Translation.NoID {
 		return cost, errors.New("the records have no id header, by which events are found in Kafka")
 	}
-	if e.Kafka, err = wire.KafkaToCompare(ctx, r.cfg, r.app.ReadFile); err != nil {
+	if e.Kafka, err = r.KafkaScanner(ctx); err != nil {
 		return cost, err
 	}
 	defer e.Kafka.CloseIdle()
@@ -228,15 +229,15 @@ func (r *recovering) estimate(ctx context.Context, gaps []checkpoint.Gap) (cost 
 
 // warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.
 func (r *recovering) warnOfCapacity(ctx context.Context) {
-	if r.cfg.Source != config.SourceSlot {
+	if r.Config.Source != config.SourceSlot {
 		return
 	}
 	needed := 1
 	if !r.info.Exists {
 		needed++
 	}
-	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.conn, needed)); ok {
-		r.app.Warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
+	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
+		r.Warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
 	}
 }
 

@@ -22,33 +22,33 @@ import (
 
 // noGap is the answer where no gap is known, and the slot is there or the relay polls.
 func (r *recovering) noGap(ctx context.Context) error {
-	if r.cfg.Source == config.SourcePoll {
-		if err := source.CheckCursor(ctx, r.books, r.cfg); relay.NeedsDecision(err) {
+	if r.Config.Source == config.SourcePoll {
+		if err := source.CheckCursor(ctx, r.Conn, r.Config); relay.NeedsDecision(err) {
 			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: problem.Hint(err)}
 		}
-		return r.app.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
+		return r.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
 	}
-	tables, err := r.app.tables(ctx, r.conn, r.cfg)
+	tables, err := r.Tables(ctx)
 	if err == nil {
-		_, err = slot.CheckPublication(ctx, r.conn, r.cfg.Postgres.Publication, tables)
+		_, err = slot.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, tables)
 	}
 	if err != nil { // events may be missing soon
-		return Exit(err)
+		return err
 	}
-	live := status.FetchLive(ctx, r.cfg.Admin.Listen, r.info)
+	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
 	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(orEmpty(live.Detail))), HintText: orEmpty(live.Hint)}
+		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(OrEmpty(live.Detail))), HintText: OrEmpty(live.Hint)}
 	}
 	if live != nil && live.StillLooking() {
 		return &problem.Error{
-			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(orEmpty(live.Detail))),
+			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(OrEmpty(live.Detail))),
 			HintText: `run this again in a moment; "walpost status" says how the relay is`,
 		}
 	}
 	if err := r.unseen(ctx); err != nil {
 		return err
 	}
-	return r.app.Say(noGapText(r.info, live))
+	return r.Say(noGapText(r.info, live))
 }
 
 // noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
@@ -56,7 +56,7 @@ func noGapText(info *slot.Info, live *health.Instance) string {
 	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" says what to do`
 	switch {
 	case live != nil && live.State == string(relay.Holding):
-		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(orEmpty(live.Detail)), "\n", " ") + ask
+		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(OrEmpty(live.Detail)), "\n", " ") + ask
 	case !info.Active:
 		return none + "no relay reads the slot, and events may wait in it" + ask
 	}
@@ -89,7 +89,7 @@ func (r *recovering) findUnreadable(ctx context.Context) ([]unreadable, error) {
 	for _, t := range r.tables {
 		schemas, names = append(schemas, t.Schema), append(names, t.Name)
 	}
-	rows, err := r.conn.Query(ctx, unreadableSQL, r.cfg.Postgres.Slot, schemas, names)
+	rows, err := r.SlotConn.Query(ctx, unreadableSQL, r.Config.Postgres.Slot, schemas, names)
 	if err != nil {
 		return nil, pg.Describe(err)
 	}

@@ -31,7 +31,7 @@ func TestRecoverFillsWhatWasPlanned(t *testing.T) {
 func TestRecoverAsksWhichGap(t *testing.T) {
 	t.Parallel()
 	open := func(apart bool) *recovering {
-		return &recovering{cfg: &config.Config{}, gaps: []checkpoint.Gap{
+		return &recovering{Session: &Session{Config: &config.Config{}}, gaps: []checkpoint.Gap{
 			{ID: 1, Reason: checkpoint.SlotMoved, Apart: apart}, {ID: 2, Reason: checkpoint.AnotherKafka, Apart: apart}, {ID: 3, Reason: checkpoint.SlotLost, Apart: apart},
 		}}
 	}

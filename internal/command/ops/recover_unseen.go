@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -25,28 +24,25 @@ const NotKnownYet = "it is not known yet whether events are missing in Kafka: "
 
 // unseen is an error while a partition that was written does not show that it has its records.
 func (r *recovering) unseen(ctx context.Context) error {
-	if r.cfg.Sink != config.SinkKafka {
+	if r.Config.Sink != config.SinkKafka {
 		return nil
 	}
-	left, err := checkpoint.Read(ctx, r.books, r.cfg.Postgres.Slot)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
-	}
-	if left == nil {
-		return nil
+	left, err := r.Checkpoint(ctx)
+	if err != nil || left == nil {
+		return err
 	}
 	had := HadRecords(left)
 	if len(had) == 0 {
 		return nil
 	}
-	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.books, r.cfg.Postgres.Slot); len(deleted) > 0 {
+	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.Conn, r.Config.Postgres.Slot); len(deleted) > 0 {
 		return &problem.Error{Code: cli.Findings, Err: ProblemsOf(health.DeletedTopics(deleted))}
 	}
-	if len(r.cfg.Kafka.Brokers) == 0 {
-		cli.PrintNote(r.app.Stderr, "Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
+	if len(r.Config.Kafka.Brokers) == 0 {
+		r.Note("Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
 		return r.unavailable(ctx)
 	}
-	kafka, err := r.app.kafkaToAsk(r.cfg)
+	kafka, err := r.KafkaReader()
 	if err != nil {
 		return err
 	}
@@ -110,12 +106,9 @@ func HadRecords(left *checkpoint.Checkpoint) map[sink.Partition]int64 {
 
 // unavailable is an error while events wait in quarantine for a partition that takes nothing.
 func (r *recovering) unavailable(ctx context.Context) error {
-	q, err := checkpoint.ReadQuarantine(ctx, r.books, r.cfg.Postgres.Slot)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
-	}
+	q, err := r.Quarantine(ctx)
 	if err != nil {
-		return Exit(pg.Describe(err))
+		return err
 	}
 	for _, reason := range q.Reasons {
 		if reason.Reason == sink.Unavailable {

@@ -28,12 +28,12 @@ func (r *recovering) awaitWaiting(ctx context.Context, p *cli.Progress) {
 	ctx, cancel := context.WithTimeout(ctx, betweenSessions)
 	defer cancel()
 	query := context.WithoutCancel(ctx) // a cancelled query would close the connection
-	gaps, err := checkpoint.OpenGaps(query, r.books, r.cfg.Postgres.Slot)
+	gaps, err := checkpoint.OpenGaps(query, r.Conn, r.Config.Postgres.Slot)
 	if err != nil || slices.ContainsFunc(gaps, checkpoint.Gap.HoldsTopics) {
 		return
 	}
 	for {
-		q, err := checkpoint.ReadQuarantine(query, r.books, r.cfg.Postgres.Slot)
+		q, err := checkpoint.ReadQuarantine(query, r.Conn, r.Config.Postgres.Slot)
 		if err != nil || waitedForLoss(q) == 0 {
 			return
 		}

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
@@ -83,10 +81,8 @@ func (f *ReplayOptions) selection(now time.Time) (*replay.Selection, error) {
 
 // replaying is one run of replay.
 type replaying struct {
-	app    *App
-	cfg    *config.Config
+	*Session
 	flags  *ReplayOptions
-	conn   *pgx.Conn // for the log and the progress
 	source replay.Source
 	before *checkpoint.Replay // the run that goes on, or nil
 	sel    *replay.Selection
@@ -94,27 +90,32 @@ type replaying struct {
 	left   *checkpoint.Checkpoint // of the relay, or nil
 }
 
+var replaySpec = Spec{Purpose: "replay", Direct: true}
+
 // Replay publishes the selected events again, or prints the plan.
-func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
+func Replay(ctx context.Context, a *App, f *ReplayOptions) error {
 	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil {
 		return err
 	}
-	if err := NeedsTable(cfg, "events cannot be published again", "consumers can read them again from Kafka, as long as the topic keeps them"); err != nil {
+	if err := RequireOutboxTable(cfg, "events cannot be published again", "consumers can read them again from Kafka, as long as the topic keeps them"); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
 		return cli.UsageError("no brokers are named", "set --brokers or WALPOST_BROKERS")
 	}
-	r := &replaying{app: a, cfg: cfg, flags: f}
+	return a.Run(ctx, cfg, replaySpec, func(s *Session) error { return (&replaying{Session: s, flags: f}).run(ctx) })
+}
+
+func (r *replaying) run(ctx context.Context) (err error) {
+	f := r.flags
 	if err := r.connect(ctx); err != nil {
 		return err
 	}
-	defer r.close(ctx)
-	if r.left, err = RefuseInDoubt(ctx, r.conn, cfg); err != nil {
+	if r.left, err = r.RefuseInDoubt(ctx); err != nil {
 		return err
 	}
-	if err := a.refuseOtherTopics(ctx, r.conn, cfg); err != nil {
+	if err := r.RefuseOtherTopics(ctx); err != nil {
 		return err
 	}
 	if f.Resume != "" {
@@ -132,8 +133,8 @@ func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
 		return err
 	}
 	if !f.Plan { // what is counted now is to be there when its turn comes
-		if err := retention.Pause(ctx, r.conn); err != nil {
-			return Exit(pg.Describe(err))
+		if err := retention.Pause(ctx, r.Conn); err != nil {
+			return pg.Describe(err)
 		}
 	}
 	if err := r.count(ctx); err != nil {
@@ -148,7 +149,7 @@ func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
 	}
 	if f.Plan {
 		r.stillThere(ctx)
-		if err := r.plan.print(a); err != nil {
+		if err := r.plan.print(r.App); err != nil {
 			return err
 		}
 		return refused
@@ -158,33 +159,19 @@ func (a *App) Replay(ctx context.Context, f *ReplayOptions) error {
 	}
 	op := Operation{Plan: r.plan.Plan}
 	if r.before != nil {
-		op.run = r.before.Run
+		op.Run = r.before.Run
 	}
-	if err := a.operate(ctx, r.conn, cfg.Postgres.Slot, op, r.publish); err != nil || r.plan.Cleaned == nil {
+	if err := r.Operate(ctx, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return err
 	}
 	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
 }
 
-// connect opens two connections. The rows come on one of them, as slowly as they are
-// published.
+// connect opens a second connection for the rows, which are read as slowly as they are published. The session's own
+// connection writes the log and the progress.
 func (r *replaying) connect(ctx context.Context) (err error) {
-	if r.conn, err = r.app.operatorConn(ctx, r.cfg, "replay"); err != nil {
-		return err
-	}
-	if r.source.Conn, err = pg.Connect(ctx, r.conn.Config(), "walpost/"+r.cfg.Postgres.Slot+"/replay"); err != nil {
-		r.close(ctx)
-		return Exit(err)
-	}
-	return nil
-}
-
-func (r *replaying) close(ctx context.Context) {
-	for _, conn := range []*pgx.Conn{r.conn, r.source.Conn} {
-		if conn != nil {
-			_ = conn.Close(context.WithoutCancel(ctx))
-		}
-	}
+	r.source.Conn, err = r.ConnectAgain(ctx)
+	return err
 }
 
 // loadRun loads what an earlier run was to publish.
@@ -192,10 +179,10 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 	if r.flags.Selector != "" {
 		return cli.UsageError("--resume and --"+r.flags.Selector+" exclude each other", "the run goes on with what it was to publish")
 	}
-	r.before, err = checkpoint.LoadReplay(ctx, r.conn, r.cfg.Postgres.Slot, r.flags.Resume)
+	r.before, err = checkpoint.LoadReplay(ctx, r.Conn, r.Config.Postgres.Slot, r.flags.Resume)
 	switch {
 	case err != nil:
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	case r.before == nil:
 		return cli.UsageError(fmt.Sprintf("there is no run %q of this slot", r.flags.Resume), "select run, started_at, events from walpost.replay where finished_at is null")
 	case r.before.Finished:
@@ -208,7 +195,7 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 	if r.sel.Rate != nil && !r.flags.HasRate {
 		r.flags.Rate = *r.sel.Rate
 	}
-	if r.sel.Ordered != r.cfg.Postgres.SnapshotOrder {
+	if r.sel.Ordered != r.Config.Postgres.SnapshotOrder {
 		return cli.UsageError(fmt.Sprintf("run %s has read the rows in another order than postgres.snapshot_order says now", r.before.Run),
 			"give --snapshot-order as it was when you began the run; or omit --resume, and select again what is to be published")
 	}
@@ -217,18 +204,18 @@ func (r *replaying) loadRun(ctx context.Context) (err error) {
 
 // prepare finds out what makes the records, and what must not be published.
 func (r *replaying) prepare(ctx context.Context) error {
-	cfg, slotName := r.cfg, r.cfg.Postgres.Slot
-	translation, err := r.app.readOnlyTranslation(ctx, cfg, r.conn.Config())
+	cfg, slotName := r.Config, r.Config.Postgres.Slot
+	translation, err := r.Translation(ctx)
 	if err != nil {
 		return StartExit(err)
 	}
 	r.source.Translator = translation.Translator
-	outbox, err := rows.Resolve(ctx, r.conn, slotName, translation)
+	outbox, err := rows.Resolve(ctx, r.Conn, slotName, translation)
 	if err != nil && outbox.Current == nil {
-		return Exit(err)
+		return err
 	}
 	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
-		return StoreExit(err, r.conn)
+		return r.RequireReadableStore(err)
 	}
 	r.source.Tables, r.source.Were = outbox.All(), outbox.Were
 	r.sel.Order = cfg.Postgres.SnapshotOrder
@@ -239,17 +226,18 @@ func (r *replaying) prepare(ctx context.Context) error {
 		}
 	}
 	// Only now: what is not confirmed yet can still come into quarantine.
-	r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.conn, slotName)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.Conn, slotName)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
-	decisions := checkpoint.DecisionReader{Conn: r.conn, Slot: slotName}
+	decisions := checkpoint.DecisionReader{Conn: r.Conn, Slot: slotName}
 	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions); err != nil {
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	}
 	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow
-	if r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.conn, slotName); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, slotName)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
 	if bad := route.Refused(cfg.Topics.Allow, r.sel.ToTopic); r.sel.ToTopic != "" && bad != nil {
 		return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
@@ -260,11 +248,11 @@ func (r *replaying) prepare(ctx context.Context) error {
 
 // findPublishedPoint finds the point before which everything is published, or was set aside.
 func (r *replaying) findPublishedPoint(ctx context.Context) error {
-	next, err := AwaitOpenTransactions(ctx, r.conn)
+	next, err := AwaitOpenTransactions(ctx, r.Conn)
 	if err != nil {
 		return err
 	}
-	point, behind, err := PublishedBefore(ctx, r.conn, r.cfg, r.flags.Wait)
+	point, behind, err := r.PublishedBefore(ctx, r.flags.Wait)
 	if err == nil && point == "" {
 		err = &problem.Error{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
 			HintText: `run this beside the relay ("walpost run"), which confirms them`}
@@ -290,7 +278,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 	if runs, err := r.relayRuns(ctx); err != nil || runs {
 		return err
 	}
-	kafka, err := r.app.kafkaToAsk(r.cfg)
+	kafka, err := r.KafkaReader()
 	if err != nil {
 		return err
 	}
@@ -308,33 +296,31 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 	if r.sel.ToTopic != "" {
 		return nil // the operator has said where the events go
 	}
-	kafka, err := r.app.kafkaToAsk(r.cfg)
+	kafka, err := r.KafkaReader()
 	if err != nil {
 		return err
 	}
 	defer kafka.CloseIdle()
-	if err := topology.RefuseCopy(ctx, kafka, r.conn, r.cfg.Postgres.Slot, r.left); err != nil {
+	if err := topology.RefuseCopy(ctx, kafka, r.Conn, r.Config.Postgres.Slot, r.left); err != nil {
 		return &problem.Error{Code: cli.Decision, Err: err, HintText: "to publish from this database all the same, name the topic with --to-topic; " + problem.Hint(err)}
 	}
 	return nil
 }
 
 // ReplayTopic publishes all events of the configured topic again, for a drill.
-func (a *App) ReplayTopic(ctx context.Context, cfg *config.Config) error {
-	r := &replaying{
-		app: a, cfg: cfg, flags: &ReplayOptions{Wait: 10 * time.Second},
-		sel: &replay.Selection{Topics: []string{cfg.Topic}},
-	}
-	if err := r.connect(ctx); err != nil {
+func ReplayTopic(ctx context.Context, a *App, cfg *config.Config) error {
+	return a.Run(ctx, cfg, replaySpec, func(s *Session) error {
+		r := &replaying{Session: s, flags: &ReplayOptions{Wait: 10 * time.Second}, sel: &replay.Selection{Topics: []string{cfg.Topic}}}
+		if err := r.connect(ctx); err != nil {
+			return err
+		}
+		if err := r.prepare(ctx); err != nil {
+			return err
+		}
+		if err := errors.Join(WithExitCode(r.count(ctx)), r.refused()); err != nil {
+			return err
+		}
+		_, err := r.publish(ctx, "drill")
 		return err
-	}
-	defer r.close(ctx)
-	if err := r.prepare(ctx); err != nil {
-		return err
-	}
-	if err := errors.Join(r.count(ctx), r.refused()); err != nil {
-		return err
-	}
-	_, err := r.publish(ctx, "drill")
-	return err
+	})
 }

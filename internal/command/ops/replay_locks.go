@@ -23,7 +23,7 @@ func AwaitOpenTransactions(ctx context.Context, conn *pgx.Conn) (next uint64, er
 		var oldest, newest uint64
 		err := conn.QueryRow(ctx, "select pg_snapshot_xmin(s)::text::bigint, pg_snapshot_xmax(s)::text::bigint from pg_current_snapshot() s").Scan(&oldest, &newest)
 		if err != nil {
-			return 0, Exit(pg.Describe(err))
+			return 0, pg.Describe(err)
 		}
 		if next == 0 {
 			next = newest
@@ -43,7 +43,7 @@ func LockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 	var ours bool
 	lock := "walpost replay " + name
 	if err := conn.QueryRow(ctx, "select pg_try_advisory_lock(hashtextextended($1, 0))", lock).Scan(&ours); err != nil {
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	}
 	if !ours {
 		e := &problem.Error{Code: cli.Failure, Err: fmt.Errorf("run %s goes on already, in another process", name), HintText: "wait for it, or stop it"}

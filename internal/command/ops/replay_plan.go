@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command/replay"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -78,15 +77,15 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 		return nil // each event that is named has its row
 	}
 	if found > 0 && found < named {
-		r.app.Warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
+		r.Warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
 	}
 	tables := make([]string, len(r.source.Tables))
 	for i, def := range r.source.Tables {
 		tables[i] = def.Table.String()
 	}
-	lines, err := checkpoint.CleanedOf(ctx, r.conn, r.cfg.Postgres.Slot, tables, sel.From, sel.To)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	lines, err := checkpoint.CleanedOf(ctx, r.Conn, r.Config.Postgres.Slot, tables, sel.From, sel.To)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
 	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
 		return nil
@@ -168,7 +167,7 @@ func (r *replaying) count(ctx context.Context) error {
 	if !r.sel.From.IsZero() {
 		p.oldest = r.sel.From
 	}
-	show := cli.NewProgress(r.app.Stderr, nil)
+	show := cli.NewProgress(r.Stderr, nil)
 	defer show.End()
 	var done, total int64
 	err := r.source.Read(ctx, r.place(), replay.Reader{
@@ -210,12 +209,12 @@ func (r *replaying) count(ctx context.Context) error {
 		},
 	})
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	if p.Newer != nil && !p.Behind {
-		info, err := slot.Inspect(ctx, r.conn, r.cfg.Postgres.Slot)
+		info, err := slot.Inspect(ctx, r.Conn, r.Config.Postgres.Slot)
 		if err != nil {
-			return Exit(err)
+			return err
 		}
 		if open := info.RestartPinner; open != nil {
 			p.Newer.open = health.Pinner(open) + "; to end it: " + open.End()
@@ -275,7 +274,7 @@ func (r *replaying) lookAtTopics(ctx context.Context) error {
 
 // sink makes one of the run's own.
 func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
-	return r.app.commandSink(r.cfg, "replay", acked)
+	return r.NewSink("replay", acked)
 }
 
 // steps are the plan for people.
@@ -381,14 +380,14 @@ func (r *replaying) refused() error {
 				HintText: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
 			}
 		case i.Unknown != nil:
-			return compactionUnknown(name, i.Unknown)
+			return CompactionUnknown(name, i.Unknown)
 		}
 	}
 	return nil
 }
 
-// compactionUnknown refuses to publish an old event to a topic of which Kafka does not tell whether it is compacted.
-func compactionUnknown(topic string, why error) error {
+// CompactionUnknown refuses to publish an old event to a topic of which Kafka does not tell whether it is compacted.
+func CompactionUnknown(topic string, why error) error {
 	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", topic, why),
 		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
@@ -397,7 +396,7 @@ func compactionUnknown(topic string, why error) error {
 
 // relayWrites says whether a relay publishes to a topic, when one runs.
 func (r *replaying) relayWrites(topic string) bool {
-	if r.sel.ToTopic == "" || topic == r.cfg.Topic {
+	if r.sel.ToTopic == "" || topic == r.Config.Topic {
 		return true
 	}
 	return r.left != nil && slices.ContainsFunc(slices.Collect(maps.Keys(r.left.Offsets)), func(p checkpoint.Partition) bool { return p.Topic == topic })
@@ -405,11 +404,11 @@ func (r *replaying) relayWrites(topic string) bool {
 
 // relayRuns says whether a relay is connected, or has the cursor.
 func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
-	users, err := slot.KnownUsers(ctx, r.conn, r.cfg.Postgres.Slot) // one that decodes on a standby is connected here, too
+	users, err := slot.KnownUsers(ctx, r.Conn, r.Config.Postgres.Slot) // one that decodes on a standby is connected here, too
 	if err != nil {
-		return false, Exit(err)
+		return false, WithExitCode(err) // publish goes by the code
 	}
-	cursor, _ := checkpoint.ReadCursor(ctx, r.conn, r.cfg.Postgres.Slot) // an error has come where the published events are counted
+	cursor, _ := checkpoint.ReadCursor(ctx, r.Conn, r.Config.Postgres.Slot) // an error has come where the published events are counted
 	return len(users) > 0 || cursor != nil && cursor.Held, nil
 }
 

@@ -22,7 +22,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	state := checkpoint.Replay{Run: name, Slot: r.cfg.Postgres.Slot, Selection: selection}
+	state := checkpoint.Replay{Run: name, Slot: r.Config.Postgres.Slot, Selection: selection}
 	if r.before != nil {
 		state = *r.before
 	}
@@ -30,14 +30,14 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	resumable := true
-	if err := state.Save(ctx, r.conn); errors.Is(err, checkpoint.ErrNoStore) {
+	if err := state.Save(ctx, r.Conn); errors.Is(err, checkpoint.ErrNoStore) {
 		resumable = false
-		r.app.Warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
+		r.Warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
 	} else if err != nil {
-		return "", Exit(pg.Describe(err))
+		return "", pg.Describe(err)
 	}
-	cli.PrintNote(r.app.Stderr, "run "+name)
-	progress := cli.NewProgress(r.app.Stderr, nil)
+	r.Note("run " + name)
+	progress := cli.NewProgress(r.Stderr, nil)
 	defer progress.End()
 	run := &replay.Run{
 		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.Rate, From: r.place(), Events: state.Events,
@@ -49,7 +49,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 			if !resumable {
 				return nil
 			}
-			return state.Save(ctx, r.conn)
+			return state.Save(ctx, r.Conn)
 		},
 	}
 	of := state.Events + r.plan.Events
@@ -73,7 +73,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		err = failed
 	}
 	progress.End()
-	if e, ok := errors.AsType[*problem.Error](err); ok && e.Code == cli.Decision {
+	if e := Coded(err); e != nil && e.Code == cli.Decision {
 		return "", e // a relay has started: to resume would not help
 	}
 	if err == nil && state.Events < of {
@@ -91,7 +91,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		return outcome, nil
 	}
 	hint := "go on with: walpost replay --resume " + shell.Quote(name)
-	if r.cfg.Retention.Published > 0 {
+	if r.Config.Retention.Published > 0 {
 		hint += "; until then cleanup may delete rows that the run has not published yet"
 	}
 	if !resumable {

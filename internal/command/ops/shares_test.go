@@ -21,9 +21,9 @@ func TestShareWithNothingSelected(t *testing.T) {
 		{[]error{nothing, nil, nothing}, 0},
 	} {
 		var result error
-		do, got := inAnyOf(len(c.results), func() error { return result }), 0
+		do, got := inAnyOf(len(c.results), func(*Session) error { return result }), 0
 		for _, result = range c.results {
-			if do() != nil {
+			if do(nil) != nil {
 				got++
 			}
 		}

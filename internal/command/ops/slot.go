@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"errors"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
@@ -39,16 +38,13 @@ func ReplacedBy(ctx context.Context, conn *pgx.Conn, info *slot.Info) (string, e
 		return "", nil
 	}
 	left, err := checkpoint.Read(ctx, conn, info.Name)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return "", nil
-	}
 	if err != nil {
-		return "", Exit(pg.Describe(err))
+		return "", OptionalStore(err)
 	}
 	from := SentBefore(info, left, info.CurrentLSN)
 	next, err := checkpoint.SuccessorOf(ctx, conn, info.Name, from)
 	if err != nil {
-		return "", Exit(pg.Describe(err))
+		return "", pg.Describe(err)
 	}
 	if next.LSN <= from { // back at the old name
 		return "", nil

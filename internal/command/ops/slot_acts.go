@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -32,7 +31,7 @@ func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 			}
 		}
 	}
-	root, _, there, err := slot.Root(ctx, r.conn, r.cfg.Postgres.Publication, oid)
+	root, _, there, err := slot.Root(ctx, r.SlotConn, r.Config.Postgres.Publication, oid)
 	if err != nil {
 		return "", false, err
 	}
@@ -63,23 +62,23 @@ func (r *SlotRun) waiting(ctx context.Context) string {
 	case r.counted:
 		return ""
 	}
-	written := make([]string, len(r.cfg.Postgres.Tables))
+	written := make([]string, len(r.Config.Postgres.Tables))
 	since := ""
-	if left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name); err == nil && left != nil {
+	if left, err := checkpoint.Read(ctx, r.Conn, r.info.Name); err == nil && left != nil {
 		since = left.PublishedBefore
 	}
-	for i, t := range r.cfg.Postgres.Tables {
-		_, rows := WrittenSince(ctx, r.checkpointConn, t, r.cfg.Retention.TimeColumn, since)
+	for i, t := range r.Config.Postgres.Tables {
+		_, rows := WrittenSince(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
 		written[i] = rows + " in " + t.String()
 	}
 	why := "the server could not count them within " + r.flags.Wait.String() + ", or cannot read a part of them"
 	if r.noPublication {
-		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.cfg.Postgres.Publication)
+		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.Config.Postgres.Publication)
 	}
 	if r.altered != nil {
 		why = "they cannot be counted: " + r.altered.Error()
 	}
-	if r.cfg.Messages() {
+	if r.Config.Messages() {
 		return fmt.Sprintf("events committed between %s and %s: %s", r.from, r.to, why)
 	}
 	return fmt.Sprintf("events committed between %s and %s: %s, and there are at most %s", r.from, r.to, why, strings.Join(written, ", "))
@@ -105,14 +104,14 @@ func (r *SlotRun) refuse(given string) error {
 }
 
 func (r *SlotRun) Advance(ctx context.Context) error {
-	if err := slot.CheckSlot(r.info, r.conn.Config().Database); err != nil {
-		return Exit(err)
+	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
+		return err
 	}
 	if err := r.look(ctx); err != nil {
 		return err
 	}
 	if r.to <= r.from {
-		return r.app.Say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
+		return r.Say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
 	}
 	given := r.givenUp(ctx)
 	if err := r.refuse(given); err != nil {
@@ -120,19 +119,16 @@ func (r *SlotRun) Advance(ctx context.Context) error {
 	}
 	op := Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
 	return r.skip(ctx, op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
-		now, err := slot.Advance(ctx, r.conn, r.info.Name, r.to)
+		now, err := slot.Advance(ctx, r.SlotConn, r.info.Name, r.to)
 		return fmt.Sprintf("slot %q is at %s", r.info.Name, now), err
 	})
 }
 
 // quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
 func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
-	q, err := checkpoint.ReadQuarantine(ctx, r.checkpointConn, r.info.Name)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return 0, nil
-	}
+	q, err := r.Quarantine(ctx)
 	if err != nil {
-		return 0, Exit(pg.Describe(err))
+		return 0, err
 	}
 	if events = int(q.Events); events == 0 || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return events, nil
@@ -152,13 +148,13 @@ func leaving(events int) []string {
 }
 
 func (r *SlotRun) Drop(ctx context.Context) error {
-	switch err := slot.CheckSlot(r.info, r.conn.Config().Database); {
+	switch err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); {
 	case errors.Is(err, slot.ErrLost):
 		return r.dropLost(ctx)
 	case errors.Is(err, slot.ErrNotFound):
 		return r.dropped(ctx, err)
 	case err != nil:
-		return Exit(err)
+		return err
 	}
 	if err := r.look(ctx); err != nil {
 		return err
@@ -168,7 +164,7 @@ func (r *SlotRun) Drop(ctx context.Context) error {
 		return err
 	}
 	publish := `mend their reasons, and publish them with "walpost quarantine retry --all --offline"`
-	next, err := ReplacedBy(ctx, r.checkpointConn, r.info)
+	next, err := ReplacedBy(ctx, r.Conn, r.info)
 	if err != nil {
 		return err
 	}
@@ -180,21 +176,21 @@ func (r *SlotRun) Drop(ctx context.Context) error {
 		return err
 	}
 	// With a gap nothing is given up. A reason would also accept events that are lost for good: see acceptLoss.
-	if err := needReason(r.flags.Reason, r.flags.Plan || r.flags.Gap); err != nil {
+	if err := RequireReason(r.flags.Reason, r.flags.Plan || r.flags.Gap); err != nil {
 		return err
 	}
 	r.skipped.Dropped = true
 	r.warnOfPatroni(ctx)
 	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping()}, leaving(waiting)...)}
 	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
-		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.conn, r.info.Name)
+		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.SlotConn, r.info.Name)
 	})
 }
 
 // warnOfPatroni says that Patroni makes the slots of its configuration again.
 func (r *SlotRun) warnOfPatroni(ctx context.Context) {
-	if PatroniRuns(ctx, r.conn) {
-		r.app.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
+	if PatroniRuns(ctx, r.SlotConn) {
+		r.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
 			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
 	}
 }
@@ -206,7 +202,7 @@ func (r *SlotRun) dropping() string {
 // dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
 // whether it is dropped or not.
 func (r *SlotRun) dropLost(ctx context.Context) error {
-	if err := r.checkOwner(ctx); err != nil {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
 	if err := r.idle(ctx); err != nil {
@@ -218,23 +214,23 @@ func (r *SlotRun) dropLost(ctx context.Context) error {
 	}
 	op := Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
 	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
-		func(ctx context.Context) error { return slot.Drop(ctx, r.conn, r.info.Name) })
+		func(ctx context.Context) error { return slot.Drop(ctx, r.SlotConn, r.info.Name) })
 }
 
 // dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
 // has in quarantine.
 func (r *SlotRun) dropped(ctx context.Context, missing error) error {
-	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	left, err := r.Checkpoint(ctx)
+	if err != nil {
+		return err
 	}
 	if left == nil {
-		return Exit(missing)
+		return missing
 	}
 	if left.Publication == "" { // it is noted
-		return r.app.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
+		return r.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
 	}
-	if err := r.checkOwner(ctx); err != nil {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
 	if err := r.idle(ctx); err != nil {
@@ -247,15 +243,15 @@ func (r *SlotRun) dropped(ctx context.Context, missing error) error {
 
 // end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
 func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop func(context.Context) error) error {
-	if err := needReason(r.flags.Reason, r.flags.Plan); err != nil {
+	if err := RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	if r.flags.Plan {
-		return r.app.PrintSteps(op.Plan)
+		return r.PrintSteps(op.Plan)
 	}
-	other, err := checkpoint.Elsewhere(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	other, err := checkpoint.Elsewhere(ctx, r.Conn, r.info.Name)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
 	if other != "" && !r.flags.Skip {
 		return &problem.Error{
@@ -264,10 +260,10 @@ func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop fu
 			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
 		}
 	}
-	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (string, error) {
-		err := checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+		err := checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
 		if err != nil {
-			return "", Exit(err)
+			return "", err
 		}
 		return outcome, nil
 	})
@@ -276,14 +272,14 @@ func (r *SlotRun) end(ctx context.Context, op Operation, outcome string, drop fu
 // lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
 // is known of.
 func (r *SlotRun) lost(ctx context.Context) (string, error) {
-	if r.cfg.Messages() && !r.counted && r.flags.To == "" {
+	if r.Config.Messages() && !r.counted && r.flags.To == "" {
 		return "these events are lost for good: logical messages are in no table", nil
 	}
-	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.Tables(ctx)
 	if err != nil {
 		return "", err
 	}
-	since, err := checkpoint.PublishedBefore(ctx, r.checkpointConn, r.info.Name)
+	since, err := checkpoint.PublishedBefore(ctx, r.Conn, r.info.Name)
 	if err != nil {
 		return "", err
 	}
@@ -292,7 +288,7 @@ func (r *SlotRun) lost(ctx context.Context) (string, error) {
 		if lacking <= 0 {
 			break
 		}
-		rows, _, counted := CountWritten(ctx, r.checkpointConn, config.Table{Schema: t.Schema, Name: t.Name}, r.cfg.Retention.TimeColumn, since)
+		rows, _, counted := CountWritten(ctx, r.Conn, config.Table{Schema: t.Schema, Name: t.Name}, r.Config.Retention.TimeColumn, since)
 		if lacking -= rows; !counted {
 			lacking = 0
 		}
@@ -300,7 +296,7 @@ func (r *SlotRun) lost(ctx context.Context) (string, error) {
 	if lacking > 0 {
 		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, health.Plural(r.events, "event")), nil
 	}
-	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.checkpointConn, r.info.Name)
+	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.Conn, r.info.Name)
 	if gone != "" {
 		gone = "events may be lost for good: " + gone
 	}
@@ -310,8 +306,8 @@ func (r *SlotRun) lost(ctx context.Context) (string, error) {
 // acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
 func (r *SlotRun) acceptLoss(ctx context.Context, op *Operation) error {
 	lost, err := r.lost(ctx)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // without walpost's tables no gap can be left
-		return Exit(pg.Describe(err))
+	if err := OptionalStore(err); err != nil { // without walpost's tables no gap can be left
+		return err
 	}
 	if lost == "" {
 		return nil
@@ -341,9 +337,9 @@ func (r *SlotRun) skip(ctx context.Context, op Operation, given, reason, detail 
 				return err
 			}
 		} else {
-			op.Plan = append(append(op.Plan, "give up "+given), DeletesGivenUp(r.cfg)...)
+			op.Plan = append(append(op.Plan, "give up "+given), DeletesGivenUp(r.Config)...)
 			op.GivesUp = !first
-			if gaps, _, _ := status.OpenGaps(ctx, r.checkpointConn, r.info.Name); len(gaps) > 0 && !r.cfg.Messages() {
+			if gaps, _, _ := status.OpenGaps(ctx, r.Conn, r.info.Name); len(gaps) > 0 && !r.Config.Messages() {
 				op.Plan = append(op.Plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
 			}
 		}
@@ -352,22 +348,22 @@ func (r *SlotRun) skip(ctx context.Context, op Operation, given, reason, detail 
 		}
 	}
 	if r.flags.Plan {
-		return r.app.PrintSteps(op.Plan)
+		return r.PrintSteps(op.Plan)
 	}
-	if err := needReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
+	if err := RequireReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
 		return err
 	}
-	return r.app.operate(ctx, r.checkpointConn, r.info.Name, op, func(ctx context.Context, _ string) (outcome string, err error) {
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (outcome string, err error) {
 		from := r.from
 		if r.passed != nil {
 			from = r.passed.From
 		}
-		err = checkpoint.SkipWAL(ctx, r.checkpointConn, r.info.Name, from, r.skipped, func() error {
+		err = checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, from, r.skipped, func() error {
 			outcome, err = act(ctx)
 			return err
 		})
 		if err != nil {
-			return "", Exit(err)
+			return "", err
 		}
 		return outcome, nil
 	})

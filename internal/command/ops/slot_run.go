@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
@@ -36,11 +35,8 @@ type SlotOptions struct {
 
 // SlotRun is one command on the slot.
 type SlotRun struct {
-	app            *App
-	cfg            *config.Config
-	flags          *SlotOptions
-	conn           *pgx.Conn // where the slot is
-	checkpointConn *pgx.Conn // where the checkpoint is: another one when the slot is on a standby
+	*Session
+	flags *SlotOptions
 
 	info    *slot.Info
 	from    pglogrepl.LSN // everything before it is published
@@ -62,63 +58,41 @@ type SlotRun struct {
 	successor   string // name of the other slot that has sent those
 }
 
-// OnSlot connects and calls do.
-func (a *App) OnSlot(ctx context.Context, f *SlotOptions, do func(*SlotRun, context.Context) error) error {
-	r, done, err := a.onSlot(ctx, f)
+// OnSlot calls do in a session on the slot.
+func OnSlot(ctx context.Context, a *App, f *SlotOptions, do func(*SlotRun, context.Context) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
-	defer done()
-	return do(r, ctx)
+	return a.Run(ctx, cfg, Spec{Purpose: "slot", Server: SlotAndPrimary}, func(s *Session) error {
+		return do(&SlotRun{Session: s, flags: f, info: s.SlotInfo}, ctx)
+	})
 }
 
-// onSlot opens what a command on the slot needs.
-func (a *App) onSlot(ctx context.Context, f *SlotOptions) (r *SlotRun, done func(), err error) {
-	cfg, err := a.Load(config.NeedPostgres)
-	if err != nil {
-		return nil, nil, err
+// Unpublished describes the events that the slot has not sent, or returns "" if there are none. It waits briefly
+// for a relay that has just stopped to leave the slot.
+func Unpublished(ctx context.Context, s *Session) (_ string, err error) {
+	r := &SlotRun{Session: s, flags: &SlotOptions{Wait: 10 * time.Second}}
+	if r.info, err = slot.Inspect(ctx, s.SlotConn, s.Config.Postgres.Slot); err != nil || !r.info.Exists {
+		return "", err
 	}
-	var open []*pgx.Conn
-	closeAll := func() {
-		for _, conn := range open {
-			_ = conn.Close(context.WithoutCancel(ctx))
-		}
+	if err := r.awaitIdle(ctx); err != nil {
+		return "", err
 	}
-	defer func() {
-		if err != nil {
-			closeAll()
-		}
-	}()
-	r = &SlotRun{app: a, cfg: cfg, flags: f}
-	if r.conn, err = Connect(ctx, cfg, "slot", pg.Newest); err != nil {
-		return nil, nil, err
+	if err := r.look(ctx); err != nil {
+		return "", err
 	}
-	open = append(open, r.conn)
-	if r.info, err = slot.Inspect(ctx, r.conn, cfg.Postgres.Slot); err != nil {
-		return nil, nil, Exit(err)
-	}
-	if r.checkpointConn = r.conn; r.info.InRecovery {
-		if r.checkpointConn, err = a.operatorConn(ctx, cfg, "slot"); err != nil {
-			return nil, nil, err
-		}
-		open = append(open, r.checkpointConn)
-	}
-	return r, closeAll, nil
-}
-
-// checkOwner refuses the slot of another outbox: this command would not count its events.
-func (r *SlotRun) checkOwner(ctx context.Context) error {
-	return r.app.ownSlot(ctx, r.checkpointConn, r.cfg)
+	return r.givenUp(ctx), nil
 }
 
 // idle refuses while a relay is there.
 func (r *SlotRun) idle(ctx context.Context) (err error) {
-	if r.info, err = slot.Inspect(ctx, r.conn, r.info.Name); err != nil {
-		return Exit(err)
+	if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {
+		return err
 	}
-	users, err := slot.KnownUsers(ctx, r.conn, r.info.Name)
+	users, err := slot.KnownUsers(ctx, r.SlotConn, r.info.Name)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	if len(users) == 0 && !r.info.Active {
 		return nil
@@ -146,9 +120,9 @@ func (r *SlotRun) look(ctx context.Context) (err error) {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
-	end, before, err := slot.Ended(ctx, r.conn)
+	end, before, err := slot.Ended(ctx, r.SlotConn)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	if r.to = end; r.flags.To != "" {
 		if r.to, err = pglogrepl.ParseLSN(r.flags.To); err != nil {
@@ -158,9 +132,9 @@ func (r *SlotRun) look(ctx context.Context) (err error) {
 			return cli.UsageError(fmt.Sprintf("--to: the WAL ends at %s", end), "name a position before that, or omit --to")
 		}
 	}
-	left, err := checkpoint.Read(ctx, r.checkpointConn, r.info.Name)
-	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
-		return Exit(pg.Describe(err))
+	left, err := checkpoint.Read(ctx, r.Conn, r.info.Name)
+	if err := OptionalStore(err); err != nil {
+		return err
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = SentBefore(r.info, left, end)
@@ -177,10 +151,10 @@ func (r *SlotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 	if r.passed = nil; left == nil || left.SystemID != r.info.SystemID { // the next relay notes another cluster in any case
 		return nil
 	}
-	found := slot.FoundOn(ctx, r.conn, r.info, left.Timeline)
+	found := slot.FoundOn(ctx, r.SlotConn, r.info, left.Timeline)
 	gap, maybe, err := continuity.PassedOver(left, found)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	switch {
 	case gap != nil:
@@ -198,12 +172,12 @@ const muchWAL = 64 << 20
 
 // count finds out how many events would be given up.
 func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error {
-	if err := r.checkOwner(ctx); err != nil {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
-	publication, err := slot.FindPublication(ctx, r.conn, r.cfg.Postgres.Publication)
+	publication, err := slot.FindPublication(ctx, r.SlotConn, r.Config.Postgres.Publication)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	if publication == nil {
 		r.noPublication = true
@@ -215,7 +189,7 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		}
 	}
 	if lag := int64(r.to - r.from); r.to > r.from && lag > muchWAL {
-		cli.PrintNote(r.app.Stderr, fmt.Sprintf("counting the events in %s of WAL, for %s at most", health.Size(&lag), r.flags.Wait))
+		r.Note(fmt.Sprintf("counting the events in %s of WAL, for %s at most", health.Size(&lag), r.flags.Wait))
 	}
 	changes, counted, err := r.peek(ctx, r.from)
 	if err != nil {
@@ -225,8 +199,8 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 	var next checkpoint.Successor
 	since := make(map[uint32]int64) // events that the successor has not published either
 	if len(changes) > 0 && left != nil {
-		if next, err = checkpoint.SuccessorOf(ctx, r.checkpointConn, r.info.Name, r.from); err != nil {
-			return Exit(pg.Describe(err))
+		if next, err = checkpoint.SuccessorOf(ctx, r.Conn, r.info.Name, r.from); err != nil {
+			return pg.Describe(err)
 		}
 	}
 	if next.Slot != "" {
@@ -241,14 +215,14 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 			since[c.OID] = c.Events
 		}
 	}
-	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.Tables(ctx)
 	if err != nil {
-		return Exit(err)
+		return err
 	}
 	for _, c := range changes {
 		name, is, err := r.outbox(ctx, c.OID, tables, left)
 		if err != nil {
-			return Exit(err)
+			return err
 		}
 		if !is {
 			continue
@@ -271,30 +245,30 @@ func (r *SlotRun) publicationSince(ctx context.Context, publication *slot.Public
 	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
 		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
 	}
-	tables, err := r.app.tables(ctx, r.checkpointConn, r.cfg)
+	tables, err := r.Tables(ctx)
 	if err != nil {
-		return nil, Exit(err)
+		return nil, err
 	}
-	now, err := slot.CheckPublication(ctx, r.conn, publication.Name, tables)
+	now, err := slot.CheckPublication(ctx, r.SlotConn, publication.Name, tables)
 	switch {
 	case err == nil:
 		return now.ChangedSince(mark), nil
-	case errors.Is(err, slot.ErrPublication) && r.app.Connector == nil: // a connector's may have a row filter
+	case errors.Is(err, slot.ErrPublication) && r.Connector == nil: // a connector's may have a row filter
 		return err, nil
 	case errors.Is(err, slot.ErrPublication), errors.Is(err, slot.ErrTable): // the WAL still has events of a table that was dropped
 		return nil, nil
 	}
-	return nil, Exit(err)
+	return nil, err
 }
 
 // peek counts what the slot would send of the commits from a position on.
 func (r *SlotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
-	list, counted, err = slot.PeekChanges(ctx, r.conn, slot.ChangesOptions{
-		Slot: r.info.Name, Publication: r.cfg.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
-		Updates: r.app.Connector != nil, Messages: r.cfg.Messages() || r.app.Connector != nil && r.app.Connector.Router.MessageTopics,
+	list, counted, err = slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
+		Slot: r.info.Name, Publication: r.Config.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
+		Updates: r.Connector != nil, Messages: r.Config.Messages() || r.Connector != nil && r.Connector.Router.MessageTopics,
 	})
 	if err != nil {
-		return nil, false, Exit(err)
+		return nil, false, err
 	}
 	return list, counted, nil
 }

@@ -7,26 +7,25 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
-	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/setup"
-	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
 )
 
 // Which tables are the outbox and how their rows become records, with or without a connector.
 
-// readOnlyTranslation makes the same records as a relay with this configuration. Nothing is
-// made in the database, and nothing waited for.
-func (a *App) readOnlyTranslation(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
+// Translation makes the same records as a relay with the session's configuration.
+func (s *Session) Translation(ctx context.Context) (*wire.Translation, error) {
+	return s.TranslationOf(ctx, s.Config, s.Conn.Config())
+}
+
+// TranslationOf makes the same records as a relay with cfg. Unlike a relay's start, it changes nothing in the
+// database and waits for nothing.
+func (a *App) TranslationOf(ctx context.Context, cfg *config.Config, at *pgx.ConnConfig) (*wire.Translation, error) {
 	if a.Connector == nil {
 		return rows.OwnTranslation(cfg)
 	}
@@ -52,80 +51,65 @@ func (a *App) NamedTables(cfg *config.Config) []slot.Table {
 	return nil
 }
 
-// ResolvePatterns is rows.ResolvePatterns on a connection of its own.
-func ResolvePatterns(ctx context.Context, cfg *config.Config, unpublished bool) (*config.Config, error) {
+// ResolvePatterns is rows.ResolvePatterns in a session of its own.
+func (a *App) ResolvePatterns(ctx context.Context, cfg *config.Config, unpublished bool) (resolved *config.Config, err error) {
 	if !cfg.Postgres.HasPatterns() {
 		return cfg, nil
 	}
-	conn, err := Connect(ctx, cfg, "tables", pg.Newest)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if cfg, err = rows.ResolvePatterns(ctx, conn, cfg, unpublished); err != nil {
-		return nil, Exit(err)
-	}
-	return cfg, nil
+	err = a.Run(ctx, cfg, Spec{Purpose: "tables", Server: Newest}, func(s *Session) (err error) {
+		resolved, err = rows.ResolvePatterns(ctx, s.Conn, cfg, unpublished)
+		return err
+	})
+	return resolved, err
 }
 
-// tables are the outbox tables: the configured ones, or those that a connector
-// selects.
-func (a *App) tables(ctx context.Context, conn *pgx.Conn, cfg *config.Config) ([]slot.Table, error) {
-	if named := a.NamedTables(cfg); named != nil {
+// Tables returns the outbox tables: the configured ones, or those that a connector selects.
+func (s *Session) Tables(ctx context.Context) ([]slot.Table, error) {
+	if named := s.NamedTables(s.Config); named != nil {
 		return named, nil
 	}
-	a.Connector.PublicationName = cfg.Postgres.Publication
-	return start.Tables(ctx, conn, a.Connector)
+	s.Connector.PublicationName = s.Config.Postgres.Publication
+	return start.Tables(ctx, s.Conn, s.Connector)
 }
 
-// idColumn finds the column of the event's id.
-func (a *App) idColumn(cfg *config.Config) (func(*decoder.Relation) string, error) {
-	if a.Connector != nil {
-		return a.Connector.Router.IDColumn, nil
+// IDColumn returns the lookup of a table's event id column. Logical messages have none.
+func (s *Session) IDColumn() (func(*decoder.Relation) string, error) {
+	found, err := s.lookupsOf(s.Config)
+	if found.idColumn == nil {
+		found.idColumn = func(*decoder.Relation) string { return "" }
 	}
-	if cfg.Messages() {
-		return func(*decoder.Relation) string { return "" }, nil
-	}
-	mapper, err := event.NewMapper(rows.EventTables(cfg.Postgres.Tables))
-	if err != nil {
-		return nil, err
-	}
-	return rows.IDColumn(mapper), nil
+	return found.idColumn, err
 }
 
-// CheckTables looks at the outbox tables with the eyes of run.
-func (a *App) CheckTables(ctx context.Context, cfg *config.Config) error {
-	cfg, err := ResolvePatterns(ctx, cfg, true)
-	if err != nil {
-		return err
-	}
-	check, err := rows.CheckTable(cfg)
-	if err != nil {
-		return &problem.Error{Code: cli.Usage, Err: err}
-	}
-	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
+// lookups find the outbox tables and their id columns. Each is nil if the configuration needs none.
+type lookups struct {
+	idColumn     func(*decoder.Relation) string
+	selectTables func(context.Context, *pgx.Conn, bool) (slot.Matches, error)
+}
+
+func (a *App) lookupsOf(cfg *config.Config) (found lookups, err error) {
 	if a.Connector != nil {
-		if err := a.connectorSetup(ctx, cfg, &opt); err != nil {
-			return Exit(err)
+		spec := *a.Connector // the status page uses the lookups while the relay uses the connector
+		if spec.PublicationName = cfg.Postgres.Publication; a.NamedTables(cfg) == nil {
+			found.selectTables = start.Selector(&spec).Select
 		}
+		found.idColumn = spec.Router.IDColumn
+		return found, nil
 	}
-	at, err := connection.Postgres(cfg)
+	t, err := rows.OwnTranslation(cfg)
 	if err != nil {
-		return Exit(err)
+		return found, err
 	}
-	conn, err := pg.Connect(ctx, at, "walpost/validate")
-	if err != nil {
-		return Exit(err)
+	if found.idColumn = t.IDColumn; t.Selector != nil {
+		found.selectTables = t.Selector.Select
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	if err := setup.CheckTables(ctx, conn, opt); err != nil {
-		return Exit(err)
+	return found, nil
+}
+
+// Gatherer returns what collects the facts for "walpost status" and the status page.
+func (a *App) Gatherer(cfg *config.Config) *status.Gatherer {
+	found, _ := a.lookupsOf(cfg) // "walpost run" reports a wrong mapping
+	return &status.Gatherer{
+		Config: cfg, ReadFile: a.ReadFile, Connector: a.Connector != nil, Tables: a.NamedTables(cfg), Select: found.selectTables, IDColumn: found.idColumn,
 	}
-	if column := cfg.Postgres.MarkColumn; column != "" {
-		if err := setup.CheckMarked(ctx, conn, opt.Tables[0], column); err != nil {
-			return Exit(err)
-		}
-	}
-	a.warnOfMapping(ctx, conn, cfg)
-	return nil
 }

@@ -68,7 +68,7 @@ select exists (select from pg_stat_activity where datname = current_database() a
 func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	var older bool
 	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {
-		return Exit(pg.Describe(err))
+		return pg.Describe(err)
 	}
 	if !older {
 		return nil
@@ -118,7 +118,7 @@ func (f *VerifyOptions) Window(now time.Time) (from, to time.Time, err error) {
 func (f *VerifyOptions) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
 	now, err := verify.ServerTime(ctx, conn)
 	if err != nil {
-		return from, to, Exit(err)
+		return from, to, err
 	}
 	return f.Window(now)
 }
@@ -128,13 +128,19 @@ func IsProven(r *verify.Report, gaps []checkpoint.Gap) bool {
 	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
 }
 
+var verifySpec = Spec{Purpose: "verify", Server: Newest, Direct: true}
+
 // VerifyWindow compares one window, and gives the open gaps, too.
-func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOptions, opt verify.Options) (*verify.Report, []checkpoint.Gap, error) {
-	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+func VerifyWindow(ctx context.Context, a *App, cfg *config.Config, f *VerifyOptions, opt verify.Options) (report *verify.Report, gaps []checkpoint.Gap, err error) {
+	err = a.Run(ctx, cfg, verifySpec, func(s *Session) (err error) {
+		report, gaps, err = compareWindow(ctx, s, f, opt)
+		return err
+	})
+	return report, gaps, err
+}
+
+func compareWindow(ctx context.Context, s *Session, f *VerifyOptions, opt verify.Options) (_ *verify.Report, _ []checkpoint.Gap, err error) {
+	conn, cfg := s.Conn, s.Config
 	if f.Daily != "" {
 		if err := DayEnded(ctx, conn, opt.To); err != nil {
 			return nil, nil, err
@@ -142,7 +148,7 @@ func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOpt
 	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
 		return nil, nil, err
 	}
-	if opt.PublishedBefore, opt.Behind, err = PublishedBefore(ctx, conn, cfg, f.Wait); err != nil {
+	if opt.PublishedBefore, opt.Behind, err = s.PublishedBefore(ctx, f.Wait); err != nil {
 		return nil, nil, err
 	}
 	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
@@ -150,7 +156,7 @@ func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOpt
 			return WhileActive(ctx, conn, cfg.Postgres.Slot, f.Wait, slot.ConfirmedSeen)
 		}
 	}
-	report, err := a.compared(ctx, cfg, conn, opt)
+	report, err := Compare(ctx, s, opt)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -162,48 +168,47 @@ func (a *App) VerifyWindow(ctx context.Context, cfg *config.Config, f *VerifyOpt
 		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
 	}
 	if err != nil {
-		return nil, nil, StoreExit(err, conn)
+		return nil, nil, s.RequireReadableStore(err)
 	}
 	return report, gaps, nil
 }
 
-// compared reads the tables and the topics. The connection is for it alone.
-func (a *App) compared(ctx context.Context, cfg *config.Config, conn *pgx.Conn, opt verify.Options) (*verify.Report, error) {
-	translation, err := a.readOnlyTranslation(ctx, cfg, conn.Config())
+// Compare reads the tables and the topics. It needs the session's connection for itself.
+func Compare(ctx context.Context, s *Session, opt verify.Options) (*verify.Report, error) {
+	translation, err := s.Translation(ctx)
 	if err != nil {
 		return nil, StartExit(err)
 	}
-	progress, doing := cli.NewProgress(a.Stderr, nil), ""
+	progress, doing := cli.NewProgress(s.Stderr, nil), ""
 	opt.Show = func(what string, done, of int64) {
 		if what != doing {
 			progress.End()
-			progress, doing = cli.NewProgress(a.Stderr, nil), what
+			progress, doing = cli.NewProgress(s.Stderr, nil), what
 		}
 		progress.Show(what, done, of)
 	}
-	report, err := wire.Compare(ctx, cfg, a.ReadFile, conn, translation, opt)
+	report, err := wire.Compare(ctx, s.Config, s.ReadFile, s.Conn, translation, opt)
 	progress.End()
 	if err != nil {
-		return nil, StoreExit(err, conn)
+		return nil, s.RequireReadableStore(err)
 	}
 	return report, nil
 }
 
 // MendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
-func MendPending(ctx context.Context, cfg *config.Config, r *verify.Report) string {
+func MendPending(ctx context.Context, a *App, cfg *config.Config, r *verify.Report) string {
 	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
 		return PendingMend(polls, nil)
 	}
-	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
-	if err != nil {
-		return PendingMend(false, nil) // drain looks at the slot itself
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	info, err := slot.Inspect(ctx, conn, cfg.Postgres.Slot)
-	if err != nil {
-		return PendingMend(false, nil)
-	}
-	return PendingMend(false, slot.CheckSlot(info, conn.Config().Database))
+	var broken error
+	_ = a.Run(ctx, cfg, verifySpec, func(s *Session) error { // after a failure the advice is drain, which checks the slot itself
+		info, err := slot.Inspect(ctx, s.Conn, cfg.Postgres.Slot)
+		if err == nil {
+			broken = slot.CheckSlot(info, s.Conn.Config().Database)
+		}
+		return err
+	})
+	return PendingMend(false, broken)
 }
 
 // PendingMend is that for a relay that polls, or for a slot of which broken says why no relay can stream from it.
@@ -220,25 +225,22 @@ func PendingMend(polls bool, broken error) string {
 }
 
 // CompareConsumer looks the events of the topics up in a consumer's tables.
-func (a *App) CompareConsumer(ctx context.Context, cfg *config.Config, opt verify.ConsumerOptions, limit int) (_ *verify.Report, err error) {
-	if opt.Conn, err = Connect(ctx, cfg, "verify", pg.Newest); err != nil {
-		return nil, err
-	}
-	defer func() { _ = opt.Conn.Close(context.WithoutCancel(ctx)) }()
-	kafka, err := wire.KafkaToCompare(ctx, cfg, a.ReadFile)
-	if err != nil {
-		return nil, Exit(err)
-	}
-	defer kafka.CloseIdle()
-	progress := cli.NewProgress(a.Stderr, nil)
-	opt.Kafka, opt.Limit, opt.Show = kafka, max(limit, 1), func(done, of int64) { progress.Show("records read", done, of) }
-	report, err := verify.Consumer(ctx, opt)
-	progress.End()
-	if _, setup := errors.AsType[*verify.Error](err); setup {
-		return nil, &problem.Error{Code: cli.Usage, Err: err}
-	}
-	if err != nil {
-		return nil, Exit(err)
-	}
-	return report, nil
+func CompareConsumer(ctx context.Context, a *App, cfg *config.Config, opt verify.ConsumerOptions, limit int) (report *verify.Report, err error) {
+	err = a.Run(ctx, cfg, verifySpec, func(s *Session) error {
+		kafka, err := s.KafkaScanner(ctx)
+		if err != nil {
+			return err
+		}
+		defer kafka.CloseIdle()
+		progress := cli.NewProgress(a.Stderr, nil)
+		defer progress.End()
+		opt.Conn, opt.Kafka, opt.Limit = s.Conn, kafka, max(limit, 1)
+		opt.Show = func(done, of int64) { progress.Show("records read", done, of) }
+		report, err = verify.Consumer(ctx, opt)
+		if _, setup := errors.AsType[*verify.Error](err); setup {
+			return &problem.Error{Code: cli.Usage, Err: err}
+		}
+		return err
+	})
+	return report, err
 }

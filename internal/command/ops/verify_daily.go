@@ -16,7 +16,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/verify"
-	"github.com/walpost/walpost/internal/pg"
 )
 
 // "walpost verify --daily" compares whole days, and keeps the results in a file.
@@ -38,9 +37,9 @@ type dayLine struct {
 
 // VerifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
 // --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
-func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
+func VerifyDays(ctx context.Context, a *App, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
 	const hint = "name a file that this user may write, and that only --daily has written"
-	ours, err := whoseDays(ctx, cfg)
+	ours, err := whoseDays(ctx, a, cfg)
 	if err != nil {
 		return err
 	}
@@ -84,7 +83,7 @@ func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptio
 			continue
 		}
 		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
-		report, gaps, failed := a.VerifyWindow(ctx, cfg, f, opt)
+		report, gaps, failed := VerifyWindow(ctx, a, cfg, f, opt)
 		line := ours
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {
@@ -94,7 +93,7 @@ func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptio
 				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
 			}
 			line.Events, line.Fingerprint = report.Events, Fingerprint(report)
-			line.Text, failed = show(report, gaps, MendPending(ctx, cfg, report))
+			line.Text, failed = show(report, gaps, MendPending(ctx, a, cfg, report))
 		}
 		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
 		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
@@ -131,26 +130,21 @@ func (a *App) VerifyDays(ctx context.Context, cfg *config.Config, f *VerifyOptio
 	if uncomparable > 0 {
 		return cli.SilentExit(cli.Usage)
 	}
-	cli.PrintNote(a.Stderr, "all days from "+days+" are proven; "+f.Daily+" has their fingerprints")
+	a.Note("all days from " + days + " are proven; " + f.Daily + " has their fingerprints")
 	return nil
 }
 
 // whoseDays gives the beginning of a line.
-func whoseDays(ctx context.Context, cfg *config.Config) (dayLine, error) {
-	conn, err := Connect(ctx, cfg, "verify", pg.Newest)
-	if err != nil {
-		return dayLine{}, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	line := dayLine{Database: conn.Config().Database, Slot: cfg.Postgres.Slot}
-	left, err := checkpoint.Read(ctx, conn, line.Slot)
-	if err != nil {
-		return line, StoreExit(err, conn)
-	}
-	if left != nil {
-		line.DatabaseID = left.DatabaseID + left.Installation
-	}
-	return line, nil
+func whoseDays(ctx context.Context, a *App, cfg *config.Config) (line dayLine, err error) {
+	err = a.Run(ctx, cfg, verifySpec, func(s *Session) error {
+		line = dayLine{Database: s.Conn.Config().Database, Slot: cfg.Postgres.Slot}
+		left, err := checkpoint.Read(ctx, s.Conn, line.Slot)
+		if left != nil {
+			line.DatabaseID = left.DatabaseID + left.Installation
+		}
+		return s.RequireReadableStore(err)
+	})
+	return line, err
 }
 
 // knownDays has the last line of each day.
