@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/route"
@@ -17,7 +17,7 @@ import (
 
 // app adds the command line and the relay's process to what the commands share.
 type app struct {
-	ops.App
+	command.App
 	stdin io.Reader
 
 	warned bool // load has said the warnings

@@ -7,13 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/cleanupcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
 func newCleanupCommand(a *app) *cobra.Command {
-	f := ops.CleanupOptions{}
+	f := cleanupcmd.CleanupOptions{}
 	cmd := &cobra.Command{
 		Use:   "cleanup [flags]",
 		Short: "Delete published rows from the outbox tables",
@@ -31,7 +31,7 @@ at once unless you pass --plan.`,
   walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ops.Cleanup(cmd.Context(), &a.App, f, a.printCleanup)
+			return cleanupcmd.Cleanup(cmd.Context(), &a.App, f, a.printCleanup)
 		},
 	}
 	flags := cmd.Flags()

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -76,7 +76,7 @@ you pass --connect. "walpost check" also checks privileges, the slot and Kafka.`
 				return err
 			}
 			if connect {
-				if err := ops.CheckTables(cmd.Context(), &a.App, cfg); err != nil {
+				if err := initcmd.CheckTables(cmd.Context(), &a.App, cfg); err != nil {
 					return err
 				}
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
@@ -41,7 +41,7 @@ func (a *app) translation(ctx context.Context, cfg *config.Config, log *zap.Logg
 			return nil, wire.ErrStopped
 		}
 		if !slot.IsPassing(err) {
-			return nil, ops.StartExit(err)
+			return nil, command.StartExit(err)
 		}
 		if probed == nil {
 			var fault error

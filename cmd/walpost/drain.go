@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/slotcmd"
 )
 
 func newDrainCommand(a *app) *cobra.Command {
@@ -20,7 +20,7 @@ an upgrade, a move to another server or "walpost slot drop".`,
 		Example: `  walpost drain
   walpost drain --wait 1h && pg_ctl stop`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return ops.Drain(cmd.Context(), &a.App, wait, plan) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return slotcmd.Drain(cmd.Context(), &a.App, wait, plan) },
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for the events to be published")
 	cmd.Flags().BoolVar(&plan, "plan", false, "show what would happen without changing anything")

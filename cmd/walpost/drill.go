@@ -19,8 +19,9 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/drill"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/replaycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/wire"
@@ -102,7 +103,7 @@ func (a *app) drillOptions(cmd *cobra.Command) (drill.Options, error) {
 	if err != nil {
 		return opt, err
 	}
-	if err := ops.RequireOutboxTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
+	if err := command.RequireOutboxTable(cfg, "a drill writes rows", "omit source: a drill makes a table, a slot and a topic of its own"); err != nil {
 		return opt, err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -282,7 +283,7 @@ func (a *app) drillChild(ctx context.Context, role string) error {
 	case drill.RoleRelay:
 		return a.drillRelay(intake, ctx, drillConfig(&cfg, spec), spec)
 	case drill.RoleReplay:
-		return ops.ReplayTopic(ctx, &a.App, drillConfig(&cfg, spec))
+		return replaycmd.ReplayTopic(ctx, &a.App, drillConfig(&cfg, spec))
 	default:
 		return cli.UsageError(fmt.Sprintf("unknown role %q", role), `see "walpost drill --help"`)
 	}

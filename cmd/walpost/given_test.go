@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/logging"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -42,7 +42,7 @@ func TestPrintedCommands(t *testing.T) {
 		{[]string{"--slot=orders"}, `"walpost status"`, `"walpost status --source poll --slot orders"`},
 	} {
 		var log strings.Builder
-		a := &app{App: ops.App{Stderr: &log, ReadFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}}
+		a := &app{App: command.App{Stderr: &log, ReadFile: func(string) ([]byte, error) { return nil, fs.ErrNotExist }}}
 		cmd, _, err := newRootCommand(a).Find([]string{"status"})
 		must.OK(t, err)
 		if strings.Contains(test.want, "--source poll") && !strings.Contains(test.hint, "--source poll") {

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -26,7 +26,7 @@ now.`,
   walpost guard --once --guard-on-critical release`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ops.Guard(cmd.Context(), &a.App, once, a.printVerdict)
+			return slotcmd.Guard(cmd.Context(), &a.App, once, a.printVerdict)
 		},
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "check once and exit, for example from cron")

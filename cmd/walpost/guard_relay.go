@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/slotcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -35,7 +35,7 @@ func (a *app) relayReleasing(intake, hard context.Context, cfg *config.Config, l
 		if !errors.Is(err, errOutOfRoom) {
 			return err
 		}
-		if err := ops.ReleaseForRelay(intake, &a.App, log); err != nil {
+		if err := slotcmd.ReleaseForRelay(intake, &a.App, log); err != nil {
 			pause := pauses.Next()
 			log.Error("the WAL is not let go", zap.Error(err), zap.String("hint", "mend what holds the relay; or raise max_slot_wal_keep_size, if the disk has room"), zap.Duration("retry_in", pause))
 			notBefore = time.Now().Add(pause)

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/cleanupcmd"
 )
 
 func newHoldCommand(a *app) *cobra.Command {
-	f := &ops.HoldOptions{}
+	f := &cleanupcmd.HoldOptions{}
 	cmd := &cobra.Command{
 		Use:   "hold",
 		Short: "Exempt outbox rows from cleanup (legal hold)",
@@ -27,7 +27,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Example: `  walpost hold add --aggregate order/4711 --reason "litigation"
   walpost hold add --tenant acme --until 2027-06-30 --reason "audit"`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return ops.AddHold(cmd.Context(), &a.App, f) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return cleanupcmd.AddHold(cmd.Context(), &a.App, f) },
 	}
 	flags := add.Flags()
 	flags.StringVar(&f.Aggregate, "aggregate", "", "keep the rows of this aggregate, or of this aggregate type: `TYPE[/ID]`")
@@ -48,7 +48,7 @@ however old they are. It applies to every relay and cleanup of the database.`,
 		Example: `  walpost hold remove 3 --reason "case closed"`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return ops.RemoveHold(cmd.Context(), &a.App, f, args[0])
+			return cleanupcmd.RemoveHold(cmd.Context(), &a.App, f, args[0])
 		},
 	}
 	remove.Flags().StringVar(&f.Reason, "reason", "", "why the hold is lifted")
@@ -69,7 +69,7 @@ type reportHold struct {
 }
 
 func (a *app) listHolds(ctx context.Context) error {
-	list, err := ops.ListHolds(ctx, &a.App)
+	list, err := cleanupcmd.ListHolds(ctx, &a.App)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (a *app) listHolds(ctx context.Context) error {
 	t.Row("ID", "SINCE", "ROWS OF", "REASON", "BY")
 	for i := range list {
 		h := &list[i]
-		t.Row(strconv.FormatInt(h.ID, 10), h.Since.UTC().Format(time.RFC3339), ops.HoldText(h), h.Reason, h.By)
+		t.Row(strconv.FormatInt(h.ID, 10), h.Since.UTC().Format(time.RFC3339), cleanupcmd.HoldText(h), h.Reason, h.By)
 	}
 	return t.Flush()
 }

@@ -9,7 +9,8 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg/setup"
@@ -138,7 +139,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if f.print {
 		return a.printSQL(opt, setup.SQL)
 	}
-	result, granted, err := ops.Init(cmd.Context(), &a.App, cfg, opt, f.reason)
+	result, granted, err := initcmd.Init(cmd.Context(), &a.App, cfg, opt, f.reason)
 	if err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 func (a *app) printSQL(opt setup.Options, text func(setup.Options) (string, error)) error {
 	sql, err := text(opt)
 	if err != nil {
-		return ops.WithExitCode(err)
+		return command.WithExitCode(err)
 	}
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {
@@ -164,7 +165,7 @@ func (a *app) printSetup(result *setup.Result, granted []setup.Step, next string
 		result.Steps[i].Note = a.WithFlags(result.Steps[i].Note)
 	}
 	for _, g := range result.Gaps {
-		p := ops.GapProblem(g)
+		p := command.GapProblem(g)
 		a.Warn(p.Error(), problem.Hint(p))
 	}
 	if result.Marked {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/recovercmd"
 )
 
 func newKafkaOnlyCommand(a *app) *cobra.Command {
@@ -27,7 +27,7 @@ must have.`,
   walpost kafka-only --close "refunded, ticket 4711"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ops.KafkaOnly(cmd.Context(), &a.App, reason, plan, a.printKafkaOnly)
+			return recovercmd.KafkaOnly(cmd.Context(), &a.App, reason, plan, a.printKafkaOnly)
 		},
 	}
 	cmd.Flags().StringVar(&reason, "close", "", "mark the events as resolved, for this `reason`")

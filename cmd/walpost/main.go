@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/smallfile"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -31,7 +31,7 @@ func run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		cli.PrintError(stderr, err, nil)
 		return cli.Usage
 	}
-	a := &app{App: ops.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
+	a := &app{App: command.App{Stdout: stdout, Stderr: stderr, Environ: environ, ReadFile: smallfile.Read}, stdin: stdin, waits: &waits{}}
 	root := newRootCommand(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(pg.OnWait(pg.CheckingOwners(ctx, true), a.tellWait))

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/maintenancecmd"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -28,7 +28,7 @@ events are still reported.`,
 		Example: `  walpost maintenance start --for 30m --reason "broker upgrade"`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ops.StartMaintenance(cmd.Context(), &a.App, last, reason, plan)
+			return maintenancecmd.StartMaintenance(cmd.Context(), &a.App, last, reason, plan)
 		},
 	}
 	start.Flags().DurationVar(&last, "for", time.Hour, "length of the window, at most 4h")
@@ -40,7 +40,9 @@ events are still reported.`,
 		Long:    `Close the maintenance window and wait until the relay has noticed.`,
 		Example: `  walpost maintenance stop`,
 		Args:    noArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return ops.StopMaintenance(cmd.Context(), &a.App) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return maintenancecmd.StopMaintenance(cmd.Context(), &a.App)
+		},
 	}
 	config.AddFlags(stop.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })
 	cmd.AddCommand(start, stop)

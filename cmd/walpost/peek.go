@@ -9,12 +9,12 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/peekcmd"
 	"github.com/walpost/walpost/internal/config"
 )
 
 func newPeekCommand(a *app) *cobra.Command {
-	f := ops.PeekOptions{}
+	f := peekcmd.PeekOptions{}
 	cmd := &cobra.Command{
 		Use:   "peek [flags]",
 		Short: "Show the next events and what each is waiting for",
@@ -25,7 +25,7 @@ REPLICATION and one free replication slot.`,
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return ops.Peek(cmd.Context(), &a.App, f, func(out *ops.Peeked) error { return a.printPeeked(out, f) })
+			return peekcmd.Peek(cmd.Context(), &a.App, f, func(out *peekcmd.Peeked) error { return a.printPeeked(out, f) })
 		},
 	}
 	cmd.Flags().IntVar(&f.Limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
@@ -34,7 +34,7 @@ REPLICATION and one free replication slot.`,
 	return cmd
 }
 
-func (a *app) printPeeked(out *ops.Peeked, f ops.PeekOptions) error {
+func (a *app) printPeeked(out *peekcmd.Peeked, f peekcmd.PeekOptions) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, out)
 	}

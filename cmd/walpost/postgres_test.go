@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -310,7 +310,7 @@ func TestRunWithoutPublication(t *testing.T) {
 		2: errors.New("a converter has a wrong setting"),
 		4: &slot.Error{Kind: slot.ErrPublication, Text: "the publication does not publish all tables"},
 	} {
-		if got := cli.ExitCode(ops.StartExit(err)); got != want {
+		if got := cli.ExitCode(command.StartExit(err)); got != want {
 			t.Errorf("exit code %d, want %d, for a connector's start: %v", got, want, err)
 		}
 	}

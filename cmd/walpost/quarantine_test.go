@@ -8,7 +8,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/quarantinecmd"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -53,7 +54,7 @@ func TestQuarantineExport(t *testing.T) {
 		t.Fatalf("%d lines, want 150", len(lines))
 	}
 	for i, line := range lines {
-		var e ops.QuarantinedEvent
+		var e quarantinecmd.QuarantinedEvent
 		must.OK(t, json.Unmarshal([]byte(line), &e))
 		if want := 2 * (i + 1); e.Bytes != want || len(e.Payload) != want {
 			t.Fatalf("event %d: %d bytes, and %d of payload; want %d", e.ID, e.Bytes, len(e.Payload), want)
@@ -74,7 +75,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 		got := execute(t, env, strings.Fields("quarantine export "+flags)...)
 		ids := ""
 		for line := range strings.Lines(got.stdout) {
-			var e ops.QuarantinedEvent
+			var e quarantinecmd.QuarantinedEvent
 			must.OK(t, json.Unmarshal([]byte(line), &e))
 			if ids += e.EventID; len(e.Payload) != e.Bytes {
 				t.Errorf("%q: event %s has %d of %d bytes", flags, e.EventID, len(e.Payload), e.Bytes)
@@ -100,7 +101,7 @@ func TestQuarantinePlanOfNothing(t *testing.T) {
 		for _, events := range []string{"2", "3", "4", "--in-topic user", "--code INVALID_RECORD"} {
 			for _, plan := range []string{"", "--plan"} {
 				args := strings.Fields(command + " " + events + " " + plan)
-				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, ops.ErrNothingSelected.Error()) {
+				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, quarantinecmd.ErrNothingSelected.Error()) {
 					t.Errorf("%s: exit %d, want 3\n%s%s", args, got.code, got.stdout, got.stderr)
 				}
 			}
@@ -115,7 +116,7 @@ func TestQuarantinePlanOfNothing(t *testing.T) {
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
-	list := ops.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+	list := command.ProblemsOf(health.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
 	}}, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {

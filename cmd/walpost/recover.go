@@ -9,14 +9,14 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/recovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/health"
 )
 
 type recoverFlags struct {
-	ops.RecoverOptions
+	recovercmd.RecoverOptions
 	from string
 }
 
@@ -62,17 +62,17 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	f.Wanted = wanted
-	return ops.Recover(cmd.Context(), &a.App, f.RecoverOptions, a.printRecoveryPlan)
+	return recovercmd.Recover(cmd.Context(), &a.App, f.RecoverOptions, a.printRecoveryPlan)
 }
 
-func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {
+func (a *app) printRecoveryPlan(p recovercmd.RecoveryPlan) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {
-			Gaps        []admin.Gap `json:"gaps"`
-			Lacking     string      `json:"lacking,omitempty"`
-			Steps       []string    `json:"steps"`
-			Cost        *ops.Cost   `json:"cost"` // null: not known
-			CostUnknown string      `json:"cost_unknown,omitempty"`
+			Gaps        []admin.Gap      `json:"gaps"`
+			Lacking     string           `json:"lacking,omitempty"`
+			Steps       []string         `json:"steps"`
+			Cost        *recovercmd.Cost `json:"cost"` // null: not known
+			CostUnknown string           `json:"cost_unknown,omitempty"`
 		}{admin.GapsFrom(p.Gaps), p.Lacking, p.Steps, p.Cost, p.CostUnknown})
 	}
 	printRecovery(a.Stdout, p.Gaps, p.Lacking, p.Steps)
@@ -80,7 +80,7 @@ func (a *app) printRecoveryPlan(p ops.RecoveryPlan) error {
 	return err
 }
 
-func costText(cost *ops.Cost, unknown string) string {
+func costText(cost *recovercmd.Cost, unknown string) string {
 	if cost == nil {
 		return "cost: not known: " + unknown
 	}

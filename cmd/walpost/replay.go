@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/replaycmd"
 )
 
 func newReplayCommand(a *app) *cobra.Command {
-	f := &ops.ReplayOptions{}
+	f := &replaycmd.ReplayOptions{}
 	cmd := &cobra.Command{
 		Use:   "replay [flags]",
 		Short: "Republish events from the outbox table",
@@ -31,7 +31,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 				f.Selector = selectors[i]
 			}
 			f.HasRate = cmd.Flags().Changed("rate")
-			return ops.Replay(cmd.Context(), &a.App, f)
+			return replaycmd.Replay(cmd.Context(), &a.App, f)
 		},
 	}
 	flags := cmd.Flags()

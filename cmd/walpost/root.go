@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -70,8 +70,8 @@ found problems, 4 an operator must decide, 5 another instance took over.`,
 	flags.SortFlags = false
 	config.AddFileFlag(flags)
 	config.AddFlags(flags, config.IsGlobal)
-	a.Format = ops.FormatTable
-	flags.VarP(&choice{&a.Format, []string{ops.FormatTable, ops.FormatJSON}}, "output", "o", "output format")
+	a.Format = command.FormatTable
+	flags.VarP(&choice{&a.Format, []string{command.FormatTable, command.FormatJSON}}, "output", "o", "output format")
 
 	for _, c := range commands(a) {
 		root.AddCommand(c)

@@ -15,7 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/page"
@@ -96,7 +97,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	opt.Stdout, opt.ReadFile, opt.CompleteHint, opt.Page = cli.Verbatim(a.Stdout), a.ReadFile, a.CompleteHint, a.page
 	instance, err := wire.New(opt)
 	if err != nil {
-		return ops.StartExit(err)
+		return command.StartExit(err)
 	}
 	log.Info("starting", zap.String("version", built.Version), zap.String("slot", cfg.Postgres.Slot))
 	if beside != nil {
@@ -128,7 +129,7 @@ func (a *app) runInstance(intake, hard context.Context, opt wire.Options, beside
 	case errors.Is(context.Cause(hard), errOutOfRoom) && !relay.IsFenced(err):
 		return errOutOfRoom
 	case err == nil:
-		ops.DropOnStop(context.WithoutCancel(hard), &a.App, cfg, log)
+		takeovercmd.DropOnStop(context.WithoutCancel(hard), &a.App, cfg, log)
 		log.Info("stopped")
 		return nil
 	case relay.IsFenced(err):

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 )
@@ -26,15 +26,15 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 	var out bytes.Buffer
 	a.Stdout = &out
 	var worst *health.Verdict
-	err := a.ForEachShare(ops.SharesOf(cfg), func() error {
-		if a.Share != ops.SharesOf(cfg)[0] {
+	err := a.ForEachShare(command.SharesOf(cfg), func() error {
+		if a.Share != command.SharesOf(cfg)[0] {
 			_, _ = fmt.Fprintln(a.Stdout)
 		}
 		found, err := a.statusOfOne(cmd)
 		if found != nil && (worst == nil || found.Verdict.Severity.Worse(worst.Severity)) {
 			worst = &found.Verdict
 			all.Verdict = *worst
-			all.Verdict.Text += " (" + ops.ShareLabel(a.Share) + ")"
+			all.Verdict.Text += " (" + command.ShareLabel(a.Share) + ")"
 		}
 		if !a.JSON() {
 			return err
@@ -45,11 +45,11 @@ func (a *app) sharesStatus(cmd *cobra.Command, cfg *config.Config) error {
 		}
 		all.Healthy = all.Healthy && one.Healthy
 		for _, p := range one.Problems {
-			p.Text = ops.ShareLabel(a.Share) + ": " + p.Text
+			p.Text = command.ShareLabel(a.Share) + ": " + p.Text
 			all.Problems = append(all.Problems, p)
 		}
 		for _, f := range one.Findings {
-			f.Text = ops.ShareLabel(a.Share) + ": " + f.Text
+			f.Text = command.ShareLabel(a.Share) + ": " + f.Text
 			all.Findings = append(all.Findings, f)
 		}
 		out.Reset()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/slotcmd"
 )
 
 func newSlotCommand(a *app) *cobra.Command {
@@ -17,10 +17,10 @@ func newSlotCommand(a *app) *cobra.Command {
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
-	sub := func(c *cobra.Command, do func(*ops.SlotRun, context.Context) error) {
-		f := &ops.SlotOptions{}
+	sub := func(c *cobra.Command, do func(*slotcmd.SlotRun, context.Context) error) {
+		f := &slotcmd.SlotOptions{}
 		c.Args = noArgs
-		c.RunE = func(cmd *cobra.Command, _ []string) error { return ops.OnSlot(cmd.Context(), &a.App, f, do) }
+		c.RunE = func(cmd *cobra.Command, _ []string) error { return slotcmd.OnSlot(cmd.Context(), &a.App, f, do) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.To, "to", "", "new position, as an `LSN`; the end of the WAL by default")
@@ -41,7 +41,7 @@ drain", or choose --leave-gap or --skip-undelivered.`,
 		Example: `  walpost slot advance --plan
   walpost slot advance --skip-undelivered --reason "load test"
   walpost slot advance --to 0/5A3F2B8`,
-	}, (*ops.SlotRun).Advance)
+	}, (*slotcmd.SlotRun).Advance)
 	sub(&cobra.Command{
 		Use:   "drop [flags]",
 		Short: "Drop the slot permanently",
@@ -50,6 +50,6 @@ relay uses the slot, or while events are unpublished or quarantined: publish the
 choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
-	}, (*ops.SlotRun).Drop)
+	}, (*slotcmd.SlotRun).Drop)
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
@@ -70,7 +70,7 @@ func (a *app) statusOfOne(cmd *cobra.Command) (*health.Report, error) {
 func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report, error) {
 	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
-		return nil, ops.WithExitCode(err)
+		return nil, command.WithExitCode(err)
 	}
 	if f.WrongSource != nil && !f.HadSlot {
 		return nil, f.WrongSource
@@ -90,7 +90,7 @@ func (a *app) statusOf(ctx context.Context, cfg *config.Config) (*health.Report,
 		return nil, err
 	}
 	if f.Unreachable != nil && (!described || f.Maintenance == nil) {
-		return &r, ops.WithExitCode(f.Unreachable)
+		return &r, command.WithExitCode(f.Unreachable)
 	}
 	for _, err := range f.Skipped {
 		a.Warn(err.Error(), problem.Hint(err))
@@ -110,7 +110,7 @@ func (a *app) statusExit(f *health.Facts, found []health.Finding) error {
 		}
 	}
 	if len(unexplained) > 0 {
-		return &problem.Error{Code: cli.Findings, Err: ops.ProblemsOf(unexplained)}
+		return &problem.Error{Code: cli.Findings, Err: command.ProblemsOf(unexplained)}
 	}
 	for _, x := range found {
 		a.Note("as announced: " + x.Text)

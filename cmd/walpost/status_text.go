@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/wire"
@@ -161,7 +161,7 @@ func storeRows(t *cli.Table, f *health.Facts) {
 		t.Row("older rows", "undecided", "the outbox had rows before the first start")
 	}
 	if len(f.Deleting) > 0 {
-		t.Row("outbox", "not kept", ops.LostSlotText(f.Deleting))
+		t.Row("outbox", "not kept", command.LostSlotText(f.Deleting))
 	}
 	if c := f.TopicChange; c != nil {
 		t.Row("topics", "changed", fmt.Sprintf("from %s to %s at %s", c.From, c.To, health.Stamp(c.At)))

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/takeovercmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium/takeover"
@@ -92,22 +92,22 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return a.printPlan(cmd, cfg, conn, f)
 	}
 	release := &takeover.Release{
-		Config: conn, Application: ops.TakeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
+		Config: conn, Application: takeovercmd.TakeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
 	}
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	defer logging.Flush(release.Log)
-	plan, err := ops.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := takeovercmd.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return err
 	}
-	return ops.TakeSlot(cmd.Context(), &a.App, cfg, plan, release)
+	return takeovercmd.TakeSlot(cmd.Context(), &a.App, cfg, plan, release)
 }
 
 func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) takeover.Options {
 	opt := takeover.Options{
-		Config: conn, Application: ops.TakeoverName, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
+		Config: conn, Application: takeovercmd.TakeoverName, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
 		ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg), Terminate: f.terminate, Settle: f.settle,
 		Snapshot: f.snapshot,
 	}
@@ -152,7 +152,7 @@ func planExit(p *takeover.Plan) error {
 
 // printPlan is takeover --plan.
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
-	plan, err := ops.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := takeovercmd.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return err
 	}

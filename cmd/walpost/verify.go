@@ -15,7 +15,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/shell"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/verify"
@@ -23,7 +24,7 @@ import (
 )
 
 func newVerifyCommand(a *app) *cobra.Command {
-	f := &ops.VerifyOptions{}
+	f := &verifycmd.VerifyOptions{}
 	cmd := &cobra.Command{
 		Use:   "verify [flags]",
 		Short: "Check that every event is in Kafka, once and in order",
@@ -57,7 +58,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 }
 
 // addWindow adds the flags that both forms of verify have.
-func addWindow(flags *pflag.FlagSet, f *ops.VerifyOptions) {
+func addWindow(flags *pflag.FlagSet, f *verifycmd.VerifyOptions) {
 	flags.StringVar(&f.From, "from", "", "check events from this `time` on")
 	flags.StringVar(&f.To, "to", "", "check events before this `time`; by default, up to --settle ago")
 	flags.DurationVar(&f.Settle, "settle", time.Minute, "skip events younger than this")
@@ -65,19 +66,19 @@ func addWindow(flags *pflag.FlagSet, f *ops.VerifyOptions) {
 }
 
 // noteSettle tells an operator who has named no end that the newest events were not compared.
-func (a *app) noteSettle(cmd *cobra.Command, f *ops.VerifyOptions) {
+func (a *app) noteSettle(cmd *cobra.Command, f *verifycmd.VerifyOptions) {
 	now := time.Now()
 	if _, to, _ := f.Window(now); to.Equal(now.Add(-f.Settle)) && !cmd.Flags().Changed("settle") && !a.JSON() {
 		a.Note("the events of the last minute are left out; --settle 0s compares them, too")
 	}
 }
 
-func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
+func (a *app) verify(cmd *cobra.Command, f *verifycmd.VerifyOptions) error {
 	cfg, err := a.loadResolved(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
 	}
-	if err := ops.RequireOutboxTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
+	if err := command.RequireOutboxTable(cfg, "there is nothing to compare Kafka with", `"walpost status" tells of gaps; aggregate_version lets consumers notice a missing event`); err != nil {
 		return err
 	}
 	if len(cfg.Kafka.Brokers) == 0 {
@@ -91,21 +92,21 @@ func (a *app) verify(cmd *cobra.Command, f *ops.VerifyOptions) error {
 		return err
 	}
 	if f.Daily != "" {
-		return ops.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
+		return verifycmd.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
 			return verified(r, len(gaps) > 0), a.printVerified(r, gaps, pending)
 		})
 	}
-	report, gaps, err := ops.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
+	report, gaps, err := verifycmd.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
 	if err != nil {
 		return err
 	}
 	if len(report.Deleting) == 0 {
 		a.noteSettle(cmd, f)
 	}
-	if err := a.printVerified(report, gaps, ops.MendPending(cmd.Context(), &a.App, cfg, report)); err != nil || ops.IsProven(report, gaps) {
+	if err := a.printVerified(report, gaps, verifycmd.MendPending(cmd.Context(), &a.App, cfg, report)); err != nil || verifycmd.IsProven(report, gaps) {
 		return err
 	}
-	if ops.IsUncomparable(report, gaps) {
+	if verifycmd.IsUncomparable(report, gaps) {
 		return cli.SilentExit(cli.Usage)
 	}
 	return cli.SilentExit(cli.Findings)
@@ -390,7 +391,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 	var err error
 	if a.JSON() {
 		out := verifiedJSON(r, refill, pending, text)
-		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, ops.Fingerprint(r)
+		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, verifycmd.Fingerprint(r)
 		for i := range out.Findings {
 			out.Findings[i].Mend = a.WithFlags(out.Findings[i].Mend)
 		}
@@ -479,7 +480,7 @@ func verifiedJSON(r *verify.Report, refill bool, pending, text string) reportVer
 
 // uncomparableText begins verify's sentence.
 func uncomparableText(r *verify.Report) string {
-	text := "verify cannot compare the outbox with Kafka, because " + ops.DeletesRows(r.Deleting)
+	text := "verify cannot compare the outbox with Kafka, because " + command.DeletesRows(r.Deleting)
 	if r.Rowless > 0 {
 		text += fmt.Sprintf(" (records without a row: %s)", thousands(r.Rowless))
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 )
 
 func newVerifyConsumerCommand(a *app) *cobra.Command {
-	f, opt := &ops.VerifyOptions{}, verify.ConsumerOptions{}
+	f, opt := &verifycmd.VerifyOptions{}, verify.ConsumerOptions{}
 	cmd := &cobra.Command{
 		Use:   "consumer --name NAME --in-topic TOPIC [flags]",
 		Short: "Check that a consumer has processed every event",
@@ -47,7 +47,7 @@ var consumerFindings = []struct {
 	{verify.Unproven, "are older than the ids that it keeps", "compare a later time with --from"},
 }
 
-func (a *app) verifyConsumer(cmd *cobra.Command, f *ops.VerifyOptions, opt verify.ConsumerOptions) error {
+func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.VerifyOptions, opt verify.ConsumerOptions) error {
 	if opt.Name == "" || len(opt.Topics) == 0 {
 		return cli.UsageError("--name and --in-topic are needed", "this gives the names: select distinct consumer from processed_events")
 	}
@@ -58,7 +58,7 @@ func (a *app) verifyConsumer(cmd *cobra.Command, f *ops.VerifyOptions, opt verif
 	if opt.From, opt.To, err = f.Window(time.Now()); err != nil {
 		return err
 	}
-	report, err := ops.CompareConsumer(cmd.Context(), &a.App, cfg, opt, f.Limit)
+	report, err := verifycmd.CompareConsumer(cmd.Context(), &a.App, cfg, opt, f.Limit)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."
 	if a.JSON() {
-		out := verifiedJSON(r, false, ops.PendingMend(false, nil), text)
+		out := verifiedJSON(r, false, verifycmd.PendingMend(false, nil), text)
 		for i := range out.Findings {
 			out.Findings[i].Mend = mends[r.Findings[i].Kind]
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command/verifycmd"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/slot"
 )
@@ -29,7 +29,7 @@ func TestVerifyBesideAGap(t *testing.T) {
 func TestMendOfABrokenSlot(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
-		if hint := ops.PendingMend(false, &slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
+		if hint := verifycmd.PendingMend(false, &slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
 			t.Errorf("%v: %s", kind, hint)
 		}
 	}
@@ -39,7 +39,7 @@ func TestMendOfABrokenSlot(t *testing.T) {
 func TestMendWithoutSlot(t *testing.T) {
 	t.Parallel()
 	for _, polls := range []bool{false, true} {
-		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, ops.PendingMend(polls, nil)); strings.Contains(hint, "drain") == polls {
+		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, verifycmd.PendingMend(polls, nil)); strings.Contains(hint, "drain") == polls {
 			t.Errorf("polls %t: %s", polls, hint)
 		}
 	}
@@ -74,14 +74,14 @@ func TestUncomparable(t *testing.T) {
 	t.Parallel()
 	r := &verify.Report{Deleting: []string{"public.box"}, Rowless: 1200}
 	const want = "UTC verify cannot compare the outbox with Kafka, because the application deletes the rows of public.box (records without a row: 1,200)."
-	if text := verified(r, false); !strings.HasSuffix(text, want) || ops.IsProven(r, nil) || !ops.IsUncomparable(r, nil) {
-		t.Errorf("proven %t, uncomparable %t: %s", ops.IsProven(r, nil), ops.IsUncomparable(r, nil), text)
+	if text := verified(r, false); !strings.HasSuffix(text, want) || verifycmd.IsProven(r, nil) || !verifycmd.IsUncomparable(r, nil) {
+		t.Errorf("proven %t, uncomparable %t: %s", verifycmd.IsProven(r, nil), verifycmd.IsUncomparable(r, nil), text)
 	}
-	if ops.IsUncomparable(r, []checkpoint.Gap{{}}) {
+	if verifycmd.IsUncomparable(r, []checkpoint.Gap{{}}) {
 		t.Error("an open gap is a finding")
 	}
 	r.Counts = map[verify.Kind]int64{verify.Doubled: 1}
-	if text := verified(r, false); ops.IsUncomparable(r, nil) || !strings.Contains(text, "1 in Kafka more than once") || strings.Contains(text, "committed") {
-		t.Errorf("with a finding: uncomparable %t: %s", ops.IsUncomparable(r, nil), text)
+	if text := verified(r, false); verifycmd.IsUncomparable(r, nil) || !strings.Contains(text, "1 in Kafka more than once") || strings.Contains(text, "committed") {
+		t.Errorf("with a finding: uncomparable %t: %s", verifycmd.IsUncomparable(r, nil), text)
 	}
 }

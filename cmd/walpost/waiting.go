@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command/ops"
+	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
@@ -34,7 +34,7 @@ type waiting struct {
 // newWaiting listens at admin.listen until end is called.
 func newWaiting(ctx context.Context, cfg *config.Config, log *zap.Logger, complete func(hint string) string, page admin.Page, reason string, cause error) (*waiting, error) {
 	now := time.Now()
-	w := &waiting{name: ops.SharesOf(cfg)[0], started: now, since: now, reason: reason, err: cause, stop: func() {}}
+	w := &waiting{name: command.SharesOf(cfg)[0], started: now, since: now, reason: reason, err: cause, stop: func() {}}
 	if cfg.Admin.Listen == "" {
 		return w, nil
 	}

@@ -1,0 +1,216 @@
+package cleanupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/cleanup"
+	"github.com/walpost/walpost/internal/relay/retention"
+)
+
+// "walpost cleanup" deletes published rows, or forgets a topic that was deleted on purpose.
+
+// CleanupOptions are the options of cleanup.
+type CleanupOptions struct {
+	Plan, Yes bool
+	Wait      time.Duration
+	Forget    string // a topic
+	Reason    string
+}
+
+var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
+
+// Cleanup deletes the rows that are old enough, or shows the plan.
+func Cleanup(ctx context.Context, a *command.App, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	if err := command.RequireOutboxTable(cfg, "there is nothing to clean up", "PostgreSQL removes the messages with its WAL"); err != nil {
+		return err
+	}
+	if f.Forget != "" {
+		if err := command.RequireReason(f.Reason, f.Plan); err != nil {
+			return err
+		}
+		return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return forgetTopic(ctx, s, f) })
+	}
+	if cfg.Retention.Published == 0 {
+		return cli.UsageError("nothing says how long published rows stay", "set retention.published, or --retention-published 72h")
+	}
+	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f, show) })
+}
+
+func deleteRows(ctx context.Context, s *command.Session, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+	if s.Config.Source != config.SourcePoll { // a cursor names its table
+		if err := s.RefuseForeignSlot(ctx); err != nil {
+			return err
+		}
+	}
+	translation, err := s.Translation(ctx)
+	if err != nil {
+		return command.StartExit(err)
+	}
+	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
+	if err != nil {
+		return err
+	}
+	ask := askingRelayOrKafka(ctx, s)
+	sweep := func(ctx context.Context, plan bool) ([]*retention.Result, error) {
+		p := cli.NewProgress(s.Stderr, nil)
+		defer p.End()
+		sweeper := cleanup.Sweeper(s.Config, s.Conn)
+		sweeper.Plan, sweeper.Wait = plan, f.Wait
+		sweeper.Ask = ask
+		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
+		results, err := sweeper.Sweep(ctx, tables)
+		if errors.Is(err, retention.ErrBusy) {
+			return nil, &problem.Error{Code: cli.Failure, Err: err, HintText: `wait until it has ended: the relay deletes rows where retention.published is set, and "walpost replay" and "walpost verify" read them`}
+		}
+		return results, command.RequireStore(err, `"walpost init" makes the tables; "walpost init --grant-relay ROLE" grants the privileges`)
+	}
+	planned, err := sweep(ctx, true)
+	if err != nil {
+		return err
+	}
+	steps := cleanupSteps(planned, s.Config.Retention.Published)
+	look := f.Plan || !f.Yes && cli.IsTerminal(s.Stdout)
+	if look {
+		if err := show(steps, planned); err != nil {
+			return err
+		}
+		if !f.Plan {
+			s.Note("nothing is deleted yet: --yes does it")
+		}
+		return blocked(planned)
+	}
+	done := planned
+	err = s.Operate(ctx, command.Operation{Plan: steps}, func(ctx context.Context, _ string) (string, error) {
+		if done, err = sweep(ctx, false); err != nil {
+			return "", err
+		}
+		return cleanupOutcome(done), nil
+	})
+	if err != nil {
+		return err
+	}
+	return blocked(done)
+}
+
+// forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
+func forgetTopic(ctx context.Context, s *command.Session, f CleanupOptions) error {
+	slot := s.Config.Postgres.Slot
+	had, err := retention.HadRecords(ctx, s.Conn, slot, f.Forget, askingRelayOrKafka(ctx, s)())
+	if err != nil {
+		return pg.Describe(err)
+	}
+	if !had {
+		return cli.UsageError("cleanup keeps no rows for topic "+f.Forget+": no relay has found it missing, or it had no records",
+			`"walpost cleanup --plan" names the topic that keeps rows; give both commands the same --admin-listen`)
+	}
+	op := command.Operation{Reason: f.Reason, GivesUp: true, Plan: []string{
+		"forget that topic " + f.Forget + " had records: cleanup deletes its rows then, and they may be the last copy of its events",
+		`keep the events that wait for the topic in quarantine: "walpost quarantine discard" gives them up`,
+	}}
+	if f.Plan {
+		return s.PrintSteps(op.Plan)
+	}
+	return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+		if err := retention.ForgetTopic(ctx, s.Conn, slot, f.Forget); err != nil {
+			return "", pg.Describe(err)
+		}
+		return "cleanup keeps no rows for topic " + f.Forget + " any more", nil
+	})
+}
+
+// blocked is the error for a table of which no row can be deleted: the operator has to know.
+func blocked(results []*retention.Result) error {
+	for _, r := range results {
+		if r.Blocked != "" {
+			return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("no row of %s can be deleted: %s", r.Table, r.Blocked), HintText: r.HintText}
+		}
+	}
+	return nil
+}
+
+func cleanupOutcome(results []*retention.Result) string {
+	var rows int64
+	var dropped, locked int
+	for _, r := range results {
+		rows, dropped, locked = rows+r.Deleted.Rows, dropped+len(r.Dropped), locked+r.Locked
+	}
+	text := fmt.Sprintf("%d rows are deleted", rows)
+	if dropped > 0 {
+		text += fmt.Sprintf(", with %s", health.Plural(int64(dropped), "partition"))
+	}
+	if locked > 0 {
+		text += "; others are locked by somebody, and go the next time"
+	}
+	return text
+}
+
+// cleanupSteps are the plan for people.
+func cleanupSteps(results []*retention.Result, keep time.Duration) (steps []string) {
+	span := func(c *retention.Count) string {
+		return fmt.Sprintf("written from %s to %s", c.Oldest.UTC().Format(time.RFC3339), c.Newest.UTC().Format(time.RFC3339))
+	}
+	for _, r := range results {
+		if r.Deleted.Rows > 0 {
+			steps = append(steps, fmt.Sprintf("delete %d rows of %s, %s", r.Deleted.Rows, r.Table, span(&r.Deleted)))
+		} else {
+			steps = append(steps, "delete no row of "+r.Table)
+		}
+		if len(r.Dropped) > 0 {
+			steps = append(steps, "drop their partitions as a whole: "+strings.Join(r.Dropped, ", "))
+		}
+		if len(r.Made) > 0 {
+			steps = append(steps, "make partitions for times to come: "+strings.Join(r.Made, ", "))
+		}
+		for _, why := range retention.Reasons {
+			switch c := r.Kept[why]; {
+			case c == nil:
+			case why == retention.Undated:
+				steps = append(steps, fmt.Sprintf("keep %d: %s", c.Rows, keptText(why, r, keep)))
+			default:
+				steps = append(steps, fmt.Sprintf("keep %d, %s: %s", c.Rows, span(c), keptText(why, r, keep)))
+			}
+		}
+	}
+	return steps
+}
+
+func keptText(why retention.Kept, r *retention.Result, keep time.Duration) string {
+	switch why {
+	case retention.Undated:
+		return retention.NoTime + "; " + retention.NoTimeHint
+	case retention.Young:
+		return "they are younger than " + keep.String()
+	case retention.InGap:
+		return "they may be missing in Kafka; " + r.Gap
+	case retention.Last:
+		return "they were published last, and prove that nothing newer was deleted"
+	case retention.Quarantined:
+		return `they are in quarantine: "walpost quarantine list" shows them`
+	case retention.Held:
+		return `somebody holds them: "walpost hold list" shows why`
+	case retention.Unfinished:
+		return "they do not meet the retention condition"
+	}
+	text := "they are not known to be published"
+	switch {
+	case r.Blocked != "":
+		text += ": " + r.Blocked
+	case r.Slow != "":
+		text += ", or slot " + r.Slow + " has not confirmed them: " + r.Idle
+	}
+	return text
+}

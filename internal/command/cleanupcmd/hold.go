@@ -1,0 +1,168 @@
+package cleanupcmd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/cleanup"
+	"github.com/walpost/walpost/internal/relay/retention"
+)
+
+// Legal holds, which exempt outbox rows from cleanup.
+
+// HoldOptions are the options of add and remove.
+type HoldOptions struct {
+	Tenant, Aggregate, Until, Reason string
+	Plan                             bool
+}
+
+// runOnHolds calls do in a session that requires the table walpost.hold.
+func runOnHolds(ctx context.Context, a *command.App, do func(*command.Session) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	return a.Run(ctx, cfg, command.Spec{Purpose: "hold"}, func(s *command.Session) error {
+		err := do(s)
+		hint := `"walpost init" makes the table; "walpost init --grant-relay ROLE" grants the privileges`
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+			hint = `use a role that may change holds, which the relay's role should not. It needs the grants of "walpost init --grant-relay ROLE", and: ` +
+				"grant select, insert, delete on walpost.hold to " + pg.QuoteIdent(s.Conn.Config().User)
+		}
+		return command.RequireStore(err, hint)
+	})
+}
+
+// ListHolds returns the legal holds of the database.
+func ListHolds(ctx context.Context, a *command.App) (list []checkpoint.RetentionHold, err error) {
+	err = runOnHolds(ctx, a, func(s *command.Session) (err error) {
+		list, err = checkpoint.RetentionHolds(ctx, s.Conn)
+		return err
+	})
+	return list, err
+}
+
+// AddHold places a legal hold.
+func AddHold(ctx context.Context, a *command.App, f *HoldOptions) error {
+	h := checkpoint.RetentionHold{Tenant: f.Tenant, Reason: f.Reason, By: command.Operator()}
+	if f.Aggregate != "" {
+		of, err := command.ParseAggregate(f.Aggregate)
+		if err != nil {
+			return cli.UsageError("--aggregate: "+err.Error(), "for example order/4711")
+		}
+		h.AggregateType, h.Aggregate = of.Type, of.ID
+	}
+	if h.Tenant == "" && h.AggregateType == "" {
+		return cli.UsageError("which rows?", "name --aggregate or --tenant")
+	}
+	if err := command.RequireReason(f.Reason, f.Plan); err != nil {
+		return err
+	}
+	if f.Until != "" {
+		at, err := config.ParseTime(f.Until, time.Now())
+		if d, notDuration := config.ParseDuration(f.Until); err == nil && notDuration == nil {
+			at = time.Now().Add(d)
+		}
+		if err != nil {
+			return cli.UsageError("--until: "+err.Error(), "write 2027-06-30, 2027-06-30T14:00 or a duration such as 90d")
+		}
+		if !at.After(time.Now()) {
+			return cli.UsageError(fmt.Sprintf("--until: %q is not a time to come", f.Until), "write 2027-06-30, or 2027-06-30T14:00, in UTC or with a zone")
+		}
+		h.Until = at
+	}
+	op := command.Operation{Reason: f.Reason, Plan: []string{"keep the rows of " + HoldText(&h)}}
+	if f.Plan {
+		return a.PrintSteps(op.Plan)
+	}
+	return runOnHolds(ctx, a, func(s *command.Session) error {
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			id, err := checkpoint.AddRetentionHold(ctx, s.Conn, h)
+			if err != nil {
+				return "", command.DescribeUnlessNoStore(err)
+			}
+			covers := "its rows could not be counted"
+			if rows, err := countHeld(ctx, s, id); err == nil {
+				if covers = "it covers " + health.Plural(int64(rows), "row") + " now"; rows > mostHeld {
+					covers = fmt.Sprintf("it covers more than %d rows now", mostHeld)
+				}
+				if rows == 0 {
+					a.Warn(fmt.Sprintf("hold %d covers no row of the configured tables yet", id),
+						fmt.Sprintf(`names are case sensitive. If one is misspelt, add the right hold, and end this one: "walpost hold remove %d --reason WHY"`, id))
+				}
+			}
+			return fmt.Sprintf("hold %d: no row of %s is deleted from now on; %s", id, HoldText(&h), covers), nil
+		})
+	})
+}
+
+// mostHeld rows of a new hold are counted.
+const mostHeld = 1000
+
+// countHeld counts them, and one more.
+func countHeld(ctx context.Context, s *command.Session, id int64) (int, error) {
+	translation, err := s.Translation(ctx)
+	if err != nil {
+		return 0, err
+	}
+	tables, err := cleanup.Tables(ctx, s.Conn, translation, s.Config)
+	if err != nil {
+		return 0, err
+	}
+	return retention.CountHeld(ctx, s.Conn, tables, id, mostHeld+1)
+}
+
+func HoldText(h *checkpoint.RetentionHold) string {
+	text := ""
+	switch {
+	case h.Aggregate != "":
+		text = "aggregate " + cli.Printable([]byte(h.AggregateType+"/"+h.Aggregate))
+	case h.AggregateType != "":
+		text = "aggregate type " + cli.Printable([]byte(h.AggregateType))
+	}
+	if h.Tenant != "" {
+		if text != "" {
+			text += " of "
+		}
+		text += "tenant " + cli.Printable([]byte(h.Tenant))
+	}
+	if !h.Until.IsZero() {
+		text += " until " + h.Until.UTC().Format(time.RFC3339)
+	}
+	return text
+}
+
+// RemoveHold lifts the legal hold with this number.
+func RemoveHold(ctx context.Context, a *command.App, f *HoldOptions, number string) error {
+	id, err := strconv.ParseInt(number, 10, 64)
+	if err != nil {
+		return cli.UsageError(fmt.Sprintf("%q is not the number of a hold", number), `"walpost hold list" shows them`)
+	}
+	if err := command.RequireReason(f.Reason, f.Plan); err != nil {
+		return err
+	}
+	op := command.Operation{Reason: f.Reason, Plan: []string{fmt.Sprintf("end hold %d: its rows are deleted when they are old enough", id)}}
+	if f.Plan {
+		return a.PrintSteps(op.Plan)
+	}
+	return runOnHolds(ctx, a, func(s *command.Session) error {
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			removed, err := checkpoint.RemoveRetentionHold(ctx, s.Conn, id)
+			if err == nil && !removed {
+				return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no hold %d", id), HintText: `"walpost hold list" shows them`}
+			}
+			return fmt.Sprintf("hold %d has ended", id), err
+		})
+	})
+}

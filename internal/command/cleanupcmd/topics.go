@@ -1,0 +1,86 @@
+package cleanupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/relay/cleanup"
+	"github.com/walpost/walpost/internal/relay/retention"
+)
+
+// Before cleanup deletes rows, it asks the relay or Kafka whether the topics still have their records.
+
+// askingRelayOrKafka asks the relay at admin.listen, at most once a second: a sweep makes hundreds of deletions in that time.
+// Where no relay of this database answers at the start, Kafka is asked once. A topic may have been deleted while no relay ran (I9).
+func askingRelayOrKafka(ctx context.Context, s *command.Session) func() retention.Live {
+	var ofKafka retention.Live
+	relay, at := status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot), time.Now()
+	if relay == nil || !hasSession(ctx, s.Conn, relay) { // what another relay says can only keep more rows
+		var err error
+		if ofKafka, err = lossesInKafka(ctx, s); err != nil {
+			ofKafka.Unknown = err.Error()
+		}
+	}
+	return func() retention.Live {
+		if time.Since(at) >= time.Second {
+			relay, at = status.AskInstance(ctx, s.Config.Admin.Listen, s.Config.Postgres.Slot), time.Now()
+		}
+		live := cleanup.LiveOf(relay)
+		live.Missing, live.Lost, live.Unknown = append(live.Missing, ofKafka.Missing...), ofKafka.Lost, ofKafka.Unknown
+		return live
+	}
+}
+
+// lossesInKafka compares Kafka with the checkpoint, as a relay does at its start. With an error it gives what it has found until then.
+func lossesInKafka(ctx context.Context, s *command.Session) (found retention.Live, err error) {
+	left, err := checkpoint.Read(ctx, s.Conn, s.Config.Postgres.Slot)
+	if errors.Is(err, checkpoint.ErrNoStore) { // the sweep says that
+		return found, nil
+	}
+	if left == nil {
+		return found, err
+	}
+	had := command.HadRecords(left)
+	if len(had) == 0 || slices.ContainsFunc(left.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.KafkaLost }) {
+		return found, nil // such a gap keeps all rows
+	}
+	if len(s.Config.Kafka.Brokers) == 0 {
+		s.Note("no relay answers at admin.listen, and it is not checked whether the topics still have their records: kafka.brokers is not set")
+		return found, nil
+	}
+	kafka, err := s.KafkaReader()
+	if err != nil {
+		return found, err
+	}
+	defer kafka.CloseIdle()
+	switch cluster, err := kafka.Reach(ctx, command.PublishPatience); {
+	case err != nil:
+		return found, err
+	case left.KafkaCluster != "" && cluster != left.KafkaCluster:
+		return found, fmt.Errorf("the last relay published to the Kafka cluster %s, and kafka.brokers leads to %s", left.KafkaCluster, cluster)
+	}
+	ctx, cancel := context.WithTimeout(ctx, command.PublishPatience)
+	defer cancel()
+	if found.Missing, err = kafka.UnknownTopics(ctx, command.TopicsOf(had)); err != nil {
+		return found, err
+	}
+	found.Lost, err = command.LostTopic(ctx, kafka, had, left.TopicIDs)
+	return found, err
+}
+
+// hasSession reports whether the relay with this status is connected to this database. The relay of another
+// database, or of a clone, can have the same slot name and address.
+func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
+	// The server cuts a long name off. Without the instance it tells nothing.
+	const sql = `select exists (select from pg_stat_activity where datname = current_database() and application_name = $1::text)`
+	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has
+}

@@ -1,0 +1,135 @@
+package command
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/debezium"
+	"github.com/walpost/walpost/internal/debezium/connectorconfig"
+	"github.com/walpost/walpost/internal/debezium/start"
+	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/wire"
+)
+
+// How a Debezium connector's configuration is read and applied.
+
+// Foreign reads a connector's configuration for config.Load, and keeps it.
+func (a *App) Foreign(d config.Debezium) ([]config.Value, []config.Warning, error) {
+	opt, err := a.ReadOptions(context.Background(), d)
+	if err != nil {
+		return nil, nil, err
+	}
+	spec, report, err := connectorconfig.Read(opt)
+	if err != nil {
+		return nil, nil, err
+	}
+	a.Connector, a.storage = spec, takeover.Locate(report)
+	var values []config.Value
+	for _, o := range spec.Overlay() {
+		values = append(values, config.Value{Name: o.Name, Text: o.Text, Origin: o.Origin})
+	}
+	var warnings []config.Warning
+	for _, e := range report.Sorted() {
+		if e.Severity == connectorconfig.SeverityDiffers {
+			warnings = append(warnings, config.Warning{Text: e.Key + ": " + e.Does + "; " + e.Difference, HintText: e.HintText})
+		}
+	}
+	return values, warnings, nil
+}
+
+// ReadOptions says how the configuration is read, from a file or from a running
+// Kafka Connect.
+func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconfig.Options, error) {
+	opt := connectorconfig.Options{
+		Config: d.Config, Worker: d.Worker, Version: d.Version, Properties: d.Properties, PropertiesName: d.PropertiesOrigin,
+		NoContextHeaders: !d.ContextHeaders, ReproduceDebugText: d.ReproduceText, ReadFile: a.ReadFile, Environ: a.Environ,
+	}
+	if !isAddress(d.Config) {
+		return opt, nil
+	}
+	found, err := fetchConnector(ctx, d.Config)
+	if err != nil {
+		return opt, &problem.Error{Code: cli.Usage, Err: err}
+	}
+	opt.ConfigData, a.ConnectorState = found.connector, found.state
+	if opt.Worker == "" {
+		opt.Worker, opt.WorkerData = found.address, found.worker
+	}
+	if opt.Version == "" {
+		opt.Version = found.version
+	}
+	return opt, nil
+}
+
+// RelayTranslation returns what a relay needs of a connector that has started.
+func (a *App) RelayTranslation(t *debezium.Translator, cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) *wire.Translation {
+	spec := a.Connector
+	translation := &wire.Translation{
+		Translator: t, Tables: a.NamedTables(cfg), Selector: t.Selector(), Selected: t.Selected, Fits: t.Fits, Messages: spec.Router.MessageTopics,
+		SnapshotMode: spec.SnapshotMode, SnapshotSelects: spec.SnapshotSelects, Failover: spec.SlotFailover, ConfirmNone: spec.FlushManual, DropsSlot: spec.SlotDropOnStop,
+		IDColumn: t.IDColumn, EventID: t.EventID, NoID: spec.DropsID(), Timed: spec.Router.FieldEventTimestamp == "",
+		Delivered: t.Delivered(), Named: t.Named, HeartbeatQuery: spec.HeartbeatQuery, AskTopics: true,
+	}
+	translation.Again = func(ctx context.Context) (route.Translator, error) {
+		return debezium.Start(ctx, a.StartOptions(cfg, conn, log))
+	}
+	translation.Published = func(ctx context.Context) (published, known bool, why string) {
+		return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: a.storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
+	}
+	if spec.HeartbeatInterval > 0 {
+		translation.Heartbeat = &route.Heartbeat{Every: spec.HeartbeatInterval}
+		if t.Heartbeats() {
+			translation.Heartbeat.Record = t.Heartbeat
+		}
+	}
+	return translation
+}
+
+func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Logger) debezium.Options {
+	a.Connector.PublicationName = cfg.Postgres.Publication
+	return debezium.Options{
+		Config: conn, Application: "walpost/" + cfg.Postgres.Slot + "/start", Spec: a.Connector, Slot: cfg.Postgres.Slot,
+		Tables: a.NamedTables(cfg), Look: cfg.Sink == config.SinkStdout, JavaVersion: cfg.Debezium.JavaVersion, Allow: cfg.Topics.Allow, Log: log,
+		ExpandLimit: int64(cfg.Relay.MaxEventBytes),
+	}
+}
+
+// ConnectorSetup makes the checks of a connector's start. It leaves every change to init, also that of the
+// publication.
+func (a *App) ConnectorSetup(ctx context.Context, cfg *config.Config, opt *setup.Options) error {
+	conn, err := connection.Postgres(cfg)
+	if err != nil {
+		return err
+	}
+	look := a.StartOptions(cfg, conn, zap.NewNop())
+	look.Look = true
+	t, err := debezium.Start(ctx, look)
+	if err != nil {
+		return err
+	}
+	err = a.Run(ctx, cfg, Spec{Application: look.Application, Server: AnyHost}, func(s *Session) error {
+		step, err := start.Plan(ctx, s.Conn, start.Options{Spec: look.Spec, Tables: look.Tables})
+		if step == nil {
+			return err
+		}
+		opt.Change = &setup.PublicationChange{Statement: step.Statement, Note: step.Note}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	opt.CheckIDs, opt.Topic = nil, "" // the connector maps the columns and names the topics
+	opt.Tables, opt.CheckTable, opt.Wider, opt.Failover = t.Selected(), rows.FitsDefinition(t.Fits), true, a.Connector.SlotFailover
+	opt.LaterSlot = cfg.Postgres.Snapshot == config.SnapshotInitial ||
+		cfg.Origin("postgres.snapshot") == "default" && a.Connector.SnapshotMode != "no_data"
+	return nil
+}

@@ -1,0 +1,75 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// WithExitCode gives an error that has no exit code the code of its cause. Run applies it to a command's result.
+func WithExitCode(err error) error {
+	if err == nil || problem.Code(err) != 0 {
+		return err
+	}
+	return &problem.Error{Code: exitCodeOf(err), Err: err}
+}
+
+func exitCodeOf(err error) int {
+	if e, ok := errors.AsType[*slot.Error](err); ok {
+		switch {
+		case errors.Is(e.Kind, slot.ErrInUse), e.SQLState == pgerrcode.LockNotAvailable, e.SQLState == pgerrcode.QueryCanceled:
+			return cli.Failure // a later attempt may succeed
+		case e.Kind == slot.ErrTable, e.Kind == slot.ErrServer, e.Kind == slot.ErrDenied:
+			return cli.Usage
+		}
+		return cli.Decision
+	}
+	switch state := pg.SQLState(err); {
+	case pgerrcode.IsInvalidAuthorizationSpecification(state), state == pgerrcode.InvalidCatalogName, state == pgerrcode.InsufficientPrivilege:
+		return cli.Usage // a wrong role, password, pg_hba.conf entry or database
+	}
+	return cli.Failure
+}
+
+// KeepExitCode fixes the exit code that err has so far, which is Failure if it has none, so that Run derives no other.
+func KeepExitCode(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &problem.Error{Code: cli.ExitCode(err), Err: err}
+}
+
+// Coded returns the outermost problem.Error in err's chain that sets an exit code, or nil. Commands set exit codes;
+// the packages below them use the same type only for hints.
+func Coded(err error) *problem.Error {
+	for {
+		e, ok := errors.AsType[*problem.Error](err)
+		if !ok || e.Code != 0 {
+			return e
+		}
+		err = e.Err
+	}
+}
+
+// StartExit gives the exit code to an error from starting a relay or building its translator. An unfit slot or
+// publication needs an operator's decision. Other PostgreSQL errors and a taken listen address may pass, so a
+// supervisor should restart. Everything else is a configuration error.
+func StartExit(err error) error {
+	code := cli.Usage
+	e, typed := errors.AsType[*slot.Error](err)
+	_, fromPostgres := errors.AsType[*pg.Error](err)
+	_, cannotListen := errors.AsType[*admin.ListenError](err)
+	switch {
+	case typed && (e.Kind == slot.ErrPublication || e.Kind == slot.ErrUnfit):
+		code = cli.Decision
+	case typed, fromPostgres, cannotListen, pg.SQLState(err) != "":
+		code = cli.Failure
+	}
+	return &problem.Error{Code: code, Err: err}
+}

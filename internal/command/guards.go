@@ -1,0 +1,98 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/slot"
+)
+
+// These checks stop or warn a command whose configuration does not fit the relay or the database.
+
+// WarnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
+// never existed, as if all were well.
+func (s *Session) WarnOfUnknownSlot(ctx context.Context) {
+	name := SharesOf(s.Config)[0]
+	if s.Config.Source == config.SourcePoll && s.warnOfOtherShares(ctx, name) {
+		return
+	}
+	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, s.Conn, name, s.NamedTables(s.Config))); ok && unknown.Kind == slot.ErrNotFound {
+		s.Warn(unknown.Text, unknown.HintText)
+	}
+}
+
+// RefuseForeignSlot is an error if the slot belongs to another outbox, whose events this command would not see.
+func (s *Session) RefuseForeignSlot(ctx context.Context) error {
+	tables, err := s.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	return source.CheckOwner(ctx, s.Conn, s.Config, tables)
+}
+
+// RefuseOtherTopics keeps a command that makes records itself from sending them to other topics than the last relay
+// did: the shell of an operator may lack the relay's settings. Only "walpost run" changes the template.
+func (s *Session) RefuseOtherTopics(ctx context.Context) error {
+	if s.Connector != nil { // its file names the topics, and there is no template
+		return nil
+	}
+	last, err := checkpoint.LastTopic(ctx, s.SlotConn, s.Config.Postgres.Slot)
+	if err := OptionalStore(err); err != nil {
+		return err
+	}
+	if last == "" || last == s.Config.Topic {
+		return nil
+	}
+	return &problem.Error{
+		Code: cli.Decision, Err: fmt.Errorf("nothing is sent: the last relay of %q had the topic template %s, and this command has %s", s.Config.Postgres.Slot, last, s.Config.Topic),
+		HintText: "add --topic " + shell.Quote(last) + `, or give this command the relay's configuration. If the change is meant, start "walpost run" with the new template first: it notes the change`,
+	}
+}
+
+// ForgottenSource is source.ForgottenSource. A connector always has a slot.
+func (s *Session) ForgottenSource(ctx context.Context) error {
+	if s.Connector != nil {
+		return nil
+	}
+	return source.ForgottenSource(ctx, s.Conn, s.Config)
+}
+
+// warnOfOtherShares tells an operator whose shell has another number of shares than the relay.
+func (s *Session) warnOfOtherShares(ctx context.Context, name string) (warned bool) {
+	cursor, _, of := checkpoint.ShareOf(name)
+	all, _ := checkpoint.Cursors(ctx, s.Conn) // the command itself tells of a server that does not answer
+	for _, other := range all {
+		if same, _, was := checkpoint.ShareOf(other); same == cursor && was != of && !slices.Contains(all, name) {
+			s.Warn(fmt.Sprintf("cursor %q was made with --shares %d, and not %d", cursor, was, of), fmt.Sprintf("give --shares %d", was))
+			return true
+		}
+	}
+	return false
+}
+
+// RequireOutboxTable refuses what cannot be where events are logical messages. why is one sentence.
+func RequireOutboxTable(cfg *config.Config, why, hint string) error {
+	if !cfg.Messages() {
+		return nil
+	}
+	return &problem.Error{Code: cli.Usage, Err: errors.New(why + ": with source message no table has the events"), HintText: hint}
+}
+
+// WarnOfServer says that the server needs a minor upgrade, or will give an idle slot up. Nothing is lost so far.
+func (a *App) WarnOfServer(cfg *config.Config, info *slot.Info) {
+	if info.PassesOver() && !cfg.Messages() {
+		a.Warn(info.PassesOverText(), info.PassesOverHint())
+	}
+	if risk := info.IdleRisk(); risk != nil {
+		a.Warn(risk.Text, risk.HintText)
+	}
+}

@@ -1,0 +1,92 @@
+package initcmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost init --copy" declares a database a clone.
+
+// leaveToOriginal is for "init --copy", after which nothing is published any more that waits here in quarantine or
+// in a gap. On the wrong database that would be lost. So it refuses while a relay publishes from this one, and wants
+// a reason where something waits, which it logs. ended is to be called with the outcome.
+func leaveToOriginal(ctx context.Context, a *command.App, cfg *config.Config, reason string) (ended func(error), err error) {
+	ended = func(error) {}
+	err = a.Run(ctx, cfg, command.Spec{Purpose: "init"}, func(s *command.Session) error {
+		if err := refuseOriginal(ctx, s); err != nil {
+			return err
+		}
+		entry, err := logAbandoned(ctx, s, reason)
+		if entry != nil {
+			ended = func(failed error) { s.LogOutcome(ctx, entry, "this database is a copy", failed) }
+		}
+		return err
+	})
+	return ended, err
+}
+
+// refuseOriginal is an error if the slot belongs to another database, or if a relay is connected.
+func refuseOriginal(ctx context.Context, s *command.Session) error {
+	name := s.Config.Postgres.Slot
+	info, err := command.Inspect(ctx, s.Conn, s.Config)
+	if err != nil {
+		return err
+	}
+	if info.Database != "" && info.Database != s.Conn.Config().Database { // a relay of that slot is the original's
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("slot %q belongs to database %q, and all databases of a server share the names of slots", name, info.Database),
+			HintText: "leave that database's relay running; run this again with --slot and another name, and give the copy's relay the same",
+		}
+	}
+	var users []slot.User
+	for range 50 { // the server notices after a moment that a relay has gone
+		if users, err = slot.Users(ctx, s.Conn, name); err != nil {
+			return err
+		}
+		if len(users) == 0 {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	if len(users) > 0 {
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("a relay of slot %q is connected: %s (PID %d). This may be the original, and not the copy", name, users[0].Application, users[0].PID),
+			HintText: "look whether --dsn names the copy; if it does, stop that relay, and run this again",
+		}
+	}
+	return nil
+}
+
+// logAbandoned logs the quarantined events and open gaps that the clone will never publish. It returns nil if there
+// are none, or if there is no log.
+func logAbandoned(ctx context.Context, s *command.Session, reason string) (*checkpoint.Operation, error) {
+	gaps, err := checkpoint.OpenGaps(ctx, s.Conn, s.Config.Postgres.Slot)
+	var q *checkpoint.QuarantineSummary
+	if err == nil {
+		q, err = checkpoint.ReadQuarantine(ctx, s.Conn, s.Config.Postgres.Slot)
+	}
+	if err != nil || len(gaps) == 0 && q.Events == 0 {
+		return nil, command.OptionalStore(err)
+	}
+	given := fmt.Sprintf("%s in quarantine and %s", health.Plural(q.Events, "event"), health.Plural(int64(len(gaps)), "open gap"))
+	if reason == "" {
+		return nil, &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("this database has %s, and would never publish them", given),
+			HintText: `if it is the copy, say why: --reason "staging"; if it is the original: "walpost init --original"`,
+		}
+	}
+	entry, err := s.LogPlan(ctx, command.Operation{Reason: reason, Plan: []string{"leave to the original, and never publish from here: " + given}})
+	if err != nil {
+		return nil, command.OptionalStore(err) // an older release has left no log, which init is about to create
+	}
+	return entry, nil
+}

@@ -1,0 +1,247 @@
+package initcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/event"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost init" sets the database up, and warns of what will trouble a relay.
+
+// Init creates what opt names, and grants the privileges. reason is that of --copy.
+func Init(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+	result, granted, err := initialize(ctx, a, cfg, opt, reason)
+	return result, granted, command.WithExitCode(err)
+}
+
+// inspectSpec is the session of each check before and after the set-up. Package setup opens its own connections.
+var inspectSpec = command.Spec{Purpose: "init", Server: command.Newest}
+
+func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+	conn, err := connection.Postgres(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	if a.Connector != nil {
+		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+			return nil, nil, err
+		}
+	}
+	if opt.Change == nil {
+		if opt.Change, err = addMatched(ctx, a, cfg); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
+		return nil, nil, err
+	}
+	if err := setup.CheckRoles(ctx, conn, opt); err != nil {
+		return nil, nil, err
+	}
+	var ends []func(error)
+	ended := func(err error) {
+		for _, end := range ends {
+			end(err)
+		}
+	}
+	if opt.Copy {
+		for _, share := range command.SharesOf(cfg) {
+			end, err := leaveToOriginal(ctx, a, cfg.ForShare(share), reason)
+			if err != nil {
+				ended(err)
+				return nil, nil, err
+			}
+			ends = append(ends, end)
+		}
+	}
+	run := setup.Run
+	if opt.Polls {
+		run = setup.Poll
+	}
+	result, err := run(ctx, conn, opt)
+	ended(err)
+	if err != nil {
+		return nil, nil, proposeMapping(ctx, a, cfg, err)
+	}
+	granted, err := setup.Grant(ctx, conn, opt)
+	if err != nil {
+		return nil, nil, err
+	}
+	source.Of(cfg).DescribeGaps(result.Gaps)
+	if opt.Copy {
+		a.Warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
+			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")
+	}
+	if opt.Original {
+		a.Warn("if another relay has run in place of this one, events of its database may be in the topics of this one, and consumers may have them",
+			`"walpost verify" names them: it finds no row for them (unknown)`)
+	}
+	_ = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { // the set-up is done, so a failed connection is no error
+		warnAfterSetup(ctx, s, opt, result)
+		return nil
+	})
+	if a.Connector != nil {
+		result.Older = 0 // Debezium has published them, or run takes its snapshot
+	}
+	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
+		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
+	}
+	return result, granted, nil
+}
+
+// addMatched returns the change that adds the tables which a pattern has matched to an existing publication, or nil.
+func addMatched(ctx context.Context, a *command.App, cfg *config.Config) (change *setup.PublicationChange, err error) {
+	matched := slices.DeleteFunc(slices.Clone(cfg.Postgres.Tables), func(t config.Table) bool { return t.MatchedBy == nil })
+	if len(matched) == 0 {
+		return nil, nil
+	}
+	err = a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error {
+		lacking, err := selection.Addable(ctx, s.Conn, cfg.Postgres.Publication, rows.SlotTables(matched))
+		if len(lacking) == 0 {
+			return err
+		}
+		change = &setup.PublicationChange{Statement: selection.AddStatement(cfg.Postgres.Publication, lacking), Note: "added " + selection.Quoted(lacking)}
+		return nil
+	})
+	return change, err
+}
+
+// warnAfterSetup makes the checks that follow the set-up, on one connection.
+func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, result *setup.Result) {
+	warnOfColumns(ctx, s, opt.Tables)
+	warnings, err := setup.Review(ctx, s.Conn, opt, result)
+	for _, w := range append(warnings, tablecheck.RetentionWarnings(ctx, s.Conn, s.Config, opt.Tables)...) {
+		s.Warn(w.Text, w.HintText)
+	}
+	if err != nil {
+		s.Warn("could not "+err.Error(), "run init again")
+	}
+	if s.Config.Source == config.SourcePoll {
+		warnOfCursors(ctx, s)
+	}
+	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
+		tellPublicationIsBack(ctx, s)
+	}
+}
+
+// warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
+func warnOfCursors(ctx context.Context, s *command.Session) {
+	for _, share := range command.SharesOf(s.Config) {
+		err := source.CheckCursor(ctx, s.Conn, s.Config.ForShare(share))
+		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
+			s.Warn("a relay will not start: "+refused.Error(), refused.Hint())
+		}
+	}
+}
+
+// tellPublicationIsBack names the position from which on a slot of logical messages can be read again. No table has
+// these events, so an operator must not pass over more of them than the server cannot read.
+func tellPublicationIsBack(ctx context.Context, s *command.Session) {
+	if end, _, err := slot.Ended(ctx, s.Conn); err == nil {
+		s.Warn("the slot had no publication until "+end.String()+", and PostgreSQL before 17 may not be able to read that part",
+			fmt.Sprintf(`only if the relay does not go on: stop it, "walpost slot advance --leave-gap --to %s", and start it again`, end))
+	}
+}
+
+// refuseNeedlessSlot keeps init from making a slot beside a relay that polls, unless the configuration asks for one.
+func refuseNeedlessSlot(ctx context.Context, a *command.App, cfg *config.Config) error {
+	if cfg.Origin("source") != "default" {
+		return nil
+	}
+	return a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error {
+		if pg.CheckSchemaOwners(ctx, s.Conn.PgConn()) != nil {
+			return nil // the tables of another role are not read; the set-up refuses them, and says why
+		}
+		forgotten := s.ForgottenSource(ctx)
+		if forgotten != nil {
+			if info, err := slot.Inspect(ctx, s.Conn, cfg.Postgres.Slot); err == nil && info.Exists {
+				return nil
+			}
+		}
+		return forgotten
+	})
+}
+
+// warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
+// cannot be looked at is not told.
+func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table) {
+	idColumn, err := s.IDColumn()
+	if err != nil {
+		return
+	}
+	warnOfMapping(ctx, s)
+	if info, err := slot.Inspect(ctx, s.Conn, s.Config.Postgres.Slot); err == nil && s.Config.Source != config.SourcePoll {
+		s.WarnOfServer(s.Config, info)
+	}
+	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn)); ok {
+		s.Warn(reused.Error(), reused.Hint())
+	}
+	counted, err := rows.Counted(ctx, s.Conn, tables, idColumn)
+	if err == nil && len(counted) > 0 {
+		s.Warn("the event ids of "+strings.Join(counted, ", ")+" come from a sequence: after a failover or a restore it can give them once more, and consumers that remember ids drop the new events",
+			"use UUIDs, as docs/contract.md says")
+	}
+}
+
+// warnOfMapping prints the warnings about walpost's own mapping. A connector maps the columns itself.
+func warnOfMapping(ctx context.Context, s *command.Session) {
+	if s.Connector != nil {
+		return
+	}
+	for _, w := range tablecheck.Warnings(ctx, s.Conn, s.Config) {
+		s.Warn(w.Text, w.HintText)
+	}
+}
+
+// proposeMapping prints a configuration to stdout if init has failed for want of a mapping. It returns the error to report.
+func proposeMapping(ctx context.Context, a *command.App, cfg *config.Config, failure error) error {
+	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.Connector != nil {
+		return failure
+	}
+	var file string
+	connected := false
+	err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) (err error) {
+		connected = true
+		file, err = tablecheck.ProposeMapping(ctx, s.Conn, cfg)
+		return err
+	})
+	if !connected {
+		return errors.Join(command.WithExitCode(failure), err)
+	}
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		err = cli.WriteJSON(a.Stdout, struct {
+			Proposal string `json:"proposal"`
+		}{file})
+	} else {
+		_, err = fmt.Fprint(cli.Verbatim(a.Stdout), file)
+	}
+	if err != nil {
+		return err
+	}
+	save := "save it as " + config.DefaultFile
+	if cfg.File != "" {
+		save = "merge it into " + cfg.File
+	}
+	return &slot.Error{
+		Kind: slot.ErrTable, Text: failure.Error(),
+		HintText: fmt.Sprintf(`check the mapping that is proposed on standard output, %s, and run "walpost init" again`, save),
+	}
+}

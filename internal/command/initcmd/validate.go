@@ -1,0 +1,43 @@
+package initcmd
+
+import (
+	"context"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
+)
+
+// CheckTables checks the outbox tables as "walpost run" would, for "walpost config validate --connect".
+func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error {
+	cfg, err := a.ResolvePatterns(ctx, cfg, true)
+	if err != nil {
+		return err
+	}
+	check, err := rows.CheckTable(cfg)
+	if err != nil {
+		return &problem.Error{Code: cli.Usage, Err: err}
+	}
+	opt := setup.Options{Tables: rows.SlotTables(cfg.Postgres.Tables), CheckTable: check, CheckIDs: tablecheck.CheckIDs(cfg)}
+	if a.Connector != nil {
+		if err := a.ConnectorSetup(ctx, cfg, &opt); err != nil {
+			return command.WithExitCode(err)
+		}
+	}
+	return a.Run(ctx, cfg, command.Spec{Application: "walpost/validate", Server: command.AnyHost}, func(s *command.Session) error {
+		if err := setup.CheckTables(ctx, s.Conn, opt); err != nil {
+			return err
+		}
+		if column := cfg.Postgres.MarkColumn; column != "" {
+			if err := setup.CheckMarked(ctx, s.Conn, opt.Tables[0], column); err != nil {
+				return err
+			}
+		}
+		warnOfMapping(ctx, s)
+		return nil
+	})
+}

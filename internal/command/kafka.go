@@ -1,0 +1,131 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/wire"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// How commands reach Kafka, and check that it is the relay's cluster.
+
+// kafkaPatience is how long Kafka may take to say which cluster it is.
+const kafkaPatience = 2 * time.Second
+
+// RefuseOtherKafka is an error if the running relay publishes to another Kafka cluster than the session's
+// configuration names.
+func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {
+	theirs, err := checkpoint.KafkaInUse(ctx, conn, info.Name)
+	if err := OptionalStore(err); err != nil {
+		return err
+	}
+	live := status.FetchLive(ctx, s.Config.Admin.Listen, info)
+	if live != nil && live.Streaming {
+		theirs = live.Cluster
+	}
+	if !info.Active || theirs == "" || len(s.Config.Kafka.Brokers) == 0 || s.Config.Sink != config.SinkKafka {
+		return nil
+	}
+	ours, err := s.kafkaCluster(ctx, kafkaPatience)
+	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
+		s.Note(fmt.Sprintf("Kafka has not answered here within %s: %v", kafkaPatience, err))
+	}
+	if f := health.OtherKafka(info, theirs, ours); f != nil {
+		return &problem.Error{Code: cli.Findings, Err: errors.New(f.Text), HintText: f.Hint}
+	}
+	return nil
+}
+
+// refuseNewKafka keeps a command that relays itself from being the first to publish into another Kafka cluster
+// than the last relay did: the configuration of this one command may be wrong.
+func (s *Session) refuseNewKafka(ctx context.Context) error {
+	left, err := checkpoint.Read(ctx, s.SlotConn, s.Config.Postgres.Slot)
+	if err := OptionalStore(err); err != nil {
+		return err
+	}
+	if left == nil || left.KafkaCluster == "" {
+		return nil
+	}
+	ours, _ := s.kafkaCluster(ctx, PublishPatience)
+	if !continuity.AnotherKafka(left.KafkaCluster, ours) {
+		return nil
+	}
+	return &problem.Error{
+		Code: cli.Decision, Err: fmt.Errorf("the last relay of slot %q published to another Kafka cluster than this configuration names: to %s, and not to %s", s.Config.Postgres.Slot, left.KafkaCluster, ours),
+		HintText: `correct kafka.brokers; if you have moved to this cluster, start "walpost run" first: it notes what the cluster lacks`,
+	}
+}
+
+// kafkaCluster is the id of the cluster that is configured; empty when it does not tell.
+func (s *Session) kafkaCluster(ctx context.Context, patience time.Duration) (string, error) {
+	kafka, err := s.KafkaReader()
+	if err != nil {
+		return "", err
+	}
+	return kafka.Reach(ctx, patience)
+}
+
+// KafkaReader returns a client for metadata, offsets and topic settings.
+func (s *Session) KafkaReader() (*sink.Kafka, error) {
+	return status.KafkaToAsk(s.Config, s.ReadFile)
+}
+
+// KafkaScanner returns a client that reads records, to compare them with the outbox.
+func (s *Session) KafkaScanner(ctx context.Context) (*sink.Kafka, error) {
+	return wire.KafkaToCompare(ctx, s.Config, s.ReadFile)
+}
+
+// NewSink makes a sink whose client id names the command. acked may be nil.
+func (s *Session) NewSink(command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
+	opt, err := connection.SinkOptions(s.Config, s.ReadFile)
+	if err != nil {
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
+	}
+	opt.ClientID += "-" + command
+	opt.Acked = acked
+	if acked == nil {
+		opt.Acked = func([]sink.Ack) {}
+	}
+	return sink.New(opt)
+}
+
+// ReadTopic reads a compacted topic with the relay's own connection to Kafka.
+func (a *App) ReadTopic(cfg *config.Config) func(context.Context, string, func([]byte) bool) (map[string][]byte, error) {
+	return func(ctx context.Context, topic string, keep func([]byte) bool) (map[string][]byte, error) {
+		if len(cfg.Kafka.Brokers) == 0 {
+			return nil, errors.New("no brokers are named")
+		}
+		security, err := connection.Security(cfg, a.ReadFile)
+		if err != nil {
+			return nil, err
+		}
+		return sink.LastValues(ctx, sink.Options{
+			Brokers: cfg.Kafka.Brokers, ClientID: cfg.Kafka.ClientID, RequestTimeout: cfg.Kafka.RequestTimeout, Security: security,
+		}, topic, keep)
+	}
+}
+
+// PublishPatience is how long a command that publishes waits for an answer of Kafka.
+const PublishPatience = 10 * time.Second
+
+// CompactionUnknown refuses to publish an old event to a topic of which Kafka does not tell whether it is compacted.
+func CompactionUnknown(topic string, why error) error {
+	return &problem.Error{
+		Code: cli.Decision, Err: fmt.Errorf("it cannot be told whether topic %s is compacted, where an old event would become the last of its key: %w", topic, why),
+		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or say --overwrite if it is not compacted",
+	}
+}

@@ -1,0 +1,110 @@
+package maintenancecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/status"
+)
+
+// Maintenance windows, in which delays raise no alerts.
+
+// longestMaintenance keeps alarms from being forgotten.
+const longestMaintenance = 4 * time.Hour
+
+// StartMaintenance opens a maintenance window, or changes its end.
+func StartMaintenance(ctx context.Context, a *command.App, last time.Duration, reason string, plan bool) error {
+	if last <= 0 || last > longestMaintenance {
+		return cli.UsageError(fmt.Sprintf("--for %s: an alarm that is silent for long is forgotten", last), "give it up to 4h, and start it again when the work takes longer")
+	}
+	if err := command.RequireReason(reason, plan); err != nil {
+		return err
+	}
+	op := command.Operation{Reason: reason, Plan: []string{"announce maintenance for " + last.String()}}
+	if plan {
+		return a.PrintSteps(op.Plan)
+	}
+	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
+		slot := s.Config.Postgres.Slot
+		if err := checkpoint.StartMaintenance(ctx, s.Conn, slot, last, reason, command.Operator()); err != nil {
+			return "", err
+		}
+		m, err := checkpoint.ReadMaintenance(ctx, s.Conn, slot)
+		if err != nil || m == nil {
+			return "maintenance is announced", err
+		}
+		return "maintenance is announced until " + m.Until.UTC().Format(time.RFC3339), nil
+	})
+}
+
+// StopMaintenance closes the maintenance window, and waits until the relay has noticed.
+func StopMaintenance(ctx context.Context, a *command.App) error {
+	op := command.Operation{Plan: []string{"end the maintenance"}}
+	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
+		stopped, err := checkpoint.StopMaintenance(ctx, s.Conn, s.Config.Postgres.Slot)
+		if err == nil && !stopped {
+			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance is announced"), HintText: "it may have come to its end"}
+		}
+		if err == nil {
+			err = relayKnows(ctx, s.Conn, s.Config)
+		}
+		return "maintenance has ended", err
+	})
+}
+
+// A relay reads each second whether announced maintenance has ended.
+const (
+	relayReads = 3 * time.Second  // surely
+	relayWait  = 10 * time.Second // for one that answers, and is late
+)
+
+// relayKnows waits until the relay knows that maintenance has ended. One on another machine
+// cannot be asked. It knows once it had the time to read it, if PostgreSQL answers still.
+func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
+	for began := time.Now(); ; {
+		live := status.AskInstance(ctx, cfg.Admin.Listen, cfg.Postgres.Slot)
+		waited := time.Since(began)
+		switch {
+		case live != nil && live.Maintenance == nil:
+			return nil
+		case live == nil && waited > relayReads && conn.Ping(ctx) == nil:
+			return nil
+		case live == nil && waited > relayReads, waited > relayWait:
+			return &problem.Error{
+				Code: cli.Failure, Err: errors.New("the maintenance has ended, and the relay may not know it: it does not reach PostgreSQL"),
+				HintText: "restart the relay: else it calls delays announced until the end that was planned",
+			}
+		}
+		if err := retry.Wait(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// operateInShares carries out the operation in every share. An error of do that has no exit code is PostgreSQL's.
+func operateInShares(ctx context.Context, a *command.App, op command.Operation, do func(context.Context, *command.Session) (string, error)) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	return a.RunShares(ctx, cfg, command.SharesOf(cfg), command.Spec{Purpose: "maintenance", NeedsStore: true}, func(s *command.Session) error {
+		s.WarnOfUnknownSlot(ctx)
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			outcome, err := do(ctx, s)
+			if problem.Code(err) == 0 {
+				err = command.DescribeUnlessNoStore(err)
+			}
+			return outcome, err
+		})
+	})
+}

@@ -1,0 +1,35 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/observe/health"
+)
+
+// Problems are errors that are printed one after the other, each with its hint.
+type Problems []error
+
+func (ps Problems) Error() string { return errors.Join(ps...).Error() }
+
+// Errors returns the list.
+func (ps Problems) Errors() []error { return ps }
+
+// ProblemsOf turns findings into errors.
+func ProblemsOf(found []health.Finding) (list Problems) {
+	for _, f := range found {
+		list = append(list, problem.New(f.Text, f.Hint))
+	}
+	return list
+}
+
+// GapProblem describes an open gap.
+func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Hint()) }
+
+func OrEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

@@ -1,0 +1,388 @@
+package quarantinecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// The selection of quarantined events, and the commands that read them.
+
+// QuarantineOptions select events, and say what becomes of them.
+type QuarantineOptions struct {
+	Topic, Code string
+	NoTopic     bool
+	All         bool
+	Limit       int
+	Plan        bool
+	Wait        time.Duration
+	Reason      string
+	ToTopic     string
+	Key         string
+	Payload     string
+	Offline     bool
+	Overwrite   bool
+	OfType      string
+
+	HasToTopic, HasKey, HasPayload bool // the flag is given, perhaps with an empty value
+	OffersAll                      bool // the command has --all
+}
+
+// QuarantineRun is one command on the quarantine.
+type QuarantineRun struct {
+	*command.Session
+	slot  string // the share that is being read
+	flags *QuarantineOptions
+	sel   checkpoint.Selection
+
+	values checkpoint.Values // nil: no event that is kept by reference has come yet
+}
+
+var quarantineSpec = command.Spec{Purpose: "quarantine", NeedsStore: true}
+
+// ListQuarantine reads the selected events of all shares, up to the limit.
+func ListQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions) (list *Listing, err error) {
+	cfg, sel, err := loadSelection(a, f, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) (err error) {
+		list, err = newQuarantineRun(ctx, s, f, sel).list(ctx)
+		return err
+	})
+	return list, err
+}
+
+// ExportQuarantine prints the selected events of all shares as JSON lines.
+func ExportQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions) error {
+	cfg, sel, err := loadSelection(a, f, nil)
+	if err != nil {
+		return err
+	}
+	return a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) error { return newQuarantineRun(ctx, s, f, sel).export(ctx) })
+}
+
+// OnQuarantine calls do in each share that has events which the options and the numbers in args select.
+func OnQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions, args []string, do func(*QuarantineRun, context.Context) error) error {
+	cfg, sel, err := loadSelection(a, f, args)
+	if err != nil {
+		return err
+	}
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		for _, number := range sel.Numbers { // also one that is blocked by another, or discarded
+			if q, err := checkpoint.ReadQuarantined(ctx, conn, share, number); q != nil || err != nil {
+				return true, err
+			}
+		}
+		events, _, err := checkpoint.CountQuarantined(ctx, conn, share, sel)
+		return events > 0, err
+	})
+	if err != nil {
+		return err
+	}
+	if len(shares) > 1 && (f.HasKey || f.Payload != "") {
+		return cli.UsageError("--key and --payload are for one event", "name its number alone")
+	}
+	return a.RunShares(ctx, cfg, shares, quarantineSpec, inAnyOf(len(shares), func(s *command.Session) error {
+		return do(newQuarantineRun(ctx, s, f, sel), ctx)
+	}))
+}
+
+// inAnyOf is do for so many shares, where it is enough that one of them has selected events. Those of another one may have left the
+// quarantine while the command was at work.
+func inAnyOf(shares int, do func(*command.Session) error) func(*command.Session) error {
+	return func(s *command.Session) error {
+		err := do(s)
+		if errors.Is(err, ErrNothingSelected) {
+			if shares--; shares > 0 {
+				return nil
+			}
+		}
+		return err
+	}
+}
+
+// loadSelection loads the configuration, and parses the options and the event numbers in args.
+func loadSelection(a *command.App, f *QuarantineOptions, args []string) (cfg *config.Config, sel checkpoint.Selection, err error) {
+	if cfg, err = a.Load(config.NeedPostgres); err != nil {
+		return nil, sel, err
+	}
+	sel.Reason = f.Code
+	switch {
+	case f.NoTopic && f.Topic != "":
+		return nil, sel, cli.UsageError("--in-topic and --without-topic exclude each other", "omit one")
+	case f.NoTopic || f.Topic != "":
+		sel.Topic = &f.Topic
+	}
+	for _, arg := range args {
+		id, err := strconv.ParseInt(arg, 10, 64)
+		if err != nil {
+			return nil, sel, cli.UsageError(fmt.Sprintf("%q is not the number of an event", arg), `"walpost quarantine list" shows them`)
+		}
+		sel.Numbers = append(sel.Numbers, id)
+	}
+	return cfg, sel, nil
+}
+
+// newQuarantineRun also warns if the database does not know the slot, whose quarantine would look empty.
+func newQuarantineRun(ctx context.Context, s *command.Session, f *QuarantineOptions, sel checkpoint.Selection) *QuarantineRun {
+	s.WarnOfUnknownSlot(ctx)
+	return &QuarantineRun{Session: s, slot: s.Config.Postgres.Slot, flags: f, sel: sel}
+}
+
+// QuarantinedEvent is an event for people and scripts.
+type QuarantinedEvent struct {
+	ID       int64      `json:"id"`
+	State    string     `json:"state"`
+	EventID  string     `json:"event_id"`
+	Table    string     `json:"table"`
+	Topic    string     `json:"topic"`
+	Key      *string    `json:"key"`
+	Reason   string     `json:"reason"`
+	Detail   string     `json:"detail"`
+	Commit   string     `json:"commit_lsn"`
+	Ordinal  uint32     `json:"ordinal"`
+	Bytes    int        `json:"bytes"`
+	Since    time.Time  `json:"since"`
+	Attempts int        `json:"attempts"`
+	RetryAt  *time.Time `json:"retry_at"` // null: there is no time for it
+	NextTry  string     `json:"next_try"` // for people
+	Behind   int64      `json:"held_behind"`
+	Hint     string     `json:"hint,omitempty"` // only of show
+	Headers  []string   `json:"headers,omitempty"`
+	Payload  []byte     `json:"payload,omitempty"` // in base64
+}
+
+// event describes an event, and counts those behind it.
+func (r *QuarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (QuarantinedEvent, error) {
+	e, err := r.uncounted(ctx, q)
+	if err == nil {
+		e.Behind, err = checkpoint.CountBehind(ctx, r.Conn, r.slot, q)
+	}
+	return e, err
+}
+
+func (r *QuarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e QuarantinedEvent, err error) {
+	e = QuarantinedEvent{
+		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: q.Detail,
+		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts,
+	}
+	switch q.State {
+	case checkpoint.StateRefused, checkpoint.StateTopic:
+		e.NextTry = health.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic)
+		var tried bool
+		if tried, err = checkpoint.IsBeingTried(ctx, r.Conn, r.slot, q); tried {
+			e.NextTry = "being tried"
+		}
+	case checkpoint.StateBehind:
+		e.NextTry = "after the event before it"
+	}
+	if q.Key != nil {
+		key := cli.Printable(q.Key)
+		e.Key = &key
+	}
+	if q.RetryAt.Year() > 1 {
+		at := q.RetryAt.UTC()
+		e.RetryAt = &at
+	}
+	return e, err
+}
+
+func headerLines(q *checkpoint.Quarantined) (lines []string) {
+	for _, h := range q.Headers {
+		lines = append(lines, cli.Printable([]byte(h.Name))+": "+cli.Printable(h.Value))
+	}
+	return lines
+}
+
+// warnOfStranded names the quarantines of other slots of these tables that no relay empties.
+func (r *QuarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error) {
+	tables, err := r.Tables(ctx)
+	if err == nil {
+		list, err = setup.Stranded(ctx, r.Conn, r.slot, tables)
+	}
+	if err != nil {
+		r.Warn("the quarantines of other slots were not checked: "+err.Error(), "")
+	}
+	for _, e := range list {
+		r.Warn(e.Text, e.HintText)
+	}
+	return list
+}
+
+// Listing is the result of list.
+type Listing struct {
+	Slot      string
+	Summary   checkpoint.QuarantineSummary
+	Events    []QuarantinedEvent
+	Elsewhere []*slot.Error // quarantines of other slots that no relay empties
+}
+
+func (r *QuarantineRun) list(ctx context.Context) (*Listing, error) {
+	var summary checkpoint.QuarantineSummary
+	events := []QuarantinedEvent{}
+	for _, r.slot = range command.SharesOf(r.Config) {
+		own, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
+		if err != nil {
+			return nil, err
+		}
+		summary.Events, summary.Behind = summary.Events+own.Events, summary.Behind+own.Behind
+		found, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, r.flags.Limit-len(events))
+		if err != nil {
+			return nil, err
+		}
+		for i := range found {
+			e, err := r.event(ctx, &found[i])
+			if err != nil {
+				return nil, err
+			}
+			events = append(events, e)
+		}
+	}
+	return &Listing{r.Config.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
+}
+
+func (r *QuarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error) {
+	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, r.sel.Numbers[0])
+	if err == nil && q == nil {
+		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
+	}
+	return q, err
+}
+
+// valueOf reads the value of an event in the outbox, where it is kept by reference.
+func (r *QuarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]byte, error) {
+	if !q.LacksValue() {
+		return q.Value, nil
+	}
+	if r.values == nil {
+		t, err := r.Translation(ctx)
+		if err != nil {
+			return nil, command.KeepExitCode(err)
+		}
+		t.Again = func(context.Context) (route.Translator, error) { return t.Translator, nil } // no stream uses it
+		r.values = rows.Values(r.slot, t)
+	}
+	list := []checkpoint.Quarantined{*q}
+	err := r.values.Fill(ctx, r.Conn, list)
+	if err == nil && list[0].LacksValue() {
+		err = checkpoint.ErrRowMissing
+	}
+	return list[0].Value, command.KeepExitCode(err)
+}
+
+// Payload reads the payload of the event that is named.
+func (r *QuarantineRun) Payload(ctx context.Context) ([]byte, error) {
+	q, err := r.one(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.valueOf(ctx, q)
+}
+
+// Describe reads the event that is named, with its headers and a hint.
+func (r *QuarantineRun) Describe(ctx context.Context) (e QuarantinedEvent, q *checkpoint.Quarantined, err error) {
+	if q, err = r.one(ctx); err != nil {
+		return e, nil, err
+	}
+	if e, err = r.event(ctx, q); err != nil {
+		return e, nil, err
+	}
+	hint, err := r.hintFor(ctx, q)
+	e.Headers, e.Hint = headerLines(q), r.WithFlags(hint)
+	return e, q, err
+}
+
+func (r *QuarantineRun) export(ctx context.Context) error {
+	for _, r.slot = range command.SharesOf(r.Config) {
+		if err := r.exportShare(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *QuarantineRun) exportShare(ctx context.Context) error {
+	for r.sel.After = 0; ; {
+		found, err := checkpoint.ListWithHeld(ctx, r.Conn, r.slot, r.sel, 100)
+		if err != nil || len(found) == 0 {
+			return err
+		}
+		for i := range found {
+			r.sel.After = found[i].ID
+			if err := r.exportEvent(ctx, found[i].Number); err != nil { // one at a time: there may be no room for more
+				return err
+			}
+		}
+	}
+}
+
+// exportEvent warns of what the line lacks: an operator may keep the export as the only copy.
+func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
+	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
+	if err != nil || q == nil { // the relay has published it meanwhile
+		return err
+	}
+	describe := r.event
+	if q.State == checkpoint.StateBehind { // else each event of a long queue would count all the others
+		describe = r.uncounted
+	}
+	e, err := describe(ctx, q)
+	if err != nil {
+		return err
+	}
+	e.Headers = headerLines(q)
+	if e.Payload, err = r.valueOf(ctx, q); errors.Is(err, checkpoint.ErrRowMissing) {
+		r.Warn(fmt.Sprintf("event %d is exported without its payload: %v", q.Number, err), checkpoint.ErrRowMissing.Hint())
+	} else if err != nil {
+		return err
+	}
+	inParts, err := checkpoint.HasParts(ctx, r.Conn, r.slot, q)
+	if command.OptionalStore(err) != nil {
+		return err
+	}
+	if inParts || q.Row && q.Reason == sink.RowTooLarge {
+		r.Warn(fmt.Sprintf("event %d is exported without the long values of its row", q.Number), "they are in the outbox table, or in walpost.quarantine_part")
+	}
+	return cli.WriteJSONLine(r.Stdout, e)
+}
+
+// hintFor says what to do about one event, in the words of status; empty: nothing.
+func (r *QuarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
+	switch q.State {
+	case checkpoint.StateBehind:
+		first, err := checkpoint.HeldBy(ctx, r.Conn, r.slot, q)
+		if err != nil || first == 0 {
+			return "", err
+		}
+		return fmt.Sprintf(`event %d is held behind event %d, and follows it by itself: "walpost quarantine show %[2]d" says what to do`, q.Number, first), nil
+	case checkpoint.StateRefused, checkpoint.StateTopic:
+		all, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
+		if err != nil {
+			return "", err
+		}
+		for _, reason := range all.Reasons {
+			if reason.Reason == q.Reason && reason.Topic == q.Topic {
+				_, hint := health.ExplainReason(reason)
+				return hint, nil
+			}
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,376 @@
+package quarantinecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/sink"
+)
+
+// "walpost quarantine replace" gives events another topic, key or payload.
+
+// replacing makes the new forms of events. What is nil stays.
+type replacing struct {
+	run        *QuarantineRun
+	topic, key *string
+	payload    []byte
+	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
+	// For the plan:
+	bare    bool   // an event is made of the flags alone
+	moved   bool   // an event leaves its topic or its key
+	joins   bool   // an event comes to a topic whose events have not waited for it
+	rekeyed string // the topic in which an event comes to another key, or behind newer ones of its own
+}
+
+func (r *QuarantineRun) Replace(ctx context.Context) error {
+	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
+		return err
+	}
+	f := &replacing{run: r}
+	if err := f.read(); err != nil {
+		return err
+	}
+	op, events, err := r.chosen(ctx, "replace")
+	if err != nil {
+		return err
+	}
+	switch overtaken, err := r.countWith(ctx, checkpoint.NewerInKafka); {
+	case err != nil:
+		return err
+	case overtaken > 0 && len(r.sel.Numbers) == 0:
+		return &problem.Error{
+			Code: cli.Findings, Err: fmt.Errorf("nothing is replaced, because for %s %w", health.Plural(overtaken, "event"), checkpoint.ErrNewerInKafka),
+			HintText: "name the events by their IDs, or select the others with --code; " + checkpoint.ErrNewerInKafka.Hint(),
+		}
+	}
+	if op.Plan, err = f.plan(ctx); err != nil {
+		return err
+	}
+	if err := f.refuseTopic(ctx); err != nil {
+		return err
+	}
+	op.GivesUp = true // what they were
+	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
+		numbers, err := r.betweenTries(ctx, "replaced", func(db checkpoint.Beginner) (numbers []int64, err error) {
+			_, _, err = f.each(ctx, func(list []checkpoint.Replacement) error {
+				done, err := checkpoint.Replace(ctx, db, r.slot, list, r.flags.Reason)
+				numbers = append(numbers, done...)
+				return err
+			})
+			return numbers, err
+		})
+		if err != nil {
+			return "", err
+		}
+		outcome, err := r.await(ctx, numbers)
+		if other, _ := checkpoint.ReplacedAgain(ctx, r.Conn, r.slot, numbers, r.flags.Reason); other > 0 { // where it cannot be read, the outcome stands
+			return "", &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("another command has replaced event %d again meanwhile: the later form counts", other),
+				HintText: fmt.Sprintf(`"walpost quarantine show %d" tells that form, and whether it is published`, other),
+			}
+		}
+		if e := command.Coded(err); e != nil && len(numbers) > 0 && e.HintText != "" {
+			e.HintText += `. The events keep their new form, and each later try publishes that; another "replace" changes it again`
+		}
+		return outcome, err
+	})
+}
+
+// read takes the flags.
+func (f *replacing) read() (err error) {
+	r := f.run
+	if r.flags.HasToTopic {
+		f.topic = &r.flags.ToTopic
+		if bad := route.Refused(r.Config.Topics.Allow, *f.topic); bad != nil {
+			return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
+		}
+	}
+	if r.flags.HasKey {
+		f.key = &r.flags.Key
+	}
+	if r.flags.HasPayload {
+		if f.payload, err = os.ReadFile(r.flags.Payload); err != nil {
+			return cli.UsageError(err.Error(), "name a file that can be read")
+		}
+		if looksCutOff(f.payload) {
+			r.Warn(r.flags.Payload+" is empty, or begins as JSON and is none", "it is published as it is; --plan shows this warning, and publishes nothing")
+		}
+	}
+	switch {
+	case f.topic == nil && f.key == nil && f.payload == nil:
+		return cli.UsageError("nothing is replaced", "give --to-topic, --key or --payload")
+	case (f.key != nil || f.payload != nil) && len(r.sel.Numbers) != 1:
+		return cli.UsageError("--key and --payload are for one event", "name its number; --to-topic is for many")
+	}
+	return nil
+}
+
+// refuseTopic finds a misspelt --to-topic. The events behind a replaced one would be published at once, and
+// a second replace could not put it before them again. It also guards a compacted topic, as replay does. Where Kafka does not answer,
+// replace goes on.
+func (f *replacing) refuseTopic(ctx context.Context) error {
+	r := f.run
+	name := f.rekeyed
+	if f.topic != nil {
+		name = *f.topic
+	}
+	if name == "" {
+		return nil
+	}
+	topics := r.describeTopics(ctx, name)
+	switch t := topics[name]; {
+	case topics == nil:
+	case f.topic != nil && !t.Exists && !t.Hidden && !r.Config.Topics.Create:
+		return cli.UsageError("--to-topic: topic "+name+" does not exist", "correct the name, or create the topic first")
+	case f.joins || f.rekeyed != "":
+		return r.refuseOverwrite(name, t, `give the event up with "walpost quarantine discard"`)
+	}
+	return nil
+}
+
+// describeTopics is nil where Kafka does not answer, or is not configured.
+func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
+	if len(names) == 0 || len(r.Config.Kafka.Brokers) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	k, err := r.NewSink(r.Name(), nil)
+	if err == nil {
+		topics, err = k.DescribeTopics(ctx, names)
+	}
+	if err != nil {
+		r.Warn("Kafka does not tell whether topic "+strings.Join(names, ", ")+" exists, or is compacted: "+err.Error(), "")
+		return nil
+	}
+	return topics
+}
+
+// refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
+func (r *QuarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
+	switch {
+	case r.flags.Overwrite || t.Empty:
+	case t.Compacted:
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key, if newer ones are there", name),
+			HintText: "add --overwrite if none is there, or if that is meant; else " + instead,
+		}
+	case t.Hidden:
+		return command.CompactionUnknown(name, sink.ErrHidden)
+	case t.Unknown != nil:
+		return command.CompactionUnknown(name, t.Unknown)
+	}
+	return nil
+}
+
+// looksCutOff is only a reason to warn: a payload may be any bytes.
+func looksCutOff(payload []byte) bool {
+	payload = bytes.TrimSpace(payload)
+	return len(payload) == 0 || (payload[0] == '{' || payload[0] == '[') && !json.Valid(payload)
+}
+
+// plan says what becomes of the events. Where none of them can be published so, it says why.
+func (f *replacing) plan(ctx context.Context) (steps []string, err error) {
+	topics, types := map[string]int{}, map[string]bool{}
+	n, unfit, err := f.each(ctx, func(list []checkpoint.Replacement) error {
+		for i := range list {
+			topics[list[i].Topic]++
+			if len(types) < mostTypes {
+				types[aggregateType(&list[i].Quarantined)] = true
+			}
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case n == 0 && len(unfit) == 0:
+		return nil, f.run.nothingSelected(ctx)
+	case n == 0:
+		return nil, cli.UsageError("it still makes no event: "+cli.SingleSpaced(unfit[0].Error()), "replace what is at fault as well: --to-topic, --key, --payload")
+	}
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		steps = append(steps, fmt.Sprintf("publish %d events in their new form to topic %s, with the header walpost-replaced", topics[name], name))
+	}
+	if f.joins && len(types) > 1 {
+		steps = append(steps, fmt.Sprintf("publish events of several aggregate types there, such as %q: --aggregate-type selects one", slices.Sorted(maps.Keys(types))))
+	}
+	if f.bare {
+		steps = append(steps, "publish it with no other header than its id, so without its type, version and tenant: its row or message makes no event")
+	}
+	if f.moved {
+		steps = append(steps, "publish the events that wait only behind these, in the old topic and under the old key: they do not wait for the new form")
+	}
+	if f.joins || f.moved || f.rekeyed != "" {
+		steps = append(steps, "publish the new form behind what its topic has: newer events of the same key may be there already")
+	}
+	if len(unfit) > 0 {
+		steps = append(steps, fmt.Sprintf("leave %d events as they are, which still make none: %s", len(unfit), cli.SingleSpaced(unfit[0].Error())))
+	}
+	return steps, nil
+}
+
+// mostTypes are named in a plan.
+const mostTypes = 5
+
+// aggregateType is empty where the event has no such header.
+func aggregateType(q *checkpoint.Quarantined) string {
+	for _, h := range q.Headers {
+		if h.Name == "aggregate_type" {
+			return string(h.Value)
+		}
+	}
+	return ""
+}
+
+// each gives the new forms of the selected events, some at a time. unfit says why others have
+// none.
+func (f *replacing) each(ctx context.Context, give func([]checkpoint.Replacement) error) (n int, unfit []error, err error) {
+	sel := f.run.sel
+	for {
+		found, err := checkpoint.ListQuarantined(ctx, f.run.Conn, f.run.slot, sel, 100)
+		if err != nil || len(found) == 0 {
+			return n, unfit, err
+		}
+		var list []checkpoint.Replacement
+		size := 0
+		for i := range found {
+			sel.After = found[i].ID
+			switch one, err := f.form(ctx, &found[i]); {
+			case err == nil && f.run.flags.OfType != "" && aggregateType(&one.Quarantined) != f.run.flags.OfType:
+			case err == nil:
+				list, size = append(list, one), size+len(one.Value)
+			case errors.Is(err, errNoTranslation):
+				return n, unfit, err
+			default:
+				unfit = append(unfit, err)
+			}
+			if size < replacedAtOnce && i < len(found)-1 {
+				continue
+			}
+			n += len(list)
+			if err := give(list); err != nil {
+				return n, unfit, err
+			}
+			list, size = nil, 0
+		}
+	}
+}
+
+// replacedAtOnce bounds the new payloads in memory; one event may be larger.
+const replacedAtOnce = 4 << 20
+
+func (f *replacing) form(ctx context.Context, q *checkpoint.Quarantined) (checkpoint.Replacement, error) {
+	if q.Row { // the event is made of its value, which a list does not have
+		read, err := checkpoint.ReadQuarantined(ctx, f.run.Conn, f.run.slot, q.Number)
+		if err != nil {
+			return checkpoint.Replacement{}, errors.Join(errNoTranslation, err)
+		}
+		if read != nil {
+			q = read
+		}
+	}
+	one := checkpoint.Replacement{Quarantined: *q, SameValue: !q.Row && f.payload == nil}
+	if q.Row {
+		err := f.remake(ctx, &one)
+		if errors.Is(err, errNoTranslation) || err != nil && (f.payload == nil || f.key == nil || f.topic == nil && q.Topic == "") {
+			return one, err
+		}
+		f.bare = f.bare || err != nil
+	}
+	if f.topic != nil {
+		one.Topic = *f.topic
+	}
+	if f.key != nil {
+		one.Key, one.Partition = []byte(*f.key), sink.ByKey
+	}
+	if f.payload != nil {
+		one.Value = f.payload
+	}
+	f.moved = f.moved || q.Topic != "" && (one.Topic != q.Topic || !bytes.Equal(one.Key, q.Key))
+	if one.Topic == q.Topic && (!bytes.Equal(one.Key, q.Key) && len(q.Key) > 0 || q.Reason == checkpoint.NewerInKafka) {
+		f.rekeyed = one.Topic
+	}
+	f.joins = f.joins || one.Topic != q.Topic
+	return one, nil
+}
+
+// remake makes the event of a row, which needs neither the topic nor the key that are given.
+func (f *replacing) remake(ctx context.Context, one *checkpoint.Replacement) error {
+	if f.remaking == nil {
+		r := f.run
+		if f.topic == nil { // the template makes the topic
+			if err := r.RefuseOtherTopics(ctx); err != nil {
+				return fmt.Errorf("%w: %w", errNoTranslation, err)
+			}
+		}
+		translator, err := f.translation(ctx)
+		if err != nil {
+			return errors.Join(errNoTranslation, err)
+		}
+		f.remaking = &rows.Remaking{
+			Translator: translator, Limit: int64(r.Config.Relay.MaxEventBytes), Key: f.key, Payload: f.payload,
+			Parts: func(ctx context.Context, at checkpoint.Position) ([]byte, error) {
+				return checkpoint.ReadParts(ctx, r.Conn, r.slot, at)
+			},
+			Connect: func(context.Context) (*pgx.Conn, func(), error) { return r.Conn, func() {}, nil },
+		}
+	}
+	made, needed, err := f.remaking.Record(ctx, &one.Quarantined)
+	switch {
+	case err != nil:
+		return err
+	case !needed:
+		return errors.New("the configuration makes no event of this row")
+	}
+	one.Topic, one.Partition, one.Key, one.Value, one.Time, one.Headers = made.Topic, made.Partition, made.Key, made.Value, made.Time, nil
+	for _, h := range made.Headers {
+		one.Headers = append(one.Headers, checkpoint.Header(h))
+	}
+	return nil
+}
+
+// errNoTranslation says that nothing is known about rows.
+var errNoTranslation = errors.New("rows cannot be made into events")
+
+// translation is that of the relay, but for what is replaced.
+func (f *replacing) translation(ctx context.Context) (route.Translator, error) {
+	app, cfg := f.run.App, *f.run.Config
+	cfg.Postgres.Tables = slices.Clone(cfg.Postgres.Tables)
+	if f.key != nil {
+		for i := range cfg.Postgres.Tables {
+			cfg.Postgres.Tables[i].Columns.Partition = ""
+		}
+	}
+	if f.topic != nil {
+		cfg.Topic, cfg.Topics.Allow = *f.topic, nil
+		if was := app.Connector; was != nil {
+			defer func() { app.Connector = was }()
+			spec := *was
+			spec.Router.TopicRegex, spec.Router.TopicReplace = "(?s).*", *f.topic
+			app.Connector = &spec
+		}
+	}
+	t, err := app.TranslationOf(ctx, &cfg, f.run.Conn.Config())
+	if err != nil {
+		return nil, command.KeepExitCode(err)
+	}
+	return t.Translator, nil
+}

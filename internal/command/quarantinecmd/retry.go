@@ -1,0 +1,353 @@
+package quarantinecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/sink"
+)
+
+// "walpost quarantine retry" and "discard", and the wait for the relay that carries them out.
+
+// chosen plans what becomes of the selected events, and refuses to act on everything by
+// mistake. events is how many of them are refused now.
+func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op command.Operation, events int64, err error) {
+	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.All {
+		hint := "name their numbers, --in-topic, --without-topic or --code"
+		if r.flags.OffersAll {
+			hint += ", or --all"
+		}
+		return op, 0, cli.UsageError("which events?", hint+"; \"walpost quarantine list\" shows them")
+	}
+	events, behind, err := checkpoint.CountQuarantined(ctx, r.Conn, r.slot, r.sel)
+	if err != nil {
+		return op, 0, err
+	}
+	op.Plan = []string{fmt.Sprintf("%s %d events", doing, events)}
+	if named := int64(len(slices.Compact(slices.Sorted(slices.Values(r.sel.Numbers))))); named > events && events > 0 {
+		op.Plan[0] += fmt.Sprintf(", of %d that are named: the other numbers are of no event that is refused now", named)
+	}
+	if behind > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("publish, in order, what is held behind them: %d events", behind))
+	}
+	if gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot); len(gaps) > 0 && events > 0 { // a warning must not keep the act from being done
+		r.Warn(gaps[0].String(), health.GapFirst)
+	}
+	return op, events, nil
+}
+
+// act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
+func (r *QuarantineRun) act(ctx context.Context, op command.Operation, events int64, do func(ctx context.Context) (string, error)) error {
+	if r.flags.Plan {
+		if events == 0 {
+			return r.nothingSelected(ctx)
+		}
+		return r.PrintSteps(op.Plan)
+	}
+	if r.flags.Offline { // a refusal comes before the change, so that the corrected command still finds its events
+		if _, err := r.OwnRelayConfig(ctx); err != nil {
+			return err
+		}
+	}
+	op.Reason = r.flags.Reason
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
+}
+
+func (r *QuarantineRun) Retry(ctx context.Context) error {
+	op, refused, err := r.chosen(ctx, "try again")
+	if err != nil {
+		return err
+	}
+	overtaken, err := r.countWith(ctx, checkpoint.NewerInKafka)
+	if err != nil {
+		return err
+	}
+	left := int64(0) // they are selected, and not named
+	if len(r.sel.Numbers) == 0 {
+		left = overtaken
+	}
+	if left > 0 {
+		why := fmt.Errorf("%d events are not tried, because %w", left, checkpoint.ErrNewerInKafka)
+		if left == refused {
+			return &problem.Error{Code: cli.Findings, Err: why, HintText: checkpoint.ErrNewerInKafka.Hint()}
+		}
+		op.Plan = append(op.Plan, fmt.Sprintf("but not %d of them, nor what is held behind these: they have the reason %s", left, checkpoint.NewerInKafka))
+		r.Warn(why.Error(), checkpoint.ErrNewerInKafka.Hint())
+	}
+	late, topics, err := checkpoint.CountDiscarded(ctx, r.Conn, r.slot, r.sel)
+	if err != nil {
+		return err
+	}
+	for name, t := range r.describeTopics(ctx, topics...) {
+		if err := r.refuseOverwrite(name, t, `leave it discarded, or give it up with "walpost quarantine discard"`); err != nil {
+			return err
+		}
+	}
+	if late > 0 {
+		had := "had been"
+		if overtaken > 0 {
+			had = "may have been"
+		}
+		op.Plan = append(op.Plan, fmt.Sprintf("publish %s that %s discarded, with the header %s: newer events of the same key may be in Kafka already, and stand before; a compacted topic then keeps the old one", health.Plural(late, "event"), had, checkpoint.LateHeader))
+		more, err := r.withoutPayload(ctx)
+		if err != nil {
+			return err
+		}
+		op.Plan = append(op.Plan, more...)
+	}
+	return r.act(ctx, op, refused+late, func(ctx context.Context) (string, error) {
+		events, _, err := checkpoint.CountQuarantined(ctx, r.Conn, r.slot, r.sel)
+		if err != nil {
+			return "", err
+		}
+		numbers, err := checkpoint.Retry(ctx, r.Conn, r.slot, r.sel)
+		if err != nil {
+			return "", err
+		}
+		if len(numbers) == 0 && events > 0 { // a relay is trying them, or has ended while it did
+			return r.finishTry(ctx, events)
+		}
+		outcome, err := r.await(ctx, numbers)
+		if events -= left; err == nil && events > int64(len(numbers)) { // of a topic that took nothing, only the oldest event is tried
+			outcome += fmt.Sprintf(", with the rest of the %d events that were chosen", events)
+		}
+		return outcome, err
+	})
+}
+
+// countWith counts the selected events that have a reason.
+func (r *QuarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
+	if sel := r.sel; sel.Reason == "" || sel.Reason == reason {
+		sel.Reason = reason
+		events, _, err = checkpoint.CountQuarantined(ctx, r.Conn, r.slot, sel)
+	}
+	return events, err
+}
+
+// finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
+func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
+	list, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, int(events))
+	if err != nil {
+		return "", err
+	}
+	if r.flags.Offline {
+		if _, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) { return "", r.released(ctx) }); err != nil {
+			return "", err
+		}
+	}
+	var numbers []int64
+	topics := make(map[string]bool) // that took nothing: the oldest event tells how it went, and the others follow it
+	for i := range list {
+		if q := &list[i]; q.State != checkpoint.StateTopic || !topics[q.Topic] || r.flags.Offline {
+			numbers = append(numbers, q.Number)
+			topics[q.Topic] = topics[q.Topic] || q.State == checkpoint.StateTopic
+		}
+	}
+	return r.tried(ctx, numbers)
+}
+
+// withoutPayload plans what becomes of discarded events that were kept by reference, and whose rows are gone since.
+func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
+	for _, number := range r.sel.Numbers {
+		q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
+		if err == nil && q != nil && q.State == checkpoint.StateDiscarded {
+			_, err = r.valueOf(ctx, q)
+		}
+		if errors.Is(err, checkpoint.ErrRowMissing) {
+			plan = append(plan, fmt.Sprintf("but the outbox does not have the payload of event %d any more: its aggregate waits until you replace the payload, or discard the event again", number))
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return plan, nil
+}
+
+func (r *QuarantineRun) Discard(ctx context.Context) error {
+	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
+		return err
+	}
+	op, events, err := r.chosen(ctx, "never publish")
+	if err != nil {
+		return err
+	}
+	large, err := r.countWith(ctx, sink.RowTooLarge)
+	if err != nil {
+		return err
+	}
+	if large > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("delete what is kept of %s that was too large: retry cannot take that back", health.Plural(large, "row")))
+	}
+	op.GivesUp = true
+	return r.act(ctx, op, events, func(ctx context.Context) (string, error) {
+		numbers, err := r.betweenTries(ctx, "discarded", func(db checkpoint.Beginner) ([]int64, error) {
+			return checkpoint.Discard(ctx, db, r.slot, r.sel, r.flags.Reason)
+		})
+		if err != nil {
+			return "", err
+		}
+		if len(numbers) == 0 {
+			return "", r.nothingSelected(ctx)
+		}
+		outcome := fmt.Sprintf("%d events are not published: %s; the relay goes on with what was held behind them", len(numbers), r.flags.Reason)
+		if r.flags.Offline {
+			_, _, err = r.WithRelay(ctx, func(ctx context.Context) (string, error) { return "", r.released(ctx) })
+		}
+		return outcome, err
+	})
+}
+
+// betweenTries changes the selected events. Where the relay is trying some, it waits for the end of that try first.
+func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
+	tried, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel)
+	if err != nil {
+		return nil, err
+	}
+	if tried == 0 {
+		return change(r.Conn)
+	}
+	wait := r.flags.Wait
+	if r.flags.Offline {
+		wait = 0 // no relay runs that could end the try
+	} else {
+		_, _ = fmt.Fprintf(r.Stderr, "note: the relay is trying %s; waiting up to %s for the end of that try\n", health.Plural(tried, "event"), wait)
+	}
+	tried, err = checkpoint.BetweenTries(ctx, r.Conn, r.slot, r.sel, wait, func(db checkpoint.Beginner) (err error) {
+		numbers, err = change(db)
+		return err
+	})
+	if err == nil && tried > 0 {
+		err = beingTried(fmt.Sprintf("%d events are %s; ", len(numbers), done), tried)
+	}
+	return numbers, err
+}
+
+// beingTried says why events cannot be changed now, and what ends that.
+func beingTried(before string, n int64) error {
+	return &problem.Error{
+		Code: cli.Findings, Err: fmt.Errorf("%s%d events are being tried, and may yet come into Kafka", before, n),
+		HintText: `the try ends when Kafka takes or refuses them, or after quarantine.topic_missing_after while the cluster answers; ` +
+			`"discard" and "replace" wait for that as long as --wait says, so run them again with a longer one; if no relay runs, start one: it finds out whether Kafka has them`,
+	}
+}
+
+var ErrNothingSelected = errors.New("no such event is refused")
+
+func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
+	switch n, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel); {
+	case err != nil:
+		return err
+	case n > 0:
+		return beingTried("", n)
+	}
+	if len(r.sel.Numbers) == 1 { // where it cannot be read, the general hint is still true
+		if q, _ := r.one(ctx); q != nil && q.State == checkpoint.StateBehind {
+			if hint, _ := r.hintFor(ctx, q); hint != "" {
+				return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: hint}
+			}
+		}
+	}
+	return &problem.Error{Code: cli.Findings, Err: ErrNothingSelected, HintText: `the relay may have published them by itself; "walpost quarantine list" shows what is left; one that is held behind another follows it by itself; a row that was too large, and is discarded, has to be written again`}
+}
+
+// await waits until the relay has tried events again. With --offline it is one in this
+// process, which also publishes what is held behind them.
+func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, error) {
+	if len(numbers) == 0 {
+		return "", r.nothingSelected(ctx)
+	}
+	if !r.flags.Offline {
+		return r.tried(ctx, numbers)
+	}
+	outcome, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) {
+		outcome, failed := r.tried(ctx, numbers)
+		if err := r.released(ctx); err != nil {
+			return "", err
+		}
+		return outcome, failed
+	})
+	return outcome, err
+}
+
+func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, error) {
+	p := cli.NewProgress(r.Stderr, nil)
+	defer p.End()
+	var outcome string
+	err := r.waitUntilNone(ctx, func() (left int64, err error) {
+		o, err := checkpoint.OutcomeOf(ctx, r.Conn, r.slot, numbers)
+		if err != nil {
+			return 0, err
+		}
+		if o.Waiting == 0 && o.Discarded > 0 {
+			return 0, &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d were discarded by another command meanwhile", o.Published, o.Discarded),
+				HintText: `"walpost quarantine show ID" says by whom, and why; "walpost quarantine retry ID" takes that back`,
+			}
+		}
+		if o.Waiting == 0 && o.Untried > 0 {
+			why := stored.QuarantineDetail(o.Detail).NotTried()
+			return 0, &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d cannot be sent now: %s", o.Published, o.Untried, cli.SingleSpaced(why.Cause())),
+				HintText: why.Hint() + "; the relay tries them again by itself",
+			}
+		}
+		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
+			return 0, &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are held behind another event of their key", o.Published, o.Refused),
+				HintText: `"walpost quarantine list" shows that event: they follow when it is published or discarded`,
+			}
+		}
+		if o.Waiting == 0 && o.Refused > 0 {
+			return 0, &problem.Error{
+				Code: cli.Findings, Err: fmt.Errorf("%d events are published, %d are refused again: %s", o.Published, o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
+				HintText: `"walpost status" names each reason, and the command that mends it`,
+			}
+		}
+		p.Show("events", int64(len(numbers)-o.Waiting), int64(len(numbers)))
+		outcome = fmt.Sprintf("%d events are published; what was held behind them follows", len(numbers))
+		return int64(o.Waiting), nil
+	})
+	return outcome, err
+}
+
+// released waits until the relay has published everything that can be.
+func (r *QuarantineRun) released(ctx context.Context) error {
+	p := cli.NewProgress(r.Stderr, nil)
+	defer p.End()
+	most := int64(0)
+	return r.waitUntilNone(ctx, func() (left int64, err error) {
+		left, err = checkpoint.Releasing(ctx, r.Conn, r.slot)
+		most = max(most, left)
+		p.Show("events held behind others", most-left, most)
+		return left, err
+	})
+}
+
+// waitUntilNone calls look until nothing is left, or for --wait nothing has moved.
+func (r *QuarantineRun) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
+	least, moved := int64(-1), time.Now()
+	for {
+		left, err := look()
+		if err != nil || left == 0 {
+			return err
+		}
+		if least < 0 || left < least {
+			least, moved = left, time.Now()
+		}
+		if time.Since(moved) > r.flags.Wait {
+			return command.NotDone(fmt.Sprintf("%d events are not tried again after %s", left, r.flags.Wait), r.RelayStall(ctx), "without one, add --offline; ")
+		}
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package recovercmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/rows"
+)
+
+// "walpost kafka-only" lists and closes the events that Kafka has and the database has lost.
+
+// KafkaOnly shows the events, or closes them if there is a reason.
+func KafkaOnly(ctx context.Context, a *command.App, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (bool, error) {
+		sum, err := checkpoint.SumKafkaOnly(ctx, conn, share)
+		return sum.Events > 0, err
+	})
+	if err != nil {
+		return err
+	}
+	return a.RunShares(ctx, cfg, shares, command.Spec{Purpose: "kafka-only", NeedsStore: true}, func(s *command.Session) error {
+		return kafkaOnlyInShare(ctx, s, reason, plan, show)
+	})
+}
+
+func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, plan bool, show func(checkpoint.KafkaOnlySummary, []checkpoint.KafkaOnly) error) error {
+	list, err := compareKafkaOnly(ctx, s)
+	if err != nil {
+		return err
+	}
+	sum := checkpoint.KafkaOnlySummary{}
+	for _, e := range list {
+		sum.Events += e.Events
+		if e.Uncertain {
+			sum.Uncertain += e.Events
+		}
+	}
+	switch {
+	case sum.Events == 0:
+		return s.Say("no event is known to be in Kafka only")
+	case reason != "":
+		op := command.Operation{Reason: reason, Plan: []string{fmt.Sprintf("note that %d events which only Kafka has are dealt with", sum.Events)}}
+		if plan {
+			return s.PrintSteps(op.Plan)
+		}
+		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+			if err := checkpoint.CloseKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, reason); err != nil {
+				return "", pg.Describe(err)
+			}
+			return fmt.Sprintf("%d events are dealt with: %s", sum.Events, reason), nil
+		})
+	}
+	return show(sum, list)
+}
+
+// compareKafkaOnly takes out what the database has after all, if this role may look.
+func compareKafkaOnly(ctx context.Context, s *command.Session) ([]checkpoint.KafkaOnly, error) {
+	list, err := checkpoint.ListKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot)
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, e := range list {
+		if e.Uncertain && e.Events == 1 {
+			ids = append(ids, e.EventID)
+		}
+	}
+	if len(ids) == 0 {
+		return list, nil
+	}
+	tables, err := s.Tables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	idColumn, err := s.IDColumn()
+	if err != nil {
+		return nil, err
+	}
+	// What a sequence has given once, it may have given to another event since.
+	if counted, err := rows.Counted(ctx, s.Conn, tables, idColumn); err != nil || len(counted) > 0 {
+		return list, err
+	}
+	known, certain, err := rows.Known(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn, ids)
+	if err != nil || !certain {
+		return list, err
+	}
+	there := []string{}
+	for id := range known {
+		there = append(there, id)
+	}
+	if err := checkpoint.ComparedKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, there); err != nil {
+		return nil, err
+	}
+	return checkpoint.ListKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot)
+}

@@ -1,0 +1,242 @@
+package recovercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/verifycmd"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+func (r *recovering) steps(ctx context.Context) (steps []string) {
+	if hint := r.grants(); hint != "" {
+		steps = append(steps, "first, "+hint)
+	}
+	if r.slotErr != nil {
+		steps = append(steps, r.making())
+	}
+	if r.Config.Messages() {
+		gap := checkpoint.Gap{Messages: true}
+		if len(r.gaps) == 1 && r.gaps[0].Reason == checkpoint.Upgraded {
+			gap = r.gaps[0]
+		}
+		steps = append(steps, "leave the gap open: "+gap.Hint())
+	}
+	var here []checkpoint.Gap // whose events this server has
+	for _, g := range r.gaps {
+		if g.Reason == checkpoint.OldPrimary {
+			steps = append(steps, fmt.Sprintf("leave gap %d open: %s", g.ID, g.Hint()))
+		} else {
+			here = append(here, g)
+		}
+	}
+	var rows []string
+	for _, t := range r.tables {
+		since, some := checkpoint.MissingOf(here, slot.Table{Schema: t.Schema, Name: t.Name}.String())
+		if !some && len(r.gaps) > 0 {
+			continue
+		}
+		n, written := command.WrittenSince(ctx, r.SlotConn, t, r.Config.Retention.TimeColumn, since)
+		r.rows += n
+		rows = append(rows, fmt.Sprintf("%s in %s", written, t))
+		for _, was := range r.renamed(ctx, t) {
+			n, written := command.WrittenSince(ctx, r.SlotConn, config.Table{Schema: was.Schema, Name: was.Name}, r.Config.Retention.TimeColumn, since)
+			r.rows += n
+			rows[len(rows)-1] += fmt.Sprintf(", and of %s in %s, which had its name", written, was)
+		}
+	}
+	steps = append(steps, publishing(rows)...)
+	if from := r.wanted.From; !from.IsZero() && len(here) > 0 {
+		return append(steps, "but give up the rows from before "+from.UTC().Format(time.RFC3339)+", as --from says")
+	}
+	for _, g := range here {
+		if from := g.Wanted.From; !from.IsZero() && !r.wanted.All {
+			steps = append(steps, fmt.Sprintf("but for gap %d, give up the rows from before %s, as an earlier --from has said; --from all takes that back", g.ID, from.UTC().Format(time.RFC3339)))
+		}
+	}
+	return steps
+}
+
+// refuseFrom refuses a time where it would give up rows that are known as never published.
+func (r *recovering) refuseFrom() error {
+	tells := func(g checkpoint.Gap) bool {
+		asked := g.Wanted != checkpoint.Wanted{} || stored.GapProblem(g.Problem).NeedsFrom()
+		return !asked && !g.Copied && !g.OfAnyAge() && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
+	}
+	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {
+		return nil
+	}
+	return cli.UsageError("--from would give up older events that were never published",
+		`run "walpost recover" without it: that publishes what Kafka lacks, and asks for --from where nothing tells which rows were published. "walpost recover --give-up REASON" publishes nothing`)
+}
+
+// renamed are the tables that had the name of an outbox table, as far as this role can tell. The relay reads them, too.
+func (r *recovering) renamed(ctx context.Context, t config.Table) []*slot.Definition {
+	idColumn, err := r.IDColumn()
+	if err != nil {
+		return nil
+	}
+	def, err := slot.FindTable(ctx, r.SlotConn, slot.Table{Schema: t.Schema, Name: t.Name})
+	if err != nil || def == nil {
+		return nil
+	}
+	older, _, _ := rows.Renamed(ctx, r.SlotConn, r.Config.Postgres.Slot, []*slot.Definition{def}, idColumn)
+	return older
+}
+
+// publishing are the steps for the rows of each table.
+func publishing(rows []string) (steps []string) {
+	for _, r := range rows {
+		steps = append(steps, fmt.Sprintf("publish what Kafka lacks of %s, before the stream goes on", r))
+	}
+	if len(rows) > 1 {
+		steps[len(steps)-1] += "; where an aggregate has events in several tables, they come one table after the other, and not in the order of the commits"
+	}
+	return steps
+}
+
+func (r *recovering) making() string {
+	return "make slot " + strconv.Quote(r.Config.Postgres.Slot) + " anew: " + r.slotErr.Error()
+}
+
+// lacking says how much of the tables Kafka lacks, where transaction ids do not tell what was
+// published. Empty: they do, or it cannot be found out now.
+func (r *recovering) lacking(ctx context.Context) string {
+	if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool {
+		return g.Reason != checkpoint.OldPrimary && (g.Copied || g.PublishedBefore == "" || g.Problem != "")
+	}) {
+		return ""
+	}
+	cfg, err := r.Load(config.NeedPostgres | config.NeedSink)
+	if err != nil || len(cfg.Kafka.Brokers) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, compareTime)
+	defer cancel()
+	var report *verify.Report
+	err = r.Run(ctx, cfg, readerSpec, func(s *command.Session) (err error) {
+		opt := verify.Options{Slot: cfg.Postgres.Slot, TimeColumn: cfg.Retention.TimeColumn, To: time.Now(), Margin: 10 * time.Minute, Shared: true, Whole: true}
+		if err := s.Conn.QueryRow(ctx, "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&opt.PublishedBefore); err != nil {
+			return err
+		}
+		report, err = verifycmd.Compare(ctx, s, opt)
+		return err
+	})
+	if sink.IsDenied(err) {
+		return "how much Kafka lacks is not known: " + strings.Join(strings.Fields(err.Error()), " ") + "; " + problem.HintOr(err, `"walpost verify" names the right`)
+	}
+	if err != nil {
+		return ""
+	}
+	lacks, expired := report.Counts[verify.Missing], int64(0)
+	for _, s := range report.Settled {
+		if s.What == "expired" || s.What == "compacted" {
+			expired += s.Events
+		}
+	}
+	text := fmt.Sprintf("Kafka lacks %d of %d events; %d of these are older than what it keeps, and may have been published", lacks+expired, report.Events, expired)
+	for i := range report.Findings {
+		if f := &report.Findings[i]; f.Why == verify.WhyUntimed {
+			text += fmt.Sprintf("; it may lack %d more: these rows have no time, which would tell whether their records were removed", f.Deleted)
+		}
+	}
+	if report.Deleted > 0 {
+		text += fmt.Sprintf(`; it may also lack the %d whose rows cleanup has deleted, which recover cannot publish: "walpost verify" counts those that are missing, `+
+			"and rows can be put back from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)", report.Deleted)
+	}
+	return text
+}
+
+// readerSpec is a second session, whose connection a comparison has to itself.
+var readerSpec = command.Spec{Purpose: "recover", Server: command.Newest}
+
+// compareTime bounds how long a plan may read the topics.
+const compareTime = time.Minute
+
+// print is the plan.
+func (r *recovering) print(ctx context.Context) error {
+	steps := r.steps(ctx)
+	for i := range steps {
+		steps[i] = r.WithFlags(steps[i])
+	}
+	lacking := r.lacking(ctx)
+	cost, unknown := r.cost(ctx)
+	return r.show(RecoveryPlan{r.gaps, lacking, steps, cost, unknown})
+}
+
+// cost estimates what recover would send, or says why that is not known.
+func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
+	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)
+	switch {
+	case r.Config.Messages() || r.Config.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
+		return &Cost{}, "" // no backfill
+	case len(r.Config.Kafka.Brokers) == 0:
+		return nil, "kafka.brokers is not set"
+	}
+	ctx, cancel := context.WithTimeout(ctx, CostTime)
+	defer cancel()
+	var estimated Cost
+	err := r.Run(ctx, r.Config, readerSpec, func(s *command.Session) (err error) {
+		estimated, err = r.estimate(ctx, s, gaps)
+		return err
+	})
+	if err != nil {
+		return nil, WhyNoCost(ctx, err)
+	}
+	return &estimated, ""
+}
+
+func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps []checkpoint.Gap) (cost Cost, err error) {
+	e := Estimate{Config: r.Config, Conn: reader.Conn}
+	if r.lacksSlot() && len(r.flags.Gaps) == 0 {
+		gap, err := checkpoint.ForeseeGap(ctx, e.Conn, r.Config.Postgres.Slot, r.info.SystemID)
+		if err != nil {
+			return cost, pg.Describe(err)
+		}
+		gaps = append(gaps, gap)
+	}
+	for i := range gaps {
+		gaps[i].Wanted = cmp.Or(r.wanted, gaps[i].Wanted)
+	}
+	if e.Translation, err = reader.Translation(ctx); err != nil {
+		return cost, err
+	}
+	if e.Translation.NoID {
+		return cost, errors.New("the records have no id header, by which events are found in Kafka")
+	}
+	if e.Kafka, err = r.KafkaScanner(ctx); err != nil {
+		return cost, err
+	}
+	defer e.Kafka.CloseIdle()
+	return e.Cost(ctx, gaps)
+}
+
+// warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.
+func (r *recovering) warnOfCapacity(ctx context.Context) {
+	if r.Config.Source != config.SourceSlot {
+		return
+	}
+	needed := 1
+	if !r.info.Exists {
+		needed++
+	}
+	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
+		r.Warn("the relay needs a second slot for a moment to read the table. Without it, newer events come before those of the gap: "+e.Text, e.HintText+"; do that before the relay starts")
+	}
+}

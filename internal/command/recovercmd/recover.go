@@ -1,0 +1,603 @@
+package recovercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/setup"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/slot"
+)
+
+// RecoverOptions are the operator's choices.
+type RecoverOptions struct {
+	Plan    bool
+	Wanted  checkpoint.Wanted
+	GiveUp  string  // the reason; empty: the gaps are filled
+	Gaps    []int64 // empty: all
+	Wait    time.Duration
+	Offline bool
+}
+
+// RecoveryPlan is the result of "recover --plan".
+type RecoveryPlan struct {
+	Gaps        []checkpoint.Gap
+	Lacking     string
+	Steps       []string
+	Cost        *Cost // nil: CostUnknown says why
+	CostUnknown string
+}
+
+// Recover fills or gives up gaps, or shows the plan.
+func Recover(ctx context.Context, a *command.App, f RecoverOptions, show func(RecoveryPlan) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	owners := make(map[int64]string) // the share of each open gap, if there are several
+	shares, err := a.SelectShares(ctx, cfg, func(conn *pgx.Conn, share string) (named bool, err error) {
+		gaps, err := checkpoint.OpenGaps(ctx, conn, share)
+		for _, g := range gaps {
+			owners[g.ID], named = share, named || len(f.Gaps) == 0 || slices.Contains(f.Gaps, g.ID)
+		}
+		return named, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range f.Gaps {
+		if cfg.Postgres.Shares > 1 && owners[id] == "" {
+			return cli.UsageError(fmt.Sprintf("--gap %d: no share has such an open gap", id), `"walpost status" shows the gaps`)
+		}
+	}
+	return a.RunShares(ctx, cfg, shares, command.Spec{Purpose: "recover", Server: command.SlotAndPrimary}, func(s *command.Session) error {
+		r := &recovering{Session: s, show: show, flags: f, wanted: f.Wanted, info: s.SlotInfo}
+		r.flags.Gaps = slices.DeleteFunc(slices.Clone(f.Gaps), func(id int64) bool { return owners[id] != s.Share })
+		return r.run(ctx)
+	})
+}
+
+func (r *recovering) run(ctx context.Context) (err error) {
+	f := r.flags
+	if r.info.InRecovery && r.Conn.PgConn().ParameterStatus("in_hot_standby") == "on" {
+		return cli.UsageError("only a standby answers, and gaps are noted on the primary: it is not known whether events are missing in Kafka",
+			"name the primary in --dsn beside the standby, also for the relay, and see that it runs")
+	}
+	if r.given, err = connection.Postgres(r.Config); err != nil {
+		return err
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	if err := r.RefuseForeignSlot(ctx); err != nil {
+		return err
+	}
+	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
+		if err := r.refuseNewSlot(ctx); err != nil {
+			return err
+		}
+	}
+	if f.GiveUp == "" {
+		if _, err := r.RefuseInDoubt(ctx); err != nil { // no relay would come to fill the gap
+			return err
+		}
+		if err := r.RefuseOtherKafka(ctx, r.Conn, r.info); err != nil {
+			return err
+		}
+	}
+	if f.Plan {
+		r.warnOfDeleting(ctx)
+	}
+	if len(r.gaps) == 0 && !r.lacksSlot() {
+		return r.noGap(ctx)
+	}
+	if !f.Plan || len(f.Gaps) > 0 { // a plan without --gap shows all gaps
+		if err := r.choose(); err != nil {
+			return err
+		}
+	}
+	if f.GiveUp == "" {
+		if err := r.refuseFrom(); err != nil {
+			return err
+		}
+		r.warnOfCapacity(ctx)
+	}
+	switch {
+	case f.Plan:
+		return r.print(ctx)
+	case f.GiveUp != "":
+		return r.Operate(ctx, command.Operation{Plan: r.givingUp(), Reason: f.GiveUp, GivesUp: true}, r.giveUp)
+	}
+	if hint := r.grants(); hint != "" {
+		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay may not read the outbox, from which it publishes what is missing: later it would come behind newer events"), HintText: hint}
+	}
+	before := r.quarantined(ctx)
+	if err := r.Operate(ctx, command.Operation{Plan: r.steps(ctx)}, r.do); err != nil {
+		return err
+	}
+	if more := r.quarantined(ctx) - before; more > 0 {
+		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s went into quarantine meanwhile", health.Plural(more, "event")), HintText: toQuarantine}
+	}
+	return nil
+}
+
+// refuseNewSlot is an error if the slot is missing for a reason that a new one would not fix: this is the wrong server,
+// a clone, a relay that polls, or a misspelt name.
+func (r *recovering) refuseNewSlot(ctx context.Context) error {
+	name := r.Config.Postgres.Slot
+	if two := slot.OnOlderPrimary(ctx, r.given, name, r.Application); two != nil {
+		return &problem.Error{Code: cli.Decision, Err: two}
+	}
+	if err := refuseClone(ctx, r.Session); err != nil {
+		return err
+	}
+	if err := r.ForgottenSource(ctx); err != nil {
+		return err
+	}
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	return setup.CheckKnown(ctx, r.Conn, name, tables)
+}
+
+// warnOfDeleting warns if the application deletes its outbox rows. That is only advice, so a failed query is ignored.
+func (r *recovering) warnOfDeleting(ctx context.Context) {
+	tables, err := r.Tables(ctx)
+	if err != nil || len(tables) == 0 {
+		return
+	}
+	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, tables); len(names) > 0 {
+		r.Warn(command.LostSlotText(names), "stop deleting rows in the application, and let retention.published delete them once they are in Kafka")
+	}
+}
+
+// recovering is one run of recover.
+type recovering struct {
+	*command.Session
+	show    func(RecoveryPlan) error
+	given   *pgx.ConnConfig // all hosts of the DSN
+	flags   RecoverOptions
+	wanted  checkpoint.Wanted
+	info    *slot.Info
+	slotErr error          // the slot is missing or lost
+	tables  []config.Table // the configured ones, or those that a connector selects
+	gaps    []checkpoint.Gap
+	left    []int64       // open gaps that --gap does not name
+	unread  []unreadable  // what the relay needs to read, and may not
+	start   pglogrepl.LSN // of the slot that was made
+	rows    int64         // to look at; 0: not known
+	older   *slot.Pinner  // the transaction that the relay waits for
+	relayed time.Time     // when a relay was last seen at work
+
+	unaged      int32 // the PID of slot.Info.Unaged at the last look; 0: there was none
+	unagedSince time.Time
+}
+
+func (r *recovering) look(ctx context.Context) (err error) {
+	err = slot.CheckSlot(r.info, r.ConnConfig.Database)
+	if err != nil && !errors.Is(err, slot.ErrNotFound) && !errors.Is(err, slot.ErrLost) {
+		return err
+	}
+	if r.slotErr = err; r.Config.Messages() {
+		r.slotErr = slot.WithoutTable(err)
+	}
+	r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
+	if errors.Is(err, checkpoint.ErrNoStore) {
+		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
+			return problem.WithHint(err, `as the owner, run "walpost init --grant-relay ROLE" for this role, then try again; a restore may have left the privileges out`)
+		}
+		return problem.WithHint(err, `"walpost init" makes the tables in which gaps are kept`)
+	}
+	source.Of(r.Config).DescribeGaps(r.gaps)
+	if err == nil {
+		err = r.findTables(ctx)
+	}
+	if err == nil {
+		r.unread, err = r.findUnreadable(ctx)
+	}
+	for _, g := range r.gaps {
+		if r.slotErr == nil && !r.info.Active && g.Reason == checkpoint.SlotLost && g.To == 0 {
+			// Only the relay has seen it: to the catalog the slot looks right.
+			r.slotErr = &slot.Error{Kind: slot.ErrLost, Text: g.Detail}
+		}
+	}
+	return err
+}
+
+func (r *recovering) findTables(ctx context.Context) error {
+	tables, err := r.Tables(ctx)
+	for _, t := range tables {
+		r.tables = append(r.tables, config.Table{Schema: t.Schema, Name: t.Name})
+	}
+	return err
+}
+
+// choose leaves the gaps that are meant. Where several are open, it takes none by itself to give it up: their
+// events are others, and may be wanted. Nor does it fill them all where the events of one may not be wanted.
+func (r *recovering) choose() error {
+	if len(r.flags.Gaps) == 0 {
+		return r.ask()
+	}
+	for _, id := range r.flags.Gaps {
+		if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool { return g.ID == id }) {
+			return cli.UsageError(fmt.Sprintf("--gap: there is no open gap %d", id), `"walpost recover --plan" shows them`)
+		}
+	}
+	r.gaps = slices.DeleteFunc(r.gaps, func(g checkpoint.Gap) bool {
+		named := slices.Contains(r.flags.Gaps, g.ID)
+		if !named {
+			r.left = append(r.left, g.ID)
+		}
+		return !named
+	})
+	return nil
+}
+
+// ask is an error where --gap has to say which gap is meant.
+func (r *recovering) ask() error {
+	done, hint := "published", checkpoint.Gap.Hint
+	if r.flags.GiveUp != "" {
+		done, hint = "given up", func(g checkpoint.Gap) string {
+			return fmt.Sprintf("walpost recover --give-up %s --gap %d", shell.Quote(r.flags.GiveUp), g.ID)
+		}
+	}
+	if len(r.gaps) < 2 || r.flags.GiveUp == "" && (!r.gaps[0].Apart || r.Config.Messages()) {
+		return nil
+	}
+	list := command.Problems{&problem.Error{Text: fmt.Sprintf("nothing is %s: %d gaps are open, and --gap does not say which one is meant", done, len(r.gaps))}}
+	for _, g := range r.gaps {
+		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, g), HintText: hint(g)})
+	}
+	return &problem.Error{Code: cli.Decision, Err: list}
+}
+
+func (r *recovering) givingUp() (plan []string) {
+	if r.needsSlot() {
+		plan = append(plan, r.making())
+	}
+	for _, g := range r.gaps {
+		plan = append(plan, fmt.Sprintf("close gap %d without publishing anything: %s", g.ID, g))
+	}
+	plan = append(plan, command.DeletesGivenUp(r.Config)...)
+	return plan
+}
+
+// lacksSlot is false where the relay polls.
+func (r *recovering) lacksSlot() bool {
+	return r.slotErr != nil && r.Config.Source != config.SourcePoll
+}
+
+// needsSlot says that what is given up has no end, because there is no slot: "walpost init" would note the same
+// events once more.
+func (r *recovering) needsSlot() bool {
+	endless := func(g checkpoint.Gap) bool { return g.To == 0 && !g.Unconfigured() }
+	return r.lacksSlot() && (len(r.gaps) == 0 || slices.ContainsFunc(r.gaps, endless))
+}
+
+func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
+	made := ""
+	if r.needsSlot() {
+		if err := r.makeSlot(ctx); err != nil {
+			return "", err
+		}
+		made = `; the new slot holds WAL until "walpost run" reads it; if no relay will run again: "walpost slot drop --reason retired"`
+		if len(r.gaps) == 0 { // no relay had noted it before
+			var err error
+			if r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot); err != nil {
+				return "", pg.Describe(err)
+			}
+		}
+	}
+	for _, g := range r.gaps {
+		if _, err := checkpoint.CloseGap(ctx, r.Conn, r.Config.Postgres.Slot, g.ID, stored.GivenUp+r.flags.GiveUp); err != nil {
+			return "", pg.Describe(err)
+		}
+	}
+	// A gap that a replay has mended is closed in the same way as one whose events are lost. verify reads no messages and no marks.
+	if !r.Config.Messages() && r.Config.Postgres.MarkColumn == "" {
+		made += "; " + r.WithFlags(`this does not tell whether events are missing: "walpost verify --settle 0s" does, as far as the table has their rows`)
+	}
+	return fmt.Sprintf("%s closed without publishing anything: %s%s", health.Plural(int64(len(r.gaps)), "gap"), r.flags.GiveUp, made), nil
+}
+
+func (r *recovering) do(ctx context.Context, _ string) (string, error) {
+	if r.slotErr != nil {
+		// A supervisor starts the relay again and again. A relay that found the slot and no request would stream newer events first.
+		if !r.Config.Messages() {
+			if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, r.gaps, r.wanted); err != nil {
+				return "", pg.Describe(err)
+			}
+		}
+		if err := r.makeSlot(ctx); err != nil {
+			return "", err
+		}
+		err := r.noteUnknown(ctx)
+		if err == nil {
+			r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
+		}
+		if err != nil {
+			return "", pg.Describe(err)
+		}
+		left := r.left
+		if err := r.choose(); err != nil { // the gap of the slot is among them now
+			return "", err
+		}
+		r.left = left // that gap is no secret
+	}
+	if r.Config.Messages() {
+		return "", r.open(ctx)
+	}
+	n, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, r.gaps, r.wanted)
+	if err != nil {
+		return "", pg.Describe(err)
+	}
+	if n == 0 && len(r.gaps) == 0 {
+		return "nothing is known to be missing in Kafka", nil
+	}
+	if !r.flags.Offline {
+		return r.await(ctx)
+	}
+	outcome, _, err := r.WithRelay(ctx, r.await)
+	return outcome, err
+}
+
+// open says of logical messages that nothing can be published again.
+func (r *recovering) open(ctx context.Context) error {
+	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
+	if err != nil {
+		return pg.Describe(err)
+	}
+	var list command.Problems
+	for _, g := range checkpoint.OfMessages(gaps) {
+		list = append(list, command.GapProblem(g))
+	}
+	return &problem.Error{Code: cli.Findings, Err: list}
+}
+
+// noteUnknown notes a gap also where no checkpoint tells that events were published
+// from the slot that is gone: it may never have been read, or by a relay without the
+// rights for a checkpoint. Then all rows may be missing.
+func (r *recovering) noteUnknown(ctx context.Context) error {
+	if len(r.gaps) > 0 {
+		return nil // a relay may have filled them by now
+	}
+	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
+	if err != nil || len(gaps) > 0 {
+		return err
+	}
+	return checkpoint.NoteGap(ctx, r.Conn, r.Config.Postgres.Slot, checkpoint.Gap{
+		To: r.start, Reason: checkpoint.SlotMissing,
+		Detail: fmt.Sprintf("%v, and nothing tells what was published from it", r.slotErr),
+	})
+}
+
+// makeSlot does what init does, which also notes the gap.
+func (r *recovering) makeSlot(ctx context.Context) error {
+	if errors.Is(r.slotErr, slot.ErrLost) {
+		const drop = `select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1 and not active`
+		if _, err := r.SlotConn.Exec(ctx, drop, r.Config.Postgres.Slot); err != nil {
+			return pg.Describe(err)
+		}
+	}
+	check, err := rows.CheckTable(r.Config)
+	if err != nil {
+		return err
+	}
+	opt := setup.Options{
+		Slot: r.Config.Postgres.Slot, Publication: r.Config.Postgres.Publication, Tables: rows.SlotTables(r.Config.Postgres.Tables),
+		Failover: true, CheckTable: check, Checkpoint: true, Messages: r.Config.Messages(),
+		Wait: max(r.flags.Wait, slot.DefaultWait),
+	}
+	if r.Connector != nil {
+		if err := r.ConnectorSetup(ctx, r.Config, &opt); err != nil {
+			return err
+		}
+		opt.LaterSlot = false // what is missing comes from the table, and not with a first snapshot
+	}
+	result, err := setup.Run(ctx, r.given, opt)
+	if err != nil {
+		return err
+	}
+	if r.start, err = pglogrepl.ParseLSN(result.StartLSN); err != nil {
+		return err
+	}
+	r.Note(fmt.Sprintf("slot %q is made anew, from %s on", opt.Slot, result.StartLSN))
+	return nil
+}
+
+// await waits until the relay has closed the gaps.
+func (r *recovering) await(ctx context.Context) (string, error) {
+	deadline := time.NewTimer(r.flags.Wait)
+	defer deadline.Stop()
+	tick := time.NewTicker(500 * time.Millisecond)
+	defer tick.Stop()
+	p := cli.NewProgress(r.Stderr, nil)
+	defer p.End()
+	var held error
+	if r.info.Active {
+		r.relayed = time.Now()
+	}
+	for asked := time.Now(); ; {
+		said, done, err := r.progress(ctx, p)
+		if done {
+			r.awaitStream(ctx, p)
+			r.awaitWaiting(ctx, p)
+		}
+		if err != nil || done {
+			return said, err
+		}
+		if time.Since(asked) > pg.LongWait {
+			held, asked = r.RelayStall(ctx), time.Now()
+		}
+		if held != nil {
+			said = held.Error() + "; " + r.WithFlags(problem.Hint(held))
+		}
+		p.Note(said)
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		case <-deadline.C:
+			return "", command.NotDone(fmt.Sprintf("the gaps are still open after %s", r.flags.Wait), r.RelayStall(ctx), "")
+		}
+	}
+}
+
+// awaitStream waits until the relay that has filled the gaps streams again. It gave the slot back while it read the
+// table, and "walpost status" would say in that moment that no relay runs.
+func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
+	if r.Running != nil || r.Config.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, betweenSessions)
+	defer cancel()
+	for {
+		info, err := slot.Inspect(context.WithoutCancel(ctx), r.SlotConn, r.Config.Postgres.Slot)
+		if err != nil {
+			return
+		}
+		live := status.FetchLive(ctx, r.Config.Admin.Listen, info)
+		if info.Active && (live == nil || live.Streaming && !live.StillLooking()) {
+			return
+		}
+		p.Note("waiting until the relay streams again")
+		if retry.Wait(ctx, 100*time.Millisecond) != nil {
+			return
+		}
+	}
+}
+
+// split tells the gaps that are to be filled now from those that an operator has not seen in the plan. One that
+// was noted since is filled, too, if the plan has all its rows. What the relay fills by itself is waited for.
+func (r *recovering) split(open []checkpoint.Gap) (gaps, others []checkpoint.Gap) {
+	oldest := checkpoint.OldestOf(r.gaps)
+	for _, g := range open {
+		if slices.Contains(r.left, g.ID) {
+			continue
+		}
+		planned := slices.ContainsFunc(r.gaps, func(p checkpoint.Gap) bool { return p.ID == g.ID })
+		within := g.Reason != checkpoint.AnotherKafka && checkpoint.OldestOf(append(slices.Clone(r.gaps), g)) == oldest
+		if planned || within || g.Requested {
+			gaps = append(gaps, g)
+		} else {
+			others = append(others, g)
+		}
+	}
+	return gaps, others
+}
+
+func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string, done bool, err error) {
+	open, err := checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
+	if err != nil {
+		return "", false, pg.Describe(err)
+	}
+	gaps, others := r.split(open)
+	for _, g := range gaps {
+		if !g.Requested && g.Problem != "" {
+			text, _, _ := strings.Cut(g.Problem, "; ")
+			_, hint, _ := strings.Cut(g.Hint(), "; ") // names the gap
+			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
+		}
+	}
+	if len(gaps) == 0 {
+		how, err := checkpoint.ClosedBecause(ctx, r.Conn, r.Config.Postgres.Slot)
+		if err != nil {
+			return "", false, pg.Describe(err)
+		}
+		if len(others) > 0 {
+			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was noted meanwhile, and is still open: %w", how, command.GapProblem(others[0])), HintText: others[0].Hint()}
+		}
+		return how + r.inQuarantine(ctx), true, nil
+	}
+	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
+		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), HintText: gaps[0].Hint()}
+	}
+	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
+		if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, gaps, r.wanted); err != nil {
+			return "", false, pg.Describe(err)
+		}
+	}
+	if read := gaps[0].Read; read > 0 {
+		r.relayed = time.Now()
+		p.Show("rows of the table", read, max(read, r.rows))
+		return "the relay publishes what is missing", false, nil
+	}
+	info, err := slot.Inspect(ctx, r.SlotConn, r.Config.Postgres.Slot)
+	if err == nil && info.InRecovery {
+		err = info.FindOpenTransaction(ctx, r.Conn)
+	}
+	if err != nil {
+		return "", false, err
+	}
+	if info.Active {
+		r.relayed = time.Now()
+	}
+	if p := info.RestartPinner; p != nil && info.Active {
+		if r.older == nil || r.older.PID != p.PID || r.older.Prepared != p.Prepared {
+			r.older = p // said once, and not again with each second
+		}
+		return health.OlderText(r.older), false, nil
+	}
+	if p := info.Unaged; p == nil || p.PID != r.unaged {
+		if r.unaged, r.unagedSince = 0, time.Now(); p != nil {
+			r.unaged = p.PID
+		}
+	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
+		return "nothing is published from the table yet. " + health.UnagedText(p), false, nil
+	}
+	if r.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
+		return "the relay publishes what is missing", false, nil
+	}
+	if r.relayRuns(ctx, info) {
+		return `waiting for the relay that runs; "walpost status" says how it is`, false, nil
+	}
+	return `waiting for a relay: "walpost run", or --offline, publishes what is missing before it streams`, false, nil
+}
+
+// betweenSessions is how long a relay that was seen is taken to run. After a refill it waits, without the slot, until the server has counted deleted rows.
+const betweenSessions = checkpoint.CountedWithin + 10*time.Second
+
+// relayRuns says whether there is a relay, though none has the slot: it gives the slot back while it reads the table.
+func (r *recovering) relayRuns(ctx context.Context, info *slot.Info) bool {
+	return time.Since(r.relayed) < betweenSessions || status.FetchLive(ctx, r.Config.Admin.Listen, info) != nil
+}
+
+// quarantined counts the events there that do not wait for the backfill; 0 also where that is not known.
+func (r *recovering) quarantined(ctx context.Context) int64 {
+	q, _ := r.Quarantine(ctx)
+	return q.Events - waitedForLoss(q)
+}
+
+const toQuarantine = `"walpost status" names the command that mends each reason`
+
+// inQuarantine is what the outcome says of events that wait there; empty: none do. A gap is closed also when Kafka has refused its events.
+func (r *recovering) inQuarantine(ctx context.Context) string {
+	events := r.quarantined(ctx)
+	if events == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; but the quarantine has %s, which may be of the gap: %s", health.Plural(events, "event"), toQuarantine)
+}

@@ -1,0 +1,75 @@
+package recovercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/sink"
+)
+
+// A relay notes what a partition has lost only when that has a leader again, and up to a minute later. Until then there is no
+// gap, and that proves nothing.
+
+// unseen is an error while a partition that was written does not show that it has its records.
+func (r *recovering) unseen(ctx context.Context) error {
+	if r.Config.Sink != config.SinkKafka {
+		return nil
+	}
+	left, err := r.Checkpoint(ctx)
+	if err != nil || left == nil {
+		return err
+	}
+	had := command.HadRecords(left)
+	if len(had) == 0 {
+		return nil
+	}
+	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.Conn, r.Config.Postgres.Slot); len(deleted) > 0 {
+		return &problem.Error{Code: cli.Findings, Err: command.ProblemsOf(health.DeletedTopics(deleted))}
+	}
+	if len(r.Config.Kafka.Brokers) == 0 {
+		r.Note("Kafka is not asked whether all partitions have their records: kafka.brokers is not set")
+		return r.unavailable(ctx)
+	}
+	kafka, err := r.KafkaReader()
+	if err != nil {
+		return err
+	}
+	lost, err := command.LostTopic(ctx, kafka, had, left.TopicIDs)
+	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
+		return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + e.Error()), HintText: e.Hint()}
+	}
+	if err != nil {
+		return &problem.Error{
+			Code: cli.Failure, Err: fmt.Errorf(command.NotKnownYet+"no gap is noted, and Kafka has not answered here: %w", err),
+			HintText: `check kafka.brokers and the login, and run this again; "walpost status" says how the relay is`,
+		}
+	}
+	if lost != "" {
+		return &problem.Error{
+			Code: cli.Findings, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet", lost),
+			HintText: `run this again in a minute; if it says the same, start or restart "walpost run" first, and check that kafka.brokers here names the relay's cluster`,
+		}
+	}
+	return nil
+}
+
+// unavailable is an error while events wait in quarantine for a partition that takes nothing.
+func (r *recovering) unavailable(ctx context.Context) error {
+	q, err := r.Quarantine(ctx)
+	if err != nil {
+		return err
+	}
+	for _, reason := range q.Reasons {
+		if reason.Reason == sink.Unavailable {
+			return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + health.Meaning(&reason)), HintText: `"walpost status" says what brings the partition back; then run this again`}
+		}
+	}
+	return nil
+}

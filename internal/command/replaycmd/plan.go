@@ -1,0 +1,460 @@
+package replaycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot"
+)
+
+// The plan of a replay: what it publishes, what it leaves out, and why it is refused.
+
+// replayPlan says what a run publishes.
+type replayPlan struct {
+	Plan   []string         `json:"plan"` // for people
+	Events int64            `json:"events"`
+	Bytes  int64            `json:"bytes"` // keys, payloads and headers
+	Topics map[string]int64 `json:"topics"`
+	Left   map[string]int64 `json:"left_out"`
+	// There is how many of the events are in their topics as the relay has written them;
+	// null: they were not looked for.
+	There    *int64 `json:"still_in_topics"`
+	ThereAll bool   `json:"topics_read"` // false: there may be more
+	Behind   bool   `json:"relay_is_behind"`
+	// Newer are rows that are left out because nothing tells whether they are published; null: there are none.
+	Newer *replayNewer `json:"newer_rows"`
+	// Cleaned is null where cleanup has deleted no row that may be selected.
+	Cleaned *replayCleaned `json:"deleted_between"`
+
+	search      *sink.Search
+	oldest      time.Time
+	quarantined map[string]bool // aggregates, with their topics
+	tooLarge    []string        // ids
+	orders      []string
+	topics      map[string]sink.TopicInfo
+	gaps        []checkpoint.Gap
+	lost        bool // the row at which the run had stopped
+}
+
+// replayCleaned is the part of the selected time in which cleanup has deleted rows. The ledger does not tell of which
+// topics or aggregates they were.
+type replayCleaned struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+func (c *replayCleaned) String() string {
+	return fmt.Sprintf("cleanup has deleted rows of that time, between %s and %s", c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
+}
+
+// withoutRows is how consumers get events whose rows are deleted.
+const withoutRows = "let the consumers read their topics again from there, or put the rows back from a backup (docs/operator-commands.md#events-whose-rows-are-deleted)"
+
+// lookAtLedger finds out whether cleanup has deleted rows that may be selected. It comes after they are counted.
+func (r *replaying) lookAtLedger(ctx context.Context) error {
+	p, sel := &r.plan, r.sel
+	found := p.Events
+	for _, n := range p.Left {
+		found += n
+	}
+	if r.before != nil {
+		found += r.before.Events
+	}
+	named := int64(len(slices.Compact(slices.Sorted(slices.Values(sel.Events)))))
+	if named > 0 && found >= named {
+		return nil // each event that is named has its row
+	}
+	if found > 0 && found < named {
+		r.Warn(fmt.Sprintf("only %d of the %d events that are named are selected", found, named), "the others have no row, are not published yet, or do not fit the other flags")
+	}
+	tables := make([]string, len(r.source.Tables))
+	for i, def := range r.source.Tables {
+		tables[i] = def.Table.String()
+	}
+	lines, err := checkpoint.CleanedOf(ctx, r.Conn, r.Config.Postgres.Slot, tables, sel.From, sel.To)
+	if err := command.OptionalStore(err); err != nil {
+		return err
+	}
+	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
+		return nil
+	}
+	c := &replayCleaned{From: lines[0].Oldest, To: lines[0].Newest}
+	for _, line := range lines {
+		if line.Oldest.Before(c.From) {
+			c.From = line.Oldest
+		}
+		if line.Newest.After(c.To) {
+			c.To = line.Newest
+		}
+	}
+	if c.From.Before(sel.From) {
+		c.From = sel.From
+	}
+	if !sel.To.IsZero() && c.To.After(sel.To) {
+		c.To = sel.To
+	}
+	p.Cleaned = &replayCleaned{From: c.From.UTC(), To: c.To.UTC()}
+	return nil
+}
+
+// replayNewer are rows that were written after the oldest open transaction had begun.
+type replayNewer struct {
+	Rows int64      `json:"rows"`
+	From *time.Time `json:"from"` // null: no column tells
+	To   *time.Time `json:"to"`
+	open string     // the transaction, and what ends it; empty: not known
+}
+
+// add counts the rows of another table.
+func (p *replayPlan) add(s slot.Span) {
+	if s.Rows == 0 {
+		return
+	}
+	if p.Newer == nil {
+		p.Newer = &replayNewer{}
+	}
+	n := p.Newer
+	n.Rows += s.Rows
+	if !s.First.IsZero() && (n.From == nil || s.First.Before(*n.From)) {
+		n.From = &s.First
+	}
+	if !s.Last.IsZero() && (n.To == nil || s.Last.After(*n.To)) {
+		n.To = &s.Last
+	}
+}
+
+func (n *replayNewer) String() string {
+	if n.From == nil {
+		return fmt.Sprintf("%d of the newest rows", n.Rows)
+	}
+	return fmt.Sprintf("%d rows that were written from %s to %s", n.Rows, n.From.Format(time.RFC3339), n.To.Format(time.RFC3339))
+}
+
+// later says how these rows are published again.
+func (p *replayPlan) later() string {
+	hint := "when no transaction is open that is older than these rows, run this again"
+	if p.Behind {
+		hint = "when the relay has published them, run this again"
+	}
+	if n := p.Newer; n.From != nil { // the end is left out
+		hint += fmt.Sprintf(" with --from %s --to %s", n.From.Format(time.RFC3339Nano), n.To.Add(time.Microsecond).Format(time.RFC3339Nano))
+	}
+	return hint
+}
+
+// mostSearched bounds how many events are looked for in the topics: they take some 60 MB.
+const mostSearched = 2_000_000
+
+// count reads what is to be published.
+func (r *replaying) count(ctx context.Context) error {
+	p := &r.plan
+	p.Topics, p.Left, p.quarantined, p.oldest = map[string]int64{}, map[string]int64{}, map[string]bool{}, time.Now()
+	if r.flags.Plan {
+		p.search = sink.NewSearch(mostSearched)
+	}
+	if !r.sel.From.IsZero() {
+		p.oldest = r.sel.From
+	}
+	show := cli.NewProgress(r.Stderr, nil)
+	defer show.End()
+	var done, total int64
+	err := r.source.Read(ctx, r.place(), Reader{
+		Begin: func(table *slot.Definition, rows int64, order slot.Order) {
+			done, total = 0, rows
+			p.orders = append(p.orders, orderText(table, order))
+		},
+		Newer: p.add,
+		Lost:  func(*slot.Definition) { p.lost = true },
+		Event: func(rec *sink.Record) error {
+			p.Events++
+			p.Bytes += recordBytes(rec)
+			if rec.Time.Before(p.oldest) {
+				p.oldest = rec.Time
+			}
+			if p.search != nil {
+				p.search.Add(rec)
+			}
+			topic := rec.Topic
+			if r.sel.ToTopic != "" {
+				topic = r.sel.ToTopic
+			}
+			p.Topics[topic]++
+			return nil
+		},
+		Left: func(rec *sink.Record, why LeftOut) {
+			p.Left[string(why)]++
+			if why == LeftTooLarge && len(p.tooLarge) < 10 {
+				p.tooLarge = append(p.tooLarge, cli.Printable([]byte(route.EventID(r.source.Translator, rec.Headers))))
+			}
+			if why == LeftQuarantined && len(p.quarantined) < 1000 {
+				p.quarantined[fmt.Sprintf("%s in %s", cli.Printable(rec.Key), rec.Topic)] = true
+			}
+		},
+		After: func(_ Place, rows int64) error {
+			done += rows
+			show.Show("rows looked at", done, total)
+			return nil
+		},
+	})
+	if err != nil {
+		return err
+	}
+	if p.Newer != nil && !p.Behind {
+		info, err := slot.Inspect(ctx, r.Conn, r.Config.Postgres.Slot)
+		if err != nil {
+			return err
+		}
+		if open := info.RestartPinner; open != nil {
+			p.Newer.open = health.Pinner(open) + "; to end it: " + open.End()
+		}
+	}
+	if err := r.lookAtLedger(ctx); err != nil {
+		return err
+	}
+	if err := r.lookAtTopics(ctx); err != nil {
+		return err
+	}
+	p.Plan = r.steps()
+	return nil
+}
+
+func (r *replaying) place() Place {
+	if r.before == nil {
+		return Place{}
+	}
+	return Place{Table: r.before.Table, Row: r.before.Place}
+}
+
+func recordBytes(rec *sink.Record) int64 {
+	n := len(rec.Key) + len(rec.Value)
+	for _, h := range rec.Headers {
+		n += len(h.Name) + len(h.Value)
+	}
+	return int64(n)
+}
+
+func orderText(table *slot.Definition, order slot.Order) string {
+	text := fmt.Sprintf("read %s in the order of %s", table, order.By)
+	if !order.Exact {
+		text += "; events of one aggregate can be exchanged where their transactions waited for the same lock, and --snapshot-order names a column that is better"
+	}
+	return text
+}
+
+// lookAtTopics finds out where an old event would take the place of a newer one.
+func (r *replaying) lookAtTopics(ctx context.Context) error {
+	k, err := r.sink(nil)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(r.flags.Wait, time.Second))
+	defer cancel()
+	if r.plan.topics, err = k.DescribeTopics(ctx, slices.Collect(maps.Keys(r.plan.Topics))); err == nil {
+		return nil
+	}
+	for _, h := range k.Status().Holds {
+		if h.Err != nil {
+			err = h.Err
+		}
+	}
+	return err
+}
+
+// sink makes one of the run's own.
+func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
+	return r.NewSink("replay", acked)
+}
+
+// steps are the plan for people.
+func (r *replaying) steps() []string {
+	p := &r.plan
+	var where []string
+	for _, name := range slices.Sorted(maps.Keys(p.Topics)) {
+		where = append(where, fmt.Sprintf("%s (%d)", name, p.Topics[name]))
+	}
+	if len(where) > 10 {
+		where = append(where[:10], fmt.Sprintf("%d more topics", len(p.Topics)-10))
+	}
+	first := fmt.Sprintf("publish %d events with %s again", p.Events, health.Size(&p.Bytes))
+	if len(where) > 0 {
+		first += " to " + strings.Join(where, ", ")
+	}
+	if rate := r.flags.Rate; rate > 0 && p.Events > 0 {
+		first += fmt.Sprintf(", %g in a second: %s", rate, time.Duration(float64(p.Events)/rate*float64(time.Second)).Round(time.Second))
+	}
+	steps := append([]string{first}, p.orders...)
+	if p.lost {
+		steps = append(steps, "begin with the table again: the row at which the run had stopped was deleted, or moved")
+	}
+	if p.Cleaned != nil {
+		steps = append(steps, "leave out events that have no row any more: "+p.Cleaned.String())
+	}
+	if p.Behind {
+		steps = append(steps, "leave out what the relay has yet to publish: it is behind, or does not run")
+	}
+	if n := p.Newer; n != nil {
+		text := "leave out " + n.String()
+		if !p.Behind {
+			text += ", for nothing tells whether they are published while an older transaction is open"
+		}
+		if n.open != "" {
+			text += ": " + n.open
+		}
+		steps = append(steps, text, p.later())
+	}
+	for _, left := range []struct {
+		why  LeftOut
+		text string
+	}{
+		{LeftDiscarded, "leave out %d events that were discarded in quarantine"},
+		{LeftReplaced, "leave out %d events that were published in another form from quarantine, which is not kept"},
+		{LeftQuarantined, "leave out %d events of aggregates that have events in quarantine"},
+		{LeftUnmade, "leave out %d events that are in quarantine because their rows make none"},
+	} {
+		if n := p.Left[string(left.why)]; n > 0 {
+			steps = append(steps, fmt.Sprintf(left.text, n))
+		}
+	}
+	if n := p.Left[string(LeftTooLarge)]; n > 0 {
+		steps = append(steps, fmt.Sprintf("leave out %d events whose rows PostgreSQL cannot print, such as %s", n, strings.Join(p.tooLarge, ", ")))
+	}
+	for i := range p.gaps {
+		if unseen := p.gaps[i].Unseen(); unseen != "" {
+			steps = append(steps, fmt.Sprintf("gap %d may have events that this does not publish: %s", p.gaps[i].ID, unseen))
+		}
+		if p.gaps[i].Polled || p.gaps[i].NeedsReplay() {
+			continue // "walpost recover" publishes nothing there
+		}
+		steps = append(steps, fmt.Sprintf("gap %d is open, and \"walpost recover\" has yet to publish what is missing: run that first, for it does not count what is published here, and would send it again", p.gaps[i].ID))
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
+		if i := p.topics[name]; i.Compacted && !i.Empty {
+			steps = append(steps, fmt.Sprintf("topic %s is compacted: the last event of a key that is published again takes the place of newer ones", name))
+		}
+	}
+	return steps
+}
+
+// refused says why the run must not begin; nil: it may.
+func (r *replaying) refused() error {
+	p := &r.plan
+	if n := len(p.quarantined); n > 0 && !r.flags.WithoutQuarantined && !r.sel.WithoutQuarantined {
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("%d aggregates have events in quarantine, such as %s, or their whole topic has: what is published again would come between", n, slices.Min(slices.Collect(maps.Keys(p.quarantined)))),
+			HintText: `mend those first: "walpost quarantine list" shows them; or leave such aggregates out with --without-quarantined`,
+		}
+	}
+	if p.Events == 0 {
+		e := &problem.Error{Code: cli.Findings, Err: errors.New("no event is selected that is published and still in the table")}
+		if p.Cleaned != nil {
+			e.HintText = "cleanup has deleted rows of that time: " + withoutRows
+		}
+		if p.Newer != nil {
+			e.Err, e.HintText = fmt.Errorf("%w; %s are left out", e.Err, p.Newer), p.later()
+		}
+		return e
+	}
+	if r.flags.Overwrite || r.before != nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
+		switch i := p.topics[name]; {
+		case i.Empty && i.Compacted && r.relayWrites(name):
+			r.sel.Fills = name
+		case i.Empty:
+		case i.Compacted:
+			return &problem.Error{
+				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the last of its key", name),
+				HintText: "publish to a new topic with --to-topic, or say --overwrite if that is meant",
+			}
+		case i.Unknown != nil:
+			return command.CompactionUnknown(name, i.Unknown)
+		}
+	}
+	return nil
+}
+
+// relayWrites says whether a relay publishes to a topic, when one runs.
+func (r *replaying) relayWrites(topic string) bool {
+	if r.sel.ToTopic == "" || topic == r.Config.Topic {
+		return true
+	}
+	return r.left != nil && slices.ContainsFunc(slices.Collect(maps.Keys(r.left.Offsets)), func(p checkpoint.Partition) bool { return p.Topic == topic })
+}
+
+// relayRuns says whether a relay is connected, or has the cursor.
+func (r *replaying) relayRuns(ctx context.Context) (bool, error) {
+	users, err := slot.KnownUsers(ctx, r.Conn, r.Config.Postgres.Slot) // one that decodes on a standby is connected here, too
+	if err != nil {
+		return false, command.WithExitCode(err) // publish goes by the code
+	}
+	cursor, _ := checkpoint.ReadCursor(ctx, r.Conn, r.Config.Postgres.Slot) // an error has come where the published events are counted
+	return len(users) > 0 || cursor != nil && cursor.Held, nil
+}
+
+// alone refuses to fill a compacted topic beside a relay: an old event would take the place of a new one. begun says that
+// events of this run are in Kafka.
+func (r *replaying) alone(ctx context.Context, begun bool) error {
+	if r.sel.Fills == "" || r.flags.Overwrite {
+		return nil
+	}
+	if runs, err := r.relayRuns(ctx); err != nil || !runs {
+		return err
+	}
+	if begun {
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay has started that publishes to it: an old event may have taken the place of a new one", r.sel.Fills),
+			HintText: "stop the relay, begin the replay anew with --overwrite and without --to, and start the relay again: the newest event of each key comes last then",
+		}
+	}
+	return &problem.Error{
+		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would take the place of one that comes during the replay", r.sel.Fills),
+		HintText: "stop the relay, replay, and start it again: new events wait meanwhile, and come last. Or say --overwrite if no event comes",
+	}
+}
+
+// stillThere counts the events that are in their topics.
+func (r *replaying) stillThere(ctx context.Context) {
+	p := &r.plan
+	if p.Events == 0 {
+		return
+	}
+	k, err := r.sink(nil)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.flags.Wait)
+	defer cancel()
+	sought := p.search.Len()
+	const clocks = 5 * time.Minute // the clocks of PostgreSQL and of the brokers may differ by this
+	since := p.oldest.Add(-clocks)
+	if r.sel.From.IsZero() {
+		since = time.Time{}
+	}
+	found, all := k.Find(ctx, p.search, since)
+	p.There, p.ThereAll = new(int64(found)), all && int64(sought) == p.Events
+	text := fmt.Sprintf("%d of them are still in the topics to which the relay has published them", found)
+	if !p.ThereAll {
+		text = "at least " + text + "; there may be more, for not all could be read in " + r.flags.Wait.String()
+	}
+	p.Plan = append(p.Plan, text)
+}
+
+func (p *replayPlan) print(a *command.App) error {
+	if a.JSON() {
+		return cli.WriteJSON(a.Stdout, p)
+	}
+	return a.PrintSteps(p.Plan)
+}

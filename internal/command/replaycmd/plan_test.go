@@ -1,0 +1,45 @@
+package replaycmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/slot"
+)
+
+// TestReplayBesideAGap: the plan does not name "walpost recover" where that publishes nothing.
+func TestReplayBesideAGap(t *testing.T) {
+	t.Parallel()
+	for _, polled := range []bool{false, true} {
+		r := &replaying{flags: &ReplayOptions{}}
+		r.plan.gaps = []checkpoint.Gap{{ID: 1, Polled: polled}}
+		if plan := strings.Join(r.steps(), "\n"); strings.Contains(plan, "walpost recover") == polled {
+			t.Errorf("polled %t: %s", polled, plan)
+		}
+	}
+}
+
+// TestReplayIsNotComplete: the plan says which rows are left out because an older transaction is open, and how they are published later.
+func TestReplayIsNotComplete(t *testing.T) {
+	t.Parallel()
+	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	r := &replaying{flags: &ReplayOptions{}}
+	r.plan.add(slot.Span{Rows: 2, First: at, Last: at.Add(time.Minute)})
+	r.plan.add(slot.Span{Rows: 1, First: at.Add(-time.Minute), Last: at})
+	r.plan.add(slot.Span{})
+	want := "run this again with --from 2026-01-02T03:03:05Z --to 2026-01-02T03:05:05.000001Z"
+	if plan := strings.Join(r.steps(), "\n"); !strings.Contains(plan, "leave out 3 rows that were written from 2026-01-02T03:03:05Z to 2026-01-02T03:05:05Z") || !strings.Contains(plan, want) {
+		t.Errorf("plan:\n%s", plan)
+	}
+	if err := r.refused(); err == nil || !strings.Contains(err.Error(), "3 rows") || !strings.Contains(problem.Hint(err), want) {
+		t.Errorf("none is published: %v", err)
+	}
+	r.plan = replayPlan{}
+	r.plan.add(slot.Span{Rows: 1})
+	if plan := strings.Join(r.steps(), "\n"); !strings.Contains(plan, "1 of the newest rows") || strings.Contains(plan, "--from") {
+		t.Errorf("without times:\n%s", plan)
+	}
+}

@@ -1,0 +1,110 @@
+package replaycmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/pg"
+)
+
+// The publishing of a replay, with progress that is saved for --resume.
+
+// publish does what the plan says.
+func (r *replaying) publish(ctx context.Context, name string) (string, error) {
+	selection, err := json.Marshal(r.sel)
+	if err != nil {
+		return "", err
+	}
+	state := checkpoint.Replay{Run: name, Slot: r.Config.Postgres.Slot, Selection: selection}
+	if r.before != nil {
+		state = *r.before
+	}
+	if err := LockRun(ctx, r.source.Conn, name); err != nil {
+		return "", err
+	}
+	resumable := true
+	if err := state.Save(ctx, r.Conn); errors.Is(err, checkpoint.ErrNoStore) {
+		resumable = false
+		r.Warn("this run cannot be resumed: "+err.Error(), `"walpost init" makes walpost.replay; "walpost init --grant-relay ROLE" grants the privileges`)
+	} else if err != nil {
+		return "", pg.Describe(err)
+	}
+	r.Note("run " + name)
+	progress := cli.NewProgress(r.Stderr, nil)
+	defer progress.End()
+	run := &Run{
+		Name: name, Source: &r.source, ToTopic: r.sel.ToTopic, Rate: r.flags.Rate, From: r.place(), Events: state.Events,
+		Save: func(ctx context.Context, at Place, events int64, finished bool) error {
+			if err := r.alone(ctx, true); err != nil {
+				return err
+			}
+			state.Table, state.Place, state.Events, state.Finished = at.Table, at.Row, events, finished
+			if !resumable {
+				return nil
+			}
+			return state.Save(ctx, r.Conn)
+		},
+	}
+	of := state.Events + r.plan.Events
+	run.Show = func(events int64, waits string) {
+		if waits != "" {
+			progress.Note("Kafka takes nothing for now: " + waits)
+		}
+		progress.Show("published again", events, of)
+	}
+	k, err := r.sink(run.Acked)
+	if err != nil {
+		return "", &problem.Error{Code: cli.Usage, Err: err}
+	}
+	run.Sink = k
+	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
+	ended := make(chan error, 1)
+	go func() { ended <- k.Run(sending) }()
+	err = run.Do(ctx)
+	stop()
+	if failed := <-ended; err == nil {
+		err = failed
+	}
+	progress.End()
+	if e := command.Coded(err); e != nil && e.Code == cli.Decision {
+		return "", e // a relay has started: to resume would not help
+	}
+	if err == nil && state.Events < of {
+		return "", &problem.Error{
+			Code:     cli.Findings,
+			Err:      fmt.Errorf("only %d of %d events are published again: the rows of the others were deleted, updated or moved meanwhile, as by VACUUM FULL", state.Events, of),
+			HintText: "select the same events again, without --resume; those that are published come once more",
+		}
+	}
+	if err == nil {
+		outcome := fmt.Sprintf("%d events are published again; their header walpost-replay is %s", state.Events, name)
+		if n := r.plan.Newer; n != nil {
+			outcome += fmt.Sprintf("; %s are left out: %s", n, r.plan.later())
+		}
+		return outcome, nil
+	}
+	hint := "go on with: walpost replay --resume " + shell.Quote(name)
+	if r.Config.Retention.Published > 0 {
+		hint += "; until then cleanup may delete rows that the run has not published yet"
+	}
+	if !resumable {
+		hint = ""
+	}
+	if errors.Is(err, ErrInterrupted) {
+		return "", &problem.Error{Code: cli.Failure, Err: fmt.Errorf("stopped after %d of %d events", state.Events, of), HintText: hint}
+	}
+	if first := problem.Hint(err); first != "" {
+		hint = first + "; then " + hint
+		if resumable {
+			hint += "; what it has published in its last seconds comes once more"
+		}
+	}
+	return "", &problem.Error{Code: cli.Failure, Err: err, HintText: hint}
+}

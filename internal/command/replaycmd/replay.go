@@ -1,0 +1,326 @@
+package replaycmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/quarantine"
+	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/internal/relay/topology"
+	"github.com/walpost/walpost/sink"
+)
+
+// ReplayOptions are the options of replay.
+type ReplayOptions struct {
+	From, To           string
+	Topics             []string
+	Aggregates, Events []string
+	ToTopic            string
+	TimeColumn         string
+	Rate               float64
+	Plan               bool
+	Resume             string
+	Overwrite          bool
+	WithoutQuarantined bool
+	Wait               time.Duration
+
+	Selector string // the first given flag that selects events; empty: none
+	HasRate  bool   // else a resumed run keeps its rate
+}
+
+// selection is what the flags ask for.
+func (f *ReplayOptions) selection(now time.Time) (*Selection, error) {
+	s := &Selection{TimeColumn: f.TimeColumn, Topics: f.Topics, Events: f.Events, ToTopic: f.ToTopic, WithoutQuarantined: f.WithoutQuarantined, Rate: &f.Rate}
+	for _, t := range []struct {
+		name, text string
+		into       *time.Time
+	}{{"--from", f.From, &s.From}, {"--to", f.To, &s.To}} {
+		if t.text == "" {
+			continue
+		}
+		at, err := config.ParseTime(t.text, now)
+		if err != nil {
+			return nil, cli.UsageError(t.name+": "+err.Error(), "write 2026-12-02T14:00, in UTC or with a zone, or how long ago: 90m")
+		}
+		*t.into = at
+	}
+	for _, text := range f.Aggregates {
+		a, err := command.ParseAggregate(text)
+		if err != nil {
+			return nil, cli.UsageError("--aggregate: "+err.Error(), "for example order/4711")
+		}
+		s.Aggregates = append(s.Aggregates, a)
+	}
+	if _, err := route.NewAllow(f.Topics); err != nil {
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
+	}
+	if fault := route.TopicFault(f.ToTopic, ""); f.ToTopic != "" && fault != "" {
+		return nil, cli.UsageError("--to-topic: "+fault, route.TopicForm)
+	}
+	if s.Empty() {
+		return nil, cli.UsageError("which events?", "name a time, a topic or aggregates: --from, --to, --in-topic, --aggregate, --event")
+	}
+	if !s.From.IsZero() && !s.To.IsZero() && !s.From.Before(s.To) {
+		return nil, cli.UsageError("--from is not before --to", "exchange them")
+	}
+	return s, nil
+}
+
+// replaying is one run of replay.
+type replaying struct {
+	*command.Session
+	flags  *ReplayOptions
+	source Source
+	before *checkpoint.Replay // the run that goes on, or nil
+	sel    *Selection
+	plan   replayPlan
+	left   *checkpoint.Checkpoint // of the relay, or nil
+}
+
+var replaySpec = command.Spec{Purpose: "replay", Direct: true}
+
+// Replay publishes the selected events again, or prints the plan.
+func Replay(ctx context.Context, a *command.App, f *ReplayOptions) error {
+	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
+	if err != nil {
+		return err
+	}
+	if err := command.RequireOutboxTable(cfg, "events cannot be published again", "consumers can read them again from Kafka, as long as the topic keeps them"); err != nil {
+		return err
+	}
+	if len(cfg.Kafka.Brokers) == 0 {
+		return cli.UsageError("no brokers are named", "set --brokers or WALPOST_BROKERS")
+	}
+	return a.Run(ctx, cfg, replaySpec, func(s *command.Session) error { return (&replaying{Session: s, flags: f}).run(ctx) })
+}
+
+func (r *replaying) run(ctx context.Context) (err error) {
+	f := r.flags
+	if err := r.connect(ctx); err != nil {
+		return err
+	}
+	if r.left, err = r.RefuseInDoubt(ctx); err != nil {
+		return err
+	}
+	if err := r.RefuseOtherTopics(ctx); err != nil {
+		return err
+	}
+	if f.Resume != "" {
+		err = r.loadRun(ctx)
+	} else {
+		r.sel, err = f.selection(time.Now())
+	}
+	if err != nil {
+		return err
+	}
+	if err := r.refuseCopy(ctx); err != nil {
+		return err
+	}
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	if !f.Plan { // what is counted now is to be there when its turn comes
+		if err := retention.Pause(ctx, r.Conn); err != nil {
+			return pg.Describe(err)
+		}
+	}
+	if err := r.count(ctx); err != nil {
+		return err
+	}
+	refused := r.refused()
+	if refused == nil {
+		refused = r.unnoted(ctx)
+	}
+	if refused == nil {
+		refused = r.alone(ctx, r.before != nil)
+	}
+	if f.Plan {
+		r.stillThere(ctx)
+		if err := r.plan.print(r.App); err != nil {
+			return err
+		}
+		return refused
+	}
+	if refused != nil {
+		return refused
+	}
+	op := command.Operation{Plan: r.plan.Plan}
+	if r.before != nil {
+		op.Run = r.before.Run
+	}
+	if err := r.Operate(ctx, op, r.publish); err != nil || r.plan.Cleaned == nil {
+		return err
+	}
+	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "for their events, " + withoutRows}
+}
+
+// connect opens a second connection for the rows, which are read as slowly as they are published. The session's own
+// connection writes the log and the progress.
+func (r *replaying) connect(ctx context.Context) (err error) {
+	r.source.Conn, err = r.ConnectAgain(ctx)
+	return err
+}
+
+// loadRun loads what an earlier run was to publish.
+func (r *replaying) loadRun(ctx context.Context) (err error) {
+	if r.flags.Selector != "" {
+		return cli.UsageError("--resume and --"+r.flags.Selector+" exclude each other", "the run goes on with what it was to publish")
+	}
+	r.before, err = checkpoint.LoadReplay(ctx, r.Conn, r.Config.Postgres.Slot, r.flags.Resume)
+	switch {
+	case err != nil:
+		return pg.Describe(err)
+	case r.before == nil:
+		return cli.UsageError(fmt.Sprintf("there is no run %q of this slot", r.flags.Resume), "select run, started_at, events from walpost.replay where finished_at is null")
+	case r.before.Finished:
+		return cli.UsageError(fmt.Sprintf("run %s is finished: it has published %d events", r.before.Run, r.before.Events), "omit --resume, and select what is to be published again")
+	}
+	r.sel = &Selection{}
+	if err := json.Unmarshal(r.before.Selection, r.sel); err != nil {
+		return err
+	}
+	if r.sel.Rate != nil && !r.flags.HasRate {
+		r.flags.Rate = *r.sel.Rate
+	}
+	if r.sel.Ordered != r.Config.Postgres.SnapshotOrder {
+		return cli.UsageError(fmt.Sprintf("run %s has read the rows in another order than postgres.snapshot_order says now", r.before.Run),
+			"give --snapshot-order as it was when you began the run; or omit --resume, and select again what is to be published")
+	}
+	return nil
+}
+
+// prepare finds out what makes the records, and what must not be published.
+func (r *replaying) prepare(ctx context.Context) error {
+	cfg, slotName := r.Config, r.Config.Postgres.Slot
+	translation, err := r.Translation(ctx)
+	if err != nil {
+		return command.StartExit(err)
+	}
+	r.source.Translator = translation.Translator
+	outbox, err := rows.Resolve(ctx, r.Conn, slotName, translation)
+	if err != nil && outbox.Current == nil {
+		return err
+	}
+	if err != nil && !pg.IsMissingTable(err) { // else no relay has noted any
+		return r.RequireReadableStore(err)
+	}
+	r.source.Tables, r.source.Were = outbox.All(), outbox.Were
+	r.sel.Order = cfg.Postgres.SnapshotOrder
+	if r.before == nil {
+		r.sel.Ordered = r.sel.Order
+		if err = r.findPublishedPoint(ctx); err != nil {
+			return err
+		}
+	}
+	// Only now: what is not confirmed yet can still come into quarantine.
+	r.source.Withheld, err = checkpoint.ReadWithheld(ctx, r.Conn, slotName)
+	if err := command.OptionalStore(err); err != nil {
+		return err
+	}
+	decisions := checkpoint.DecisionReader{Conn: r.Conn, Slot: slotName}
+	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions); err != nil {
+		return pg.Describe(err)
+	}
+	r.source.Store, r.source.Allow = decisions, cfg.Topics.Allow
+	r.plan.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, slotName)
+	if err := command.OptionalStore(err); err != nil {
+		return err
+	}
+	if bad := route.Refused(cfg.Topics.Allow, r.sel.ToTopic); r.sel.ToTopic != "" && bad != nil {
+		return cli.UsageError("--to-topic: "+bad.Error(), bad.Hint())
+	}
+	r.source.Selection = *r.sel
+	return nil
+}
+
+// findPublishedPoint finds the point before which everything is published, or was set aside.
+func (r *replaying) findPublishedPoint(ctx context.Context) error {
+	next, err := AwaitOpenTransactions(ctx, r.Conn)
+	if err != nil {
+		return err
+	}
+	point, behind, err := r.PublishedBefore(ctx, r.flags.Wait)
+	if err == nil && point == "" {
+		err = &problem.Error{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
+			HintText: `run this beside the relay ("walpost run"), which confirms them`}
+	}
+	r.sel.WrittenBefore, r.plan.Behind = point, behind
+	if oldest, failed := strconv.ParseUint(point, 10, 64); failed == nil && oldest < next { // a cursor gives a snapshot, which is exact
+		r.sel.AskedBefore = strconv.FormatUint(next, 10)
+	}
+	return err
+}
+
+// unnoted refuses a replay into a partition that has lost records while no relay runs. Only its end tells the next relay of
+// the loss, and the replay would move that.
+func (r *replaying) unnoted(ctx context.Context) error {
+	if r.left == nil || r.before != nil || len(r.plan.gaps) > 0 {
+		return nil
+	}
+	had := command.HadRecords(r.left)
+	maps.DeleteFunc(had, func(p sink.Partition, _ int64) bool { return r.plan.Topics[p.Topic] == 0 })
+	if len(had) == 0 {
+		return nil
+	}
+	if runs, err := r.relayRuns(ctx); err != nil || runs {
+		return err
+	}
+	kafka, err := r.KafkaReader()
+	if err != nil {
+		return err
+	}
+	if lost, _ := command.LostTopic(ctx, kafka, had, r.left.TopicIDs); lost != "" { // the replay itself says what does not answer
+		return &problem.Error{
+			Code: cli.Decision, Err: fmt.Errorf("topic %q lacks records that it had, and no relay has noted that as a gap yet: a replay would hide it", lost),
+			HintText: `start "walpost run", which notes the gap; "walpost status" then says what publishes the missing events`,
+		}
+	}
+	return nil
+}
+
+// refuseCopy keeps a copy on which no relay has run yet from publishing to the topics of its original.
+func (r *replaying) refuseCopy(ctx context.Context) error {
+	if r.sel.ToTopic != "" {
+		return nil // the operator has said where the events go
+	}
+	kafka, err := r.KafkaReader()
+	if err != nil {
+		return err
+	}
+	defer kafka.CloseIdle()
+	if err := topology.RefuseCopy(ctx, kafka, r.Conn, r.Config.Postgres.Slot, r.left); err != nil {
+		return &problem.Error{Code: cli.Decision, Err: err, HintText: "to publish from this database all the same, name the topic with --to-topic; " + problem.Hint(err)}
+	}
+	return nil
+}
+
+// ReplayTopic publishes all events of the configured topic again, for a drill.
+func ReplayTopic(ctx context.Context, a *command.App, cfg *config.Config) error {
+	return a.Run(ctx, cfg, replaySpec, func(s *command.Session) error {
+		r := &replaying{Session: s, flags: &ReplayOptions{Wait: 10 * time.Second}, sel: &Selection{Topics: []string{cfg.Topic}}}
+		if err := r.connect(ctx); err != nil {
+			return err
+		}
+		if err := r.prepare(ctx); err != nil {
+			return err
+		}
+		if err := errors.Join(command.WithExitCode(r.count(ctx)), r.refused()); err != nil {
+			return err
+		}
+		_, err := r.publish(ctx, "drill")
+		return err
+	})
+}

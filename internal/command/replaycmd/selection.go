@@ -1,0 +1,74 @@
+package replaycmd
+
+import (
+	"errors"
+	"time"
+
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/slot"
+)
+
+// Selection says which events are published again, and where. It is kept with the run, so
+// that this goes on with the same ones.
+type Selection struct {
+	From       time.Time           `json:"from,omitzero"`
+	To         time.Time           `json:"to,omitzero"` // left out itself
+	TimeColumn string              `json:"time_column,omitempty"`
+	Topics     []string            `json:"topics,omitempty"` // names, or patterns with *, ? and [a-z]
+	Aggregates []command.Aggregate `json:"aggregates,omitempty"`
+	Events     []string            `json:"events,omitempty"`   // ids
+	ToTopic    string              `json:"to_topic,omitempty"` // empty: where they belong
+	Ordered    string              `json:"order,omitempty"`    // what Order was when the run began; only to be compared
+	// Order is that of slot.SnapshotOptions. It is SQL: it comes from the configuration, and never
+	// from the database.
+	Order string `json:"-"`
+	// WrittenBefore is a point, as pg.WrittenAfter takes it: what was written before is published.
+	WrittenBefore string `json:"written_before"`
+	// AskedBefore is the first transaction that did not exist when WrittenBefore was asked for. That is older where a transaction
+	// was open. Empty: nothing was written in between.
+	AskedBefore string `json:"asked_before,omitempty"`
+	// WithoutQuarantined leaves aggregates out that have events in quarantine.
+	WithoutQuarantined bool `json:"without_quarantined,omitempty"`
+	// Fills is a compacted topic of the relay that was empty when the run began. No relay may run beside it.
+	Fills string `json:"fills,omitempty"`
+	// Rate is that of the run when it began, for a resumed one; nil: an older release began it.
+	Rate *float64 `json:"rate,omitempty"`
+}
+
+// Empty says that nothing limits what is published.
+func (s *Selection) Empty() bool {
+	return s.From.IsZero() && s.To.IsZero() && len(s.Topics) == 0 && len(s.Aggregates) == 0 && len(s.Events) == 0
+}
+
+// rows is the part of the selection that the database makes.
+func (s *Selection) rows(plan route.Plan) (slot.Selection, error) {
+	rows := slot.Selection{From: s.From, To: s.To, TimeColumn: s.TimeColumn, WrittenBefore: s.WrittenBefore, Order: s.Order}
+	found, ok := plan.(route.LookupPlan)
+	if len(s.Aggregates)+len(s.Events) == 0 {
+		return rows, nil
+	}
+	if !ok {
+		return rows, errors.New("this configuration does not tell by which columns an event is found")
+	}
+	c := found.Columns()
+	for _, a := range s.Aggregates {
+		values := map[string]string{}
+		if c.AggregateType != "" {
+			values[c.AggregateType] = a.Type
+		} else if a.ID == "" {
+			return rows, errors.New("the table has no column with the aggregate's type")
+		}
+		if a.ID != "" {
+			if c.AggregateID == "" {
+				return rows, errors.New("the table has no column with the aggregate's id")
+			}
+			values[c.AggregateID] = a.ID
+		}
+		rows.Any = append(rows.Any, values)
+	}
+	for _, id := range s.Events {
+		rows.Any = append(rows.Any, map[string]string{c.ID: id})
+	}
+	return rows, nil
+}

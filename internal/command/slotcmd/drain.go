@@ -1,0 +1,219 @@
+package slotcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost drain" waits until the slot has confirmed everything that is committed.
+
+// Drain waits until every committed event is in Kafka or quarantined. It runs a relay if none is running.
+func Drain(ctx context.Context, a *command.App, wait time.Duration, plan bool) error {
+	return OnSlot(ctx, a, &SlotOptions{Wait: 30 * time.Second}, func(r *SlotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
+}
+
+func (r *SlotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
+	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
+		return err
+	}
+	if err := r.RefuseForeignSlot(ctx); err != nil {
+		return err
+	}
+	op := command.Operation{Plan: []string{fmt.Sprintf("publish every event up to %s, which is now the end of the WAL; the slot is %s behind", r.info.CurrentLSN, health.Size(r.info.LagBytes))}}
+	if !r.info.Active {
+		op.Plan = append(op.Plan, "take the slot for that, with a relay in this process, unless another one starts first")
+	}
+	q, err := r.Quarantine(ctx)
+	if err != nil {
+		return err
+	}
+	if q.Events > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("do not wait for %s in quarantine", health.Plural(q.Events, "event")))
+	}
+	if plan {
+		return r.PrintSteps(op.Plan)
+	}
+	if err := r.RefuseOtherKafka(ctx, r.SlotConn, r.info); err != nil {
+		return err
+	}
+	alone := false
+	err = r.Operate(ctx, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		outcome, alone, err = r.WithRelay(ctx, func(ctx context.Context) (string, error) { return r.drained(ctx, wait) })
+		return outcome, err
+	})
+	if err == nil && alone {
+		err = r.moveToEnd(ctx)
+	}
+	return err
+}
+
+// drained waits until the slot has confirmed everything up to now.
+func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, error) {
+	began := time.Now()
+	end, _, err := slot.EndedWithin(ctx, r.Conn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
+	if err != nil {
+		return "", err
+	}
+	p := cli.NewProgress(r.Stderr, func(n int64) string { return health.Size(&n) })
+	defer p.End()
+	for asked := time.Now(); ; {
+		info, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
+		if err == nil {
+			err = slot.CheckSlot(info, r.SlotConn.Config().Database)
+		}
+		if err != nil {
+			return "", err
+		}
+		at := *info.ConfirmedFlushLSN
+		switch {
+		case at >= end:
+			if err := r.awaitCompared(ctx, p, min(wait, comparesWithin)); err != nil {
+				return "", err
+			}
+			return r.published(ctx, end.String())
+		case time.Since(began) > wait:
+			late := &problem.Error{
+				Code: cli.Failure, Err: fmt.Errorf("the slot is at %s after %s, and not at %s", at, wait, end),
+				HintText: `"walpost status" says what holds the relay; nothing is lost, and drain can be run again`,
+			}
+			for _, p := range r.holding(ctx) {
+				late.Err, late.HintText = fmt.Errorf("%w: %w", late.Err, p), problem.Hint(p)+"; nothing is lost, and drain can be run again"
+			}
+			if r.Running != nil {
+				p.Note(fmt.Sprintf("%s have passed; the relay of this command stops, and waits up to %s for the events in flight (relay.drain_timeout)", wait, r.Config.Relay.DrainTimeout))
+			}
+			return "", late
+		case !info.Active && time.Since(began) > 5*time.Second:
+			p.Note("no relay streams from the slot yet")
+		case time.Since(asked) > 3*time.Second:
+			asked = time.Now()
+			if list := r.holding(ctx); len(list) > 0 {
+				p.Note(list[0].Error() + "; " + problem.Hint(list[0]))
+			} else if info.InRecovery && info.CurrentLSN < end {
+				p.Note("the standby has not replayed the newest events yet; " + slot.Lagging(ctx, r.SlotConn).HintText)
+			}
+		}
+		p.Show("WAL", int64(at-*r.info.ConfirmedFlushLSN), int64(end-*r.info.ConfirmedFlushLSN))
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return "", err
+		}
+	}
+}
+
+// comparesWithin is how long drain waits for a comparison. The relay tries one for ten minutes where it lacks a right.
+const comparesWithin = 2 * time.Minute
+
+// awaitCompared waits until the relay knows whether the slot was advanced before its start. It notes the gap first, if there is one.
+func (r *SlotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
+	for began := time.Now(); ; {
+		live := r.QueryRelay(ctx, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
+		recovers := live != nil && command.OrEmpty(live.Reason) == "recovering"
+		left, err := r.Checkpoint(ctx)
+		if err != nil {
+			return err
+		}
+		if left == nil || left.Advanced == nil && !recovers {
+			return nil
+		}
+		if time.Since(began) > wait {
+			return &problem.Error{
+				Code: cli.Findings, Err: errors.New("the slot is drained, but " + command.NotKnownYet + notCompared),
+				HintText: `let "walpost run" run until its log says what it has found, which takes ten minutes if it may not read the tables or topics; then run this again`,
+			}
+		}
+		if left.Advanced != nil {
+			p.Note("the relay looks whether the slot was advanced before its start")
+		}
+		if err := retry.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+const notCompared = "no relay has found out yet whether the slot was advanced past events"
+
+// holding asks the relay what holds it: the one in this process, or else the one that runs.
+func (r *SlotRun) holding(ctx context.Context) command.Problems {
+	if live := r.QueryRelay(ctx, r.info); live != nil {
+		return command.ProblemsOf(live.Findings())
+	}
+	return nil
+}
+
+// published says so, if it is true of all events.
+func (r *SlotRun) published(ctx context.Context, end string) (string, error) {
+	gaps, denied, err := status.OpenGaps(ctx, r.Conn, r.info.Name)
+	if err != nil {
+		return "", err
+	}
+	if denied != nil {
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, denied), HintText: problem.Hint(denied)}
+	}
+	if r.Config.Messages() {
+		checkpoint.OfMessages(gaps)
+	}
+	if len(gaps) > 0 {
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), HintText: gaps[0].Hint()}
+	}
+	q, err := r.Quarantine(ctx)
+	if err != nil {
+		return "", err
+	}
+	if q.Events > 0 {
+		return fmt.Sprintf(`everything up to %s is published, but for %d events in quarantine: "walpost quarantine list" shows them`, end, q.Events), nil
+	}
+	return "everything up to " + end + " is published", nil
+}
+
+// ownWAL is more than what a relay and this command write at their ends.
+const ownWAL = 64 << 10
+
+// moveToEnd moves a slot that is not in use past the last transaction of the relay, and then
+// past the one that notes this. pg_upgrade refuses a slot after which a transaction was
+// committed. moveToEnd does nothing if the application goes on writing.
+func (r *SlotRun) moveToEnd(ctx context.Context) (err error) {
+	if err = r.awaitIdle(ctx); err != nil {
+		return nil // the next relay has the slot already
+	}
+	for _, last := range []bool{false, true} {
+		if err := r.look(ctx); err != nil || !r.counted || r.events > 0 || r.passed != nil || r.to <= r.from || last && r.to > r.from+ownWAL {
+			return err
+		}
+		advance := func() error {
+			_, err := slot.Advance(ctx, r.SlotConn, r.info.Name, r.to)
+			return err
+		}
+		if last {
+			err = advance()
+		} else {
+			r.skipped.Ahead = ownWAL
+			err = checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, r.from, r.skipped, advance)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitIdle waits for the server, which notices after a moment that the relay has gone.
+func (r *SlotRun) awaitIdle(ctx context.Context) (err error) {
+	for range 50 {
+		if err = r.idle(ctx); err == nil {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return err
+}

@@ -1,0 +1,154 @@
+package slotcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/relay/guard"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
+
+// Guard looks again and again, and shows what has changed.
+func Guard(ctx context.Context, a *command.App, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+	return OnSlot(ctx, a, &SlotOptions{}, func(r *SlotRun, ctx context.Context) error { return r.watch(ctx, once, show) })
+}
+
+func (r *SlotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+	tick := time.NewTicker(r.Config.Postgres.PollInterval)
+	defer tick.Stop()
+	if risk := r.info.IdleRisk(); risk != nil {
+		r.Warn(risk.Text, risk.HintText)
+	}
+	said := guard.Stage(-1)
+	for {
+		v := guard.Judge(status.GuardInput(ctx, r.Conn, r.Config, r.info))
+		if v.Stage != said {
+			if err := show(&v, r.info); err != nil {
+				return err
+			}
+			said = v.Stage
+		}
+		err := slot.CheckSlot(r.info, r.SlotConn.Config().Database)
+		if err == nil && v.Releases() && r.Config.Guard.OnCritical == config.GuardRelease {
+			return r.release(ctx, &v)
+		}
+		if once {
+			if err == nil && v.Stage >= guard.Urgent {
+				err = &slot.Error{Text: health.WALText(r.info, &v), HintText: v.Hint(r.info)}
+			}
+			if err != nil {
+				return &problem.Error{Code: cli.Findings, Err: err}
+			}
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {
+			return err
+		}
+	}
+}
+
+// release lets the server forget the WAL. What it had is noted as a gap first, which the next
+// relay fills from the table.
+func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	exit := func(err error) error {
+		if why, refused := errors.AsType[guard.Refusal](err); refused {
+			return &problem.Error{Code: cli.Findings, Err: errors.New(health.WALText(r.info, v) + "; it is not let go: " + why.Error()), HintText: v.Hint(r.info)}
+		}
+		return err
+	}
+	plan, err := guard.PlanRelease(ctx, r.SlotConn, r.Conn, r.info, rows.SlotTables(r.Config.Postgres.Tables))
+	if err != nil {
+		return exit(err)
+	}
+	op := command.Operation{Reason: "guard.on_critical is release", Plan: []string{
+		fmt.Sprintf("note that events committed between %s and %s are to be published from the table", plan.From, plan.To),
+		"advance slot " + strconv.Quote(r.info.Name) + " to " + plan.To.String() + ", which lets up to " + health.Size(r.info.RetainedBytes) + " of WAL go",
+	}}
+	// A relay that begins to stop does not interrupt its release.
+	return r.Operate(context.WithoutCancel(ctx), op, func(ctx context.Context, _ string) (string, error) {
+		if err := plan.Release(ctx, v); err != nil {
+			return "", exit(err)
+		}
+		if err := r.stillHeld(ctx); err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("slot %q is at %s; the next relay publishes from the table what it had", r.info.Name, plan.To), nil
+	})
+}
+
+// stillHeld is an error where a release has made no room. The server keeps the WAL from the last moment on of which it has
+// noted which transactions ran.
+func (r *SlotRun) stillHeld(ctx context.Context) error {
+	now, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
+	if err != nil {
+		return err
+	}
+	v := guard.Judge(guard.Input{Slot: now, Budget: int64(r.Config.Guard.WALBudget), Before: guard.Release})
+	if v.Stage < guard.Release || v.Fault != guard.Transaction {
+		return nil
+	}
+	text, hint := "the slot is advanced, but "+health.WALText(now, &v), "run this again in a minute"
+	if p := now.RestartPinner; p != nil {
+		text, hint = text+"; "+health.Pinner(p), p.End()+"; then "+hint
+	}
+	return &problem.Error{Code: cli.Findings, Err: errors.New(text), HintText: hint}
+}
+
+// ReleaseForRelay releases the slot, unless another instance has just done that.
+func ReleaseForRelay(ctx context.Context, a *command.App, log *zap.Logger) error {
+	// The session opens even if the relay is stopping.
+	return OnSlot(context.WithoutCancel(ctx), a, &SlotOptions{}, func(r *SlotRun, _ context.Context) error { return r.releaseOnce(ctx, log) })
+}
+
+func (r *SlotRun) releaseOnce(ctx context.Context, log *zap.Logger) error {
+	// A second instance ends at its next look, too. The lock lets one of the two go first.
+	for deadline := time.Now().Add(r.Config.Postgres.PollInterval*3/2 + 5*time.Second); ; {
+		first, err := guard.GoesFirst(ctx, r.Conn, r.info.Name)
+		if err != nil {
+			return err
+		}
+		inUse := r.idle(ctx)
+		if inUse == nil && !first {
+			inUse = errors.New("another instance releases it")
+		}
+		if r.info == nil {
+			return inUse
+		}
+		if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
+			return err
+		}
+		v := guard.Judge(guard.Input{Slot: r.info, Budget: int64(r.Config.Guard.WALBudget), Before: guard.Release})
+		switch {
+		case !v.Releases():
+			return nil
+		case inUse == nil:
+			log.Warn("the slot is out of room, and is released if the table has all its events", zap.String("detail", v.String()))
+			return r.release(ctx, &v)
+		case time.Now().After(deadline):
+			return inUse
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}

@@ -1,0 +1,275 @@
+package slotcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/slot"
+)
+
+// What the commands on a slot share: the connections, and a count of the events that the slot has not sent.
+
+// SlotOptions are the options of advance and drop.
+type SlotOptions struct {
+	To     string
+	Skip   bool
+	Gap    bool
+	Reason string
+	Plan   bool
+	Wait   time.Duration
+}
+
+// SlotRun is one command on the slot.
+type SlotRun struct {
+	*command.Session
+	flags *SlotOptions
+
+	info    *slot.Info
+	from    pglogrepl.LSN // everything before it is published
+	to      pglogrepl.LSN
+	skipped checkpoint.SkippedWAL
+
+	events        int64
+	counted       bool
+	noPublication bool // there is no publication, so that the server cannot tell what are events
+	// altered says that the publication is not what the last relay has left: PostgreSQL may leave out events.
+	altered error
+	// passed is what the slot has passed before this command, and no relay has published or noted; nil: nothing is known.
+	passed  *checkpoint.Gap
+	foreign bool     // walpost does not know the slot
+	bare    bool     // there are no tables of walpost
+	tables  []string // with events, each with their number
+
+	sentByOther int64  // events that this slot has not sent, and another one has
+	successor   string // name of the other slot that has sent those
+}
+
+// OnSlot calls do in a session on the slot.
+func OnSlot(ctx context.Context, a *command.App, f *SlotOptions, do func(*SlotRun, context.Context) error) error {
+	cfg, err := a.Load(config.NeedPostgres)
+	if err != nil {
+		return err
+	}
+	return a.Run(ctx, cfg, command.Spec{Purpose: "slot", Server: command.SlotAndPrimary}, func(s *command.Session) error {
+		return do(&SlotRun{Session: s, flags: f, info: s.SlotInfo}, ctx)
+	})
+}
+
+// Unpublished describes the events that the slot has not sent, or returns "" if there are none. It waits briefly
+// for a relay that has just stopped to leave the slot.
+func Unpublished(ctx context.Context, s *command.Session) (_ string, err error) {
+	r := &SlotRun{Session: s, flags: &SlotOptions{Wait: 10 * time.Second}}
+	if r.info, err = slot.Inspect(ctx, s.SlotConn, s.Config.Postgres.Slot); err != nil || !r.info.Exists {
+		return "", err
+	}
+	if err := r.awaitIdle(ctx); err != nil {
+		return "", err
+	}
+	if err := r.look(ctx); err != nil {
+		return "", err
+	}
+	return r.givenUp(ctx), nil
+}
+
+// idle refuses while a relay is there.
+func (r *SlotRun) idle(ctx context.Context) (err error) {
+	if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {
+		return err
+	}
+	users, err := slot.KnownUsers(ctx, r.SlotConn, r.info.Name)
+	if err != nil {
+		return err
+	}
+	if len(users) == 0 && !r.info.Active {
+		return nil
+	}
+	who := "PID " + health.Holder(r.info)
+	if len(users) > 0 {
+		list := make([]string, len(users))
+		for i, u := range users {
+			list[i] = fmt.Sprintf("%s (PID %d", u.Application, u.PID)
+			if u.Address != "" {
+				list[i] += " from " + u.Address
+			}
+			list[i] += ")"
+		}
+		who = strings.Join(list, ", ")
+	}
+	return &problem.Error{
+		Code: cli.Failure, Err: fmt.Errorf("slot %q is in use: %s", r.info.Name, who),
+		HintText: "stop every relay of this slot, and run this again; a relay that runs moves the slot by itself",
+	}
+}
+
+// look finds out what would be skipped.
+func (r *SlotRun) look(ctx context.Context) (err error) {
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	end, before, err := slot.Ended(ctx, r.SlotConn)
+	if err != nil {
+		return err
+	}
+	if r.to = end; r.flags.To != "" {
+		if r.to, err = pglogrepl.ParseLSN(r.flags.To); err != nil {
+			return cli.UsageError(fmt.Sprintf("--to: %q is not a position in the WAL", r.flags.To), `write it as PostgreSQL does: 0/5A3F2B8`)
+		}
+		if before = ""; r.to > end {
+			return cli.UsageError(fmt.Sprintf("--to: the WAL ends at %s", end), "name a position before that, or omit --to")
+		}
+	}
+	left, err := checkpoint.Read(ctx, r.Conn, r.info.Name)
+	if err := command.OptionalStore(err); err != nil {
+		return err
+	}
+	r.bare, r.foreign = err != nil, !left.Known()
+	r.from = command.SentBefore(r.info, left, end)
+	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: stored.GivenUp + r.flags.Reason}
+	if err := r.lookBehind(ctx, left); err != nil {
+		return err
+	}
+	return r.count(ctx, left)
+}
+
+// lookBehind finds out whether the slot was advanced or made anew since the last relay. Where only a comparison with Kafka can
+// tell, as after a kill, --leave-gap leaves that to the refill.
+func (r *SlotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) error {
+	if r.passed = nil; left == nil || left.SystemID != r.info.SystemID { // the next relay notes another cluster in any case
+		return nil
+	}
+	found := slot.FoundOn(ctx, r.SlotConn, r.info, left.Timeline)
+	gap, maybe, err := continuity.PassedOver(left, found)
+	if err != nil {
+		return err
+	}
+	switch {
+	case gap != nil:
+		r.passed = gap
+	case left.Advanced != nil:
+		r.passed = &checkpoint.Gap{From: left.Advanced.From, To: left.Advanced.To, Detail: notCompared + `; "walpost drain" does that`}
+	case maybe && r.flags.Gap:
+		r.passed = &checkpoint.Gap{From: max(left.LSN, left.Began), To: found.Slot, Detail: "it is not known whether a relay has moved the slot there"}
+	}
+	return nil
+}
+
+// muchWAL takes the server some time to read.
+const muchWAL = 64 << 20
+
+// count finds out how many events would be given up.
+func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
+		return err
+	}
+	publication, err := slot.FindPublication(ctx, r.SlotConn, r.Config.Postgres.Publication)
+	if err != nil {
+		return err
+	}
+	if publication == nil {
+		r.noPublication = true
+		return nil
+	}
+	if left != nil {
+		if r.altered, err = r.publicationSince(ctx, publication, left.Publication); err != nil || r.altered != nil {
+			return err
+		}
+	}
+	if lag := int64(r.to - r.from); r.to > r.from && lag > muchWAL {
+		r.Note(fmt.Sprintf("counting the events in %s of WAL, for %s at most", health.Size(&lag), r.flags.Wait))
+	}
+	changes, counted, err := r.peek(ctx, r.from)
+	if err != nil {
+		return err
+	}
+	r.counted = counted
+	var next checkpoint.Successor
+	since := make(map[uint32]int64) // events that the successor has not published either
+	if len(changes) > 0 && left != nil {
+		if next, err = checkpoint.SuccessorOf(ctx, r.Conn, r.info.Name, r.from); err != nil {
+			return pg.Describe(err)
+		}
+	}
+	if next.Slot != "" {
+		later, counted, err := r.peek(ctx, next.LSN)
+		if err != nil {
+			return err
+		}
+		if !counted {
+			next = checkpoint.Successor{}
+		}
+		for _, c := range later {
+			since[c.OID] = c.Events
+		}
+	}
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range changes {
+		name, is, err := r.outbox(ctx, c.OID, tables, left)
+		if err != nil {
+			return err
+		}
+		if !is {
+			continue
+		}
+		if slices.ContainsFunc(next.Tables, func(entry string) bool { return strings.HasPrefix(entry, fmt.Sprint(c.OID, " ")) }) {
+			r.successor = next.Slot
+			r.sentByOther += c.Events - since[c.OID]
+			c.Events = since[c.OID]
+		}
+		if c.Events > 0 {
+			r.events += c.Events
+			r.tables = append(r.tables, fmt.Sprintf("%d of %s", c.Events, name))
+		}
+	}
+	return nil
+}
+
+// publicationSince says how the publication differs from the one that the last relay has left.
+func (r *SlotRun) publicationSince(ctx context.Context, publication *slot.Publication, mark string) (altered, err error) {
+	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
+		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
+	}
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now, err := slot.CheckPublication(ctx, r.SlotConn, publication.Name, tables)
+	switch {
+	case err == nil:
+		return now.ChangedSince(mark), nil
+	case errors.Is(err, slot.ErrPublication) && r.Connector == nil: // a connector's may have a row filter
+		return err, nil
+	case errors.Is(err, slot.ErrPublication), errors.Is(err, slot.ErrTable): // the WAL still has events of a table that was dropped
+		return nil, nil
+	}
+	return nil, err
+}
+
+// peek counts what the slot would send of the commits from a position on.
+func (r *SlotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
+	list, counted, err = slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
+		Slot: r.info.Name, Publication: r.Config.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
+		Updates: r.Connector != nil, Messages: r.Config.Messages() || r.Connector != nil && r.Connector.Router.MessageTopics,
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	return list, counted, nil
+}

@@ -1,0 +1,379 @@
+package slotcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/slot"
+)
+
+// "walpost slot advance" and "walpost slot drop".
+
+// outbox says whether the rows of a relation are events, and names its table.
+func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
+	if oid == 0 {
+		return "logical messages", true, nil
+	}
+	if left != nil {
+		for _, entry := range left.Tables {
+			if number, was, _ := strings.Cut(entry, " "); number == fmt.Sprint(oid) {
+				return was, true, nil
+			}
+		}
+	}
+	root, _, there, err := slot.Root(ctx, r.SlotConn, r.Config.Postgres.Publication, oid)
+	if err != nil {
+		return "", false, err
+	}
+	if !there {
+		return fmt.Sprintf("a table that was dropped (OID %d)", oid), true, nil
+	}
+	return root.String(), slices.Contains(tables, root), nil
+}
+
+// givenUp says what is given up; empty: nothing.
+func (r *SlotRun) givenUp(ctx context.Context) string {
+	waiting := r.waiting(ctx)
+	if r.passed == nil {
+		return waiting
+	}
+	passed := fmt.Sprintf("any events committed between %s and %s (%s)", r.passed.From, r.passed.To, r.passed.Detail)
+	if waiting == "" {
+		return passed
+	}
+	return passed + ", and " + waiting
+}
+
+// waiting says which events the slot would still send; empty: none.
+func (r *SlotRun) waiting(ctx context.Context) string {
+	switch {
+	case r.events > 0:
+		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
+	case r.counted:
+		return ""
+	}
+	written := make([]string, len(r.Config.Postgres.Tables))
+	since := ""
+	if left, err := checkpoint.Read(ctx, r.Conn, r.info.Name); err == nil && left != nil {
+		since = left.PublishedBefore
+	}
+	for i, t := range r.Config.Postgres.Tables {
+		_, rows := command.WrittenSince(ctx, r.Conn, t, r.Config.Retention.TimeColumn, since)
+		written[i] = rows + " in " + t.String()
+	}
+	why := "the server could not count them within " + r.flags.Wait.String() + ", or cannot read a part of them"
+	if r.noPublication {
+		why = fmt.Sprintf("they cannot be counted, because publication %q does not exist", r.Config.Postgres.Publication)
+	}
+	if r.altered != nil {
+		why = "they cannot be counted: " + r.altered.Error()
+	}
+	if r.Config.Messages() {
+		return fmt.Sprintf("events committed between %s and %s: %s", r.from, r.to, why)
+	}
+	return fmt.Sprintf("events committed between %s and %s: %s, and there are at most %s", r.from, r.to, why, strings.Join(written, ", "))
+}
+
+// refuse keeps events from being given up by mistake.
+func (r *SlotRun) refuse(given string) error {
+	if given == "" || r.flags.Skip || r.flags.Gap || r.flags.Plan {
+		return nil
+	}
+	hint := `"walpost drain" publishes them; or give them up with --skip-undelivered --reason WHY`
+	switch {
+	case r.passed != nil:
+		hint = `add --leave-gap: "walpost recover" then publishes them from the table; or give them up with --skip-undelivered --reason WHY`
+	case r.noPublication && r.foreign:
+		hint = "name the slot's publication with --publication, and they are counted; or give them up with --skip-undelivered --reason WHY"
+	case r.noPublication:
+		hint = `"walpost init" makes the publication again, and then ` + hint
+	case r.successor != "":
+		hint = fmt.Sprintf("slot %q took the place of this one: run this again when its relay has published them; or give them up with --skip-undelivered --reason WHY", r.successor)
+	}
+	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
+}
+
+func (r *SlotRun) Advance(ctx context.Context) error {
+	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
+		return err
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	if r.to <= r.from {
+		return r.Say(fmt.Sprintf("slot %q is at %s already", r.info.Name, r.from))
+	}
+	given := r.givenUp(ctx)
+	if err := r.refuse(given); err != nil {
+		return err
+	}
+	op := command.Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("advance slot %q from %s to %s", r.info.Name, r.from, r.to)}}
+	return r.skip(ctx, op, given, checkpoint.SlotMoved, "an operator advanced the slot", func(ctx context.Context) (string, error) {
+		now, err := slot.Advance(ctx, r.SlotConn, r.info.Name, r.to)
+		return fmt.Sprintf("slot %q is at %s", r.info.Name, now), err
+	})
+}
+
+// quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
+func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
+	q, err := r.Quarantine(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if events = int(q.Events); events == 0 || r.flags.Skip || r.flags.Gap || r.flags.Plan {
+		return events, nil
+	}
+	return events, &problem.Error{
+		Code: cli.Decision, Err: fmt.Errorf("slot %q has %s in quarantine, and only a relay of this slot publishes them", r.info.Name, health.Plural(int64(events), "event")),
+		HintText: publish + `; or give them up with "walpost quarantine discard"; or leave them to the next slot of these tables with --leave-gap`,
+	}
+}
+
+// leaving is the step of a plan for what stays in quarantine.
+func leaving(events int) []string {
+	if events == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, health.Plural(int64(events), "event"))}
+}
+
+func (r *SlotRun) Drop(ctx context.Context) error {
+	switch err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); {
+	case errors.Is(err, slot.ErrLost):
+		return r.dropLost(ctx)
+	case errors.Is(err, slot.ErrNotFound):
+		return r.dropped(ctx, err)
+	case err != nil:
+		return err
+	}
+	if err := r.look(ctx); err != nil {
+		return err
+	}
+	given := r.givenUp(ctx)
+	if err := r.refuse(given); err != nil {
+		return err
+	}
+	publish := `mend their reasons, and publish them with "walpost quarantine retry --all --offline"`
+	next, err := command.ReplacedBy(ctx, r.Conn, r.info)
+	if err != nil {
+		return err
+	}
+	if next != "" {
+		publish = fmt.Sprintf(`give them to slot %[1]q, which took the place of this one: run this with --skip-undelivered, stop the relay of that slot, run "walpost init --slot %[2]s", and start its relay again`, next, shell.Quote(next))
+	}
+	waiting, err := r.quarantined(ctx, publish)
+	if err != nil {
+		return err
+	}
+	// With a gap nothing is given up. A reason would also accept events that are lost for good: see acceptLoss.
+	if err := command.RequireReason(r.flags.Reason, r.flags.Plan || r.flags.Gap); err != nil {
+		return err
+	}
+	r.skipped.Dropped = true
+	r.warnOfPatroni(ctx)
+	op := command.Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping()}, leaving(waiting)...)}
+	return r.skip(ctx, op, given, checkpoint.SlotMissing, "an operator dropped the slot", func(ctx context.Context) (string, error) {
+		return fmt.Sprintf("slot %q is dropped", r.info.Name), slot.Drop(ctx, r.SlotConn, r.info.Name)
+	})
+}
+
+// warnOfPatroni says that Patroni makes the slots of its configuration again.
+func (r *SlotRun) warnOfPatroni(ctx context.Context) {
+	if PatroniRuns(ctx, r.SlotConn) {
+		r.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
+			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
+	}
+}
+
+func (r *SlotRun) dropping() string {
+	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
+}
+
+// dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
+// whether it is dropped or not.
+func (r *SlotRun) dropLost(ctx context.Context) error {
+	if err := r.RefuseForeignSlot(ctx); err != nil {
+		return err
+	}
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	waiting, err := r.quarantined(ctx, `"walpost recover" makes the slot anew, and its relay publishes them when their reasons are mended`)
+	if err != nil {
+		return err
+	}
+	op := command.Operation{Reason: r.flags.Reason, Plan: append([]string{r.dropping() + ", and is lost"}, leaving(waiting)...)}
+	return r.end(ctx, op, fmt.Sprintf(`slot %q is dropped; "walpost recover" makes it anew, and publishes what it did not send`, r.info.Name),
+		func(ctx context.Context) error { return slot.Drop(ctx, r.SlotConn, r.info.Name) })
+}
+
+// dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
+// has in quarantine.
+func (r *SlotRun) dropped(ctx context.Context, missing error) error {
+	left, err := r.Checkpoint(ctx)
+	if err != nil {
+		return err
+	}
+	if left == nil {
+		return missing
+	}
+	if left.Publication == "" { // it is noted
+		return r.Say(fmt.Sprintf(`slot %q does not exist, and nothing is left to do; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name))
+	}
+	if err := r.RefuseForeignSlot(ctx); err != nil {
+		return err
+	}
+	if err := r.idle(ctx); err != nil {
+		return err
+	}
+	op := command.Operation{Reason: r.flags.Reason, Plan: []string{fmt.Sprintf("note that slot %q, which does not exist, is gone for good", r.info.Name)}}
+	return r.end(ctx, op, fmt.Sprintf(`slot %q did not exist any more; "walpost init --slot NEW" gives what it had in quarantine to the slot NEW that takes its place`, r.info.Name),
+		func(context.Context) error { return nil })
+}
+
+// end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
+func (r *SlotRun) end(ctx context.Context, op command.Operation, outcome string, drop func(context.Context) error) error {
+	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
+		return err
+	}
+	if r.flags.Plan {
+		return r.PrintSteps(op.Plan)
+	}
+	other, err := checkpoint.Elsewhere(ctx, r.Conn, r.info.Name)
+	if err := command.OptionalStore(err); err != nil {
+		return err
+	}
+	if other != "" && !r.flags.Skip {
+		return &problem.Error{
+			Code:     cli.Decision,
+			Err:      fmt.Errorf("slot %q may not have sent all events to its Kafka cluster, and slot %q publishes to another one: its cleanup would delete their rows", r.info.Name, other),
+			HintText: `"walpost recover" makes the slot anew, and publishes them; or give them up with --skip-undelivered --reason WHY`,
+		}
+	}
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
+		err := checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error { return drop(ctx) })
+		if err != nil {
+			return "", err
+		}
+		return outcome, nil
+	})
+}
+
+// lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
+// is known of.
+func (r *SlotRun) lost(ctx context.Context) (string, error) {
+	if r.Config.Messages() && !r.counted && r.flags.To == "" {
+		return "these events are lost for good: logical messages are in no table", nil
+	}
+	tables, err := r.Tables(ctx)
+	if err != nil {
+		return "", err
+	}
+	since, err := checkpoint.PublishedBefore(ctx, r.Conn, r.info.Name)
+	if err != nil {
+		return "", err
+	}
+	lacking := r.events
+	for _, t := range tables {
+		if lacking <= 0 {
+			break
+		}
+		rows, _, counted := command.CountWritten(ctx, r.Conn, config.Table{Schema: t.Schema, Name: t.Name}, r.Config.Retention.TimeColumn, since)
+		if lacking -= rows; !counted {
+			lacking = 0
+		}
+	}
+	if lacking > 0 {
+		return fmt.Sprintf("at least %d of %s would be lost for good: no table has their rows", lacking, health.Plural(r.events, "event")), nil
+	}
+	gone, err := checkpoint.DeletedSinceCheckpoint(ctx, r.Conn, r.info.Name)
+	if gone != "" {
+		gone = "events may be lost for good: " + gone
+	}
+	return gone, err
+}
+
+// acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
+func (r *SlotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
+	lost, err := r.lost(ctx)
+	if err := command.OptionalStore(err); err != nil { // without walpost's tables no gap can be left
+		return err
+	}
+	if lost == "" {
+		return nil
+	}
+	op.Plan, op.GivesUp = append(op.Plan, "accept that "+lost), true
+	if r.flags.Plan || r.flags.Reason != "" {
+		return nil
+	}
+	return &problem.Error{
+		Code: cli.Decision, Err: errors.New(lost),
+		HintText: `nothing is lost while the slot stays where it is: mend what holds the relay, as its hint says; for a column that was renamed, give both names in the configuration. ` +
+			`If that cannot be done, pass as little as you can, with the --to of that hint, and accept the loss with --reason WHY`,
+	}
+}
+
+// skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
+func (r *SlotRun) skip(ctx context.Context, op command.Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
+	if r.sentByOther > 0 {
+		op.Plan = append(op.Plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
+	}
+	// "walpost init" makes no tables for a note before this slot is gone.
+	first := r.bare && r.noPublication && !r.flags.Gap
+	if given != "" {
+		if r.skipped.Open = r.flags.Gap; r.skipped.Open {
+			op.Plan = append(op.Plan, "leave a gap: "+given)
+			if err := r.acceptLoss(ctx, &op); err != nil {
+				return err
+			}
+		} else {
+			op.Plan = append(append(op.Plan, "give up "+given), command.DeletesGivenUp(r.Config)...)
+			op.GivesUp = !first
+			if gaps, _, _ := status.OpenGaps(ctx, r.Conn, r.info.Name); len(gaps) > 0 && !r.Config.Messages() {
+				op.Plan = append(op.Plan, fmt.Sprintf("leave gap %d open: when it is filled, all newer rows that Kafka lacks are published, also these, unless you delete them", gaps[0].ID))
+			}
+		}
+		if !first {
+			r.skipped.Reason, r.skipped.Detail = reason, detail+" past "+given
+		}
+	}
+	if r.flags.Plan {
+		return r.PrintSteps(op.Plan)
+	}
+	if err := command.RequireReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
+		return err
+	}
+	return r.Operate(ctx, op, func(ctx context.Context, _ string) (outcome string, err error) {
+		from := r.from
+		if r.passed != nil {
+			from = r.passed.From
+		}
+		err = checkpoint.SkipWAL(ctx, r.Conn, r.info.Name, from, r.skipped, func() error {
+			outcome, err = act(ctx)
+			return err
+		})
+		if err != nil {
+			return "", err
+		}
+		return outcome, nil
+	})
+}
+
+// PatroniRuns reports whether Patroni is connected to the server. It is false if the server does not tell.
+func PatroniRuns(ctx context.Context, conn *pgx.Conn) (there bool) {
+	const sql = `select exists (select from pg_stat_activity where application_name like 'Patroni%')`
+	return conn.QueryRow(ctx, sql).Scan(&there) == nil && there
+}

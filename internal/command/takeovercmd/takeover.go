@@ -1,0 +1,152 @@
+package takeovercmd
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/slotcmd"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/debezium/takeover"
+	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/slot"
+)
+
+// TakeoverName is the application name of a takeover's connections.
+const TakeoverName = "walpost-takeover"
+
+var takeoverSpec = command.Spec{Application: TakeoverName, Server: command.AnyHost}
+
+// noteTakeover moves an older checkpoint of ours to where Debezium has come since:
+// otherwise the slot would look like one that was created again. Where nothing tells that Debezium
+// has had the slot since, it may be such a one, and the relay has to see that. stored is Debezium's
+// own position, and held says that it had the slot until now.
+func noteTakeover(ctx context.Context, s *command.Session, stored pglogrepl.LSN, held bool) error {
+	info, err := slot.Inspect(ctx, s.Conn, s.Config.Postgres.Slot)
+	if err != nil || info.ConfirmedFlushLSN == nil {
+		return err
+	}
+	left, err := s.Checkpoint(ctx)
+	if err != nil || left == nil {
+		return err
+	}
+	at := left.LSN
+	if held || stored > at {
+		at = max(at, *info.ConfirmedFlushLSN)
+	}
+	return command.OptionalStore(checkpoint.PublishedByOther(ctx, s.Conn, s.Config.Postgres.Slot, at))
+}
+
+// TakeSlot waits until Debezium has released the slot, and relays from it.
+func TakeSlot(ctx context.Context, a *command.App, cfg *config.Config, plan *takeover.Plan, release *takeover.Release) error {
+	for _, found := range plan.Findings {
+		if found.Level == takeover.LevelDecision {
+			return &problem.Error{Code: cli.Decision, Err: errors.New(found.Text), HintText: found.HintText}
+		}
+		if found.Level == takeover.LevelFinding {
+			a.Warn(found.Text, found.HintText)
+		}
+	}
+	if err := await(ctx, release); err != nil {
+		if errors.Is(err, context.Canceled) {
+			release.Log.Info("stopped")
+			return nil
+		}
+		return command.WithExitCode(err)
+	}
+	if err := a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) error { return noteTakeover(ctx, s, plan.Stored.Delivered, release.Held) }); err != nil {
+		return err
+	}
+	if release.Terminate {
+		guarding, stop := context.WithCancel(ctx)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			release.Guard(guarding)
+		}()
+		defer func() { stop(); <-ended }()
+	}
+	return a.RunRelay(ctx, cfg, nil)
+}
+
+// await waits for the slot until a signal comes.
+func await(ctx context.Context, release *takeover.Release) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	err := release.Await(ctx)
+	if ctx.Err() != nil {
+		return context.Canceled
+	}
+	return err
+}
+
+// LookAtTakeover finds out what a takeover means. Tables with which the relay would not start are
+// found here too, by its own code, before Debezium is stopped for it.
+func LookAtTakeover(ctx context.Context, a *command.App, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
+	plan, err := takeover.Look(ctx, asked)
+	if err != nil || plan.Worst() == takeover.LevelDecision {
+		return plan, command.WithExitCode(err)
+	}
+	t, err := a.TranslationOf(ctx, cfg, asked.Config)
+	if err != nil {
+		return nil, command.WithExitCode(err)
+	}
+	return plan, a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) error {
+		for _, table := range t.Tables {
+			def, err := slot.FindTable(ctx, s.Conn, table)
+			if err != nil {
+				return err
+			}
+			if def == nil {
+				continue // dropped this moment
+			}
+			if err := def.Check(rows.FitsDefinition(t.Fits)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// DropOnStop does what slot.drop.on.stop asks for, after a clean stop. What is
+// printed was not delivered, so that the slot is still needed.
+func DropOnStop(ctx context.Context, a *command.App, cfg *config.Config, log *zap.Logger) {
+	if a.Connector == nil || !a.Connector.SlotDropOnStop || cfg.Sink == config.SinkStdout {
+		return
+	}
+	conn, err := connection.Postgres(cfg)
+	if err != nil {
+		return // it was right when the relay began
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	var unread string
+	err = a.Run(ctx, cfg, takeoverSpec, func(s *command.Session) (err error) {
+		unread, err = slotcmd.Unpublished(ctx, s)
+		return err
+	})
+	if err == nil && unread != "" {
+		log.Warn("slot kept, although slot.drop.on.stop=true: it has events that are not published", zap.String("slot", cfg.Postgres.Slot), zap.String("events", unread),
+			zap.String("hint", "the next start publishes them"))
+		return
+	}
+	if err == nil {
+		err = takeover.Drop(ctx, conn, "walpost/"+cfg.Postgres.Slot+"/stop", cfg.Postgres.Slot)
+	}
+	if err != nil {
+		log.Warn("slot not dropped, although slot.drop.on.stop=true", zap.String("slot", cfg.Postgres.Slot), zap.Error(err))
+		return
+	}
+	log.Warn("slot dropped, as slot.drop.on.stop says: what is committed until the next start is not published", zap.String("slot", cfg.Postgres.Slot))
+}

@@ -1,0 +1,182 @@
+package verifycmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/observe/health"
+	"github.com/walpost/walpost/internal/observe/verify"
+)
+
+// "walpost verify --daily" compares whole days, and keeps the results in a file.
+
+const oneDay = 24 * time.Hour
+
+// dayLine is a line of the file of --daily. The last line of a day counts.
+type dayLine struct {
+	Database    string    `json:"database"`
+	DatabaseID  string    `json:"database_id"` // of the checkpoint: it tells databases of one name apart
+	Slot        string    `json:"slot"`
+	Day         string    `json:"day"` // in UTC
+	Proven      bool      `json:"proven"`
+	Events      int64     `json:"events"`
+	Fingerprint string    `json:"fingerprint"`
+	ComparedAt  time.Time `json:"compared_at"`
+	Text        string    `json:"text"`
+}
+
+// VerifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
+// --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
+func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
+	const hint = "name a file that this user may write, and that only --daily has written"
+	ours, err := whoseDays(ctx, a, cfg)
+	if err != nil {
+		return err
+	}
+	file, err := os.OpenFile(f.Daily, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o644)
+	if err != nil {
+		return cli.UsageError("--daily: "+err.Error(), hint)
+	}
+	defer func() { _ = file.Close() }() // each line was synced
+	known, err := readDays(file, &ours)
+	if err != nil {
+		return cli.UsageError("--daily: "+f.Daily+": "+err.Error(), hint)
+	}
+	end := opt.To.UTC().Truncate(oneDay)
+	first := end.Add(-oneDay)
+	for day := range known {
+		if day.Before(first) {
+			first = day
+		}
+	}
+	if !opt.From.IsZero() {
+		first = opt.From.UTC().Truncate(oneDay)
+	}
+	if !first.Before(end) {
+		return cli.UsageError("--daily compares whole days, and none has ended since --from", "name an earlier day, or leave --daily out")
+	}
+	open, uncomparable, mend := 0, 0, "mend the findings"
+	write := func(day time.Time, line dayLine) error {
+		known.add(day, line)
+		if err := errors.Join(json.NewEncoder(file).Encode(line), file.Sync()); err != nil {
+			return fmt.Errorf("--daily: %w", err)
+		}
+		return nil
+	}
+	var todo []time.Time
+	for day := first; day.Before(end); day = day.Add(oneDay) {
+		todo = append(todo, day)
+	}
+	for ; len(todo) > 0; todo = todo[1:] {
+		day := todo[0]
+		if known[day].Proven {
+			continue
+		}
+		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
+		report, gaps, failed := VerifyWindow(ctx, a, cfg, f, opt)
+		line := ours
+		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
+		if failed == nil {
+			line.Proven = IsProven(report, gaps)
+			// A proven day is not compared again, so the file would never tell what has become of these events.
+			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
+				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
+			}
+			line.Events, line.Fingerprint = report.Events, Fingerprint(report)
+			line.Text, failed = show(report, gaps, MendPending(ctx, a, cfg, report))
+		}
+		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
+		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
+			if other := known[beside]; other.Proven && failed == nil && line.Events < known[day].Events {
+				other.Proven, other.ComparedAt, other.Text = false, line.ComparedAt, "It is compared again: cleanup may have moved events of "+line.Day+" to it."
+				if err := write(beside, other); err != nil {
+					return err
+				}
+				if !slices.Contains(todo, beside) {
+					todo = append(todo, beside)
+				}
+			}
+		}
+		// A day that has failed gets its line, too. Else tomorrow's run might begin behind it.
+		if err := write(day, line); err != nil {
+			return err
+		}
+		if failed != nil {
+			return failed
+		}
+		if IsUncomparable(report, gaps) {
+			uncomparable++
+		} else if !line.Proven {
+			open++
+		}
+	}
+	days := first.Format(time.DateOnly) + " to " + end.Add(-oneDay).Format(time.DateOnly)
+	if open > 0 {
+		return &problem.Error{
+			Code: cli.Findings, Err: fmt.Errorf("from %s, not proven: %s", days, health.Plural(int64(open), "day")),
+			HintText: mend + ", and run this again; where nothing mends them, begin behind that day with --from",
+		}
+	}
+	if uncomparable > 0 {
+		return cli.SilentExit(cli.Usage)
+	}
+	a.Note("all days from " + days + " are proven; " + f.Daily + " has their fingerprints")
+	return nil
+}
+
+// whoseDays gives the beginning of a line.
+func whoseDays(ctx context.Context, a *command.App, cfg *config.Config) (line dayLine, err error) {
+	err = a.Run(ctx, cfg, verifySpec, func(s *command.Session) error {
+		line = dayLine{Database: s.Conn.Config().Database, Slot: cfg.Postgres.Slot}
+		left, err := checkpoint.Read(ctx, s.Conn, line.Slot)
+		if left != nil {
+			line.DatabaseID = left.DatabaseID + left.Installation
+		}
+		return s.RequireReadableStore(err)
+	})
+	return line, err
+}
+
+// knownDays has the last line of each day.
+type knownDays map[time.Time]dayLine
+
+func (k knownDays) add(day time.Time, line dayLine) {
+	if line.Fingerprint == "" { // its comparison has failed, and has counted nothing
+		line.Events = k[day].Events
+	}
+	k[day] = line
+}
+
+// readDays gives the days that the file has for this database and slot.
+func readDays(file io.Reader, ours *dayLine) (knownDays, error) {
+	known := make(knownDays)
+	for lines := json.NewDecoder(file); ; {
+		var line dayLine
+		if err := lines.Decode(&line); errors.Is(err, io.EOF) {
+			return known, nil
+		} else if err != nil {
+			return nil, err
+		}
+		day, err := time.Parse(time.DateOnly, line.Day)
+		if err != nil {
+			return nil, err
+		}
+		if line.Database == ours.Database && line.DatabaseID == ours.DatabaseID && line.Slot == ours.Slot {
+			known.add(day, line)
+		}
+	}
+}
+
+// Fingerprint formats the hash of the events' ids.
+func Fingerprint(r *verify.Report) string { return fmt.Sprintf("%016x", r.Fingerprint) }

@@ -1,0 +1,59 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// countTime bounds how long a plan may read a large table.
+const countTime = 10 * time.Second
+
+// WrittenSince says how many rows a transaction and later ones have written, and when, if the rows tell that.
+func WrittenSince(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string) {
+	n, text, _ = CountWritten(ctx, conn, t, timeColumn, xid)
+	return n, text
+}
+
+// CountWritten is WrittenSince, and says whether the rows could be counted.
+func CountWritten(ctx context.Context, conn *pgx.Conn, t config.Table, timeColumn, xid string) (n int64, text string, counted bool) {
+	at := "null::timestamptz"
+	if def, err := slot.FindTable(ctx, conn, slot.Table{Schema: t.Schema, Name: t.Name}); err == nil && def != nil {
+		if written, err := slot.WrittenAt(ctx, conn, def, timeColumn); err == nil {
+			at = slot.Finite(written)
+		}
+	}
+	var first, last *time.Time
+	count, since := "select count(*), min("+at+"), max("+at+") from "+pg.QuoteQualified(t.Schema, t.Name), []any(nil)
+	if xid != "" {
+		count, since = count+" where "+pg.WrittenSince("$1::xid8"), []any{xid}
+	}
+	err := pg.WithTimeout(ctx, conn, countTime, func() error {
+		if err := pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)); err != nil {
+			return err
+		}
+		if _, err := conn.Exec(ctx, "set row_security = off"); err != nil { // hidden rows would not be counted
+			return err
+		}
+		return conn.QueryRow(ctx, count, since...).Scan(&n, &first, &last)
+	})
+	times := ""
+	if first != nil && last != nil {
+		times = fmt.Sprintf(", from %s to %s,", first.UTC().Format(time.RFC3339), last.UTC().Format(time.RFC3339))
+	}
+	switch {
+	case err != nil && xid == "":
+		return 0, "all rows", false
+	case xid == "":
+		return n, fmt.Sprintf("all rows (%d)%s", n, times), true
+	case err != nil:
+		return 0, "the rows written since transaction " + xid, false
+	}
+	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times), true
+}
