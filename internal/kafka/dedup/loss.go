@@ -1,0 +1,109 @@
+package dedup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
+
+// Gone is the offset of a partition that no longer exists, because its topic was recreated with fewer partitions.
+const Gone = -1
+
+// lostPartitions returns the partitions that end below their expected offset, each with its first offset or Gone.
+// A missing partition may have been empty, so it only counts if its topic has certainly lost a record.
+func lostPartitions(expected map[Partition]int64, bounds map[Partition]client.Bounds, skipped Skipped) map[Partition]int64 {
+	exists := make(map[string]bool)
+	for p := range bounds {
+		exists[p.Topic] = true
+	}
+	lost, lostRecords := make(map[Partition]int64), make(map[string]bool)
+	for p, offset := range expected {
+		switch b, found := bounds[p]; {
+		case found && b.Last < offset:
+			lost[p] = b.First
+		case !found && exists[p.Topic] && errors.Is(skipped[p], kafka.UnknownTopicOrPartition):
+			lost[p] = Gone
+		default:
+			continue
+		}
+		lostRecords[p.Topic] = lostRecords[p.Topic] || offset > 0
+	}
+	maps.DeleteFunc(lost, func(p Partition, _ int64) bool { return !lostRecords[p.Topic] })
+	return lost
+}
+
+// expectMarkers returns the offsets that the partitions must reach now that the fence has written a marker to each.
+// If a partition has lost exactly one record, the marker has taken its offset, and the partition ends where it should.
+func (r *Reader) expectMarkers(ctx context.Context, fence codec.Producer, offsets map[Partition]int64, bounds map[Partition]client.Bounds) map[Partition]int64 {
+	ctx, cancel := context.WithTimeout(ctx, MetadataGrace)
+	defer cancel()
+	offsets = maps.Clone(offsets)
+	for p, b := range bounds {
+		if b.Last != offsets[p] || b.Last == b.First {
+			continue
+		}
+		// The error is ignored, because a record that cannot be read is not known to be lost.
+		_, _ = r.Fetch(ctx, &client.Cursor{Partition: p, Leader: b.Leader, MaxBytes: 1}, b.Last-1, func(rec *codec.Record) error {
+			if rec.Offset == b.Last-1 && rec.Marker != codec.NoMarker && rec.Producer.ID == fence.ID && rec.Producer.Epoch >= fence.Epoch {
+				offsets[p]++
+			}
+			return nil
+		})
+	}
+	return offsets
+}
+
+// quickSurvey is for checks in the background. It soon skips an unavailable partition, so that the others are still checked.
+func (r *Reader) quickSurvey() *Survey { return r.BackgroundSurvey(r.NewBudget(MetadataGrace)) }
+
+// Ends is the result of CheckEnds.
+type Ends struct {
+	Bounds  map[Partition]client.Bounds // of the partitions that responded
+	Lost    map[Partition]int64         // see Tail.Lost
+	Deleted []string                    // see Skipped.DeletedTopics
+}
+
+// CheckEnds checks that the partitions still reach their expected offsets.
+func (r *Reader) CheckEnds(ctx context.Context, expected map[Partition]int64) (Ends, error) {
+	s := r.quickSurvey()
+	bounds, err := s.bounds(ctx, expected)
+	if err != nil {
+		return Ends{}, err
+	}
+	return Ends{Bounds: bounds, Lost: lostPartitions(expected, bounds, s.Skipped), Deleted: s.Skipped.DeletedTopics(nil)}, nil
+}
+
+// Write identifies a record or marker in a partition. A partition can end where it should and still have other
+// records than it acknowledged, for example if its topic was recreated and other producers have filled it.
+type Write struct {
+	Offset     int64
+	ProducerID int64
+}
+
+// HasWrite reports whether the partition still has w, and returns its end offset. A record that retention or
+// compaction has removed counts as present. leader may be -1.
+func (r *Reader) HasWrite(ctx context.Context, p Partition, leader int32, w Write) (present bool, end int64, err error) {
+	present = true
+	end, err = r.Peek(ctx, &client.Cursor{Partition: p, Leader: leader, MaxBytes: 1}, w.Offset, func(rec *codec.Record) error {
+		if rec.Offset == w.Offset {
+			present = rec.Producer.ID == w.ProducerID
+		}
+		return nil
+	})
+	if outOfRange := errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.Offset >= end; !outOfRange {
+		return present && err == nil, end, err
+	}
+	// The record was lost or removed, or a new leader has not heard from its followers yet.
+	s := r.quickSurvey()
+	bounds, err := s.bounds(ctx, map[Partition]int64{p: w.Offset + 1})
+	if b, found := bounds[p]; err == nil && found && (w.Offset < b.First || w.Offset >= b.Last) {
+		return w.Offset < b.First, b.Last, nil
+	}
+	return false, 0, cmp.Or[error](err, s.Skipped[p], kafka.OffsetNotAvailable)
+}

@@ -1,0 +1,212 @@
+package dedup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
+
+// DefaultMaxEvents is the usual TailOptions.MaxEvents. An index of that size takes about 70 MB.
+const DefaultMaxEvents = 2_000_000
+
+// TailOptions say which records a deduplication scan counts as delivered (I11).
+//
+// Producers are identified by id alone. A restored database does not know the epochs of later relays, and what a
+// clone of it wrote under the same id is the same event.
+type TailOptions struct {
+	MaxEvents int                // the scan stops when it has found this many
+	Trusted   map[int64]bool     // the producers whose events count; if empty, all do
+	Inherited map[Partition]bool // partitions that another tool wrote before, in which all producers count
+	Own       map[int64]bool     // the producers that certainly belong to this installation
+	Fence     *codec.Producer    // the producer of this startup's fence, or nil
+	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.
+	OnOwnEvent func(Partition, *codec.Record)
+
+	sought *Index // if set, events are taken from it instead of being added to Tail.Index
+}
+
+func (o *TailOptions) trusts(p Partition, producer int64) bool {
+	return len(o.Trusted) == 0 || o.Trusted[producer] || o.Inherited[p]
+}
+
+// Tail is the result of a deduplication scan: the records between the checkpoint's offsets and the partitions' ends.
+type Tail struct {
+	Index *Index
+	// Ends are the offsets up to which the partitions were read.
+	Ends map[Partition]int64
+	// Lost are the partitions that lack records which they had, each with its first offset or Gone.
+	Lost map[Partition]int64
+	// LastOwn is each partition's newest event or marker from an Own producer.
+	LastOwn map[Partition]Write
+	// NewestOwn is the latest timestamp of the events that count and are from an Own producer, or zero.
+	NewestOwn time.Time
+	Skipped   Skipped
+
+	opt    TailOptions
+	ranges map[Partition]client.Bounds // the offsets that were to be read
+	mu     sync.Mutex                  // guards Index, LastOwn, NewestOwn and full during the scan
+	full   bool                        // there were more than MaxEvents
+}
+
+func newTail(opt TailOptions) *Tail {
+	return &Tail{
+		Index: NewIndex(), Ends: make(map[Partition]int64), LastOwn: make(map[Partition]Write),
+		opt: opt, ranges: make(map[Partition]client.Bounds),
+	}
+}
+
+// Incomplete explains why events may be missing from the index and be delivered twice. It is empty if none are.
+func (t *Tail) Incomplete() string {
+	if t.full {
+		return fmt.Sprintf("more than %d events behind the checkpoint", t.opt.MaxEvents)
+	}
+	return t.Skipped.Summary()
+}
+
+// ScanTail reads the partitions from these offsets to the ends that they have now. Older relays cannot write
+// after those ends, because they are fenced.
+func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt TailOptions) (*Tail, error) {
+	bounds, err := s.bounds(ctx, offsets)
+	if err != nil {
+		return nil, err
+	}
+	if opt.Fence != nil {
+		offsets = s.reader.expectMarkers(ctx, *opt.Fence, offsets, bounds)
+	}
+	t := newTail(opt)
+	t.Lost, t.Skipped = lostPartitions(offsets, bounds, s.Skipped), s.Skipped
+	for p, b := range bounds {
+		t.Ends[p] = b.Last
+		if from := s.startOffset(p, offsets[p], b); from < b.Last {
+			t.ranges[p] = client.Bounds{First: from, Last: b.Last, Leader: b.Leader}
+		}
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(codec.ParallelReads)
+	for p := range t.ranges {
+		group.Go(func() error { return s.scanPartition(ctx, t, p) })
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	if !s.throttledSince.IsZero() {
+		s.reader.CloseIdle() // a broker ignores a throttled connection for a while
+	}
+	for p, cause := range s.Skipped {
+		if _, exists := bounds[p]; exists && errors.Is(cause, kafka.TopicAuthorizationFailed) {
+			s.reader.OnUnreadable(p.Topic)
+		}
+		s.reader.Log.Warn("end of a partition not read: its newest events may come twice",
+			zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.String("reason", explain(cause)))
+	}
+	return t, nil
+}
+
+// startOffset returns where to read a partition whose checkpoint is at offset.
+func (s *Survey) startOffset(p Partition, offset int64, b client.Bounds) int64 {
+	switch {
+	case b.Last < offset: // recreated, or truncated by an unclean election: the offset refers to other records
+		s.reader.Log.Warn("partition ends before the checkpoint's offset, so it is read from its start",
+			zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("offset", offset), zap.Int64("start", b.First), zap.Int64("end", b.Last))
+		return b.First
+	case offset < b.First && offset != b.Last:
+		s.skip(p, fmt.Errorf("%w from offset %d on; the partition begins at %d", ErrRemoved, offset, b.First))
+		return b.First
+	}
+	return offset
+}
+
+// entry is what a scan keeps of an event or a transaction marker.
+type entry struct {
+	Write
+	digest        Digest
+	time          time.Time
+	transactional bool
+	marker        codec.Marker
+}
+
+func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition) error {
+	cursor := &client.Cursor{Partition: p, Leader: t.ranges[p].Leader}
+	cursor.Reader.Filter = func(by codec.Producer) bool { return t.opt.Own[by.ID] || t.opt.trusts(p, by.ID) }
+	hasher, open := NewHasher(), make(map[int64][]entry)
+	var entries []entry
+	collect := func(r *codec.Record) error {
+		if err := failpoint.Fail("sink.in-tail"); err != nil {
+			return err
+		}
+		e := entry{Write: Write{Offset: r.Offset, ProducerID: r.Producer.ID}, transactional: r.Transactional, marker: r.Marker}
+		if r.Marker == codec.NoMarker {
+			if !isRelayedEvent(r) {
+				return nil
+			}
+			if t.opt.OnOwnEvent != nil && t.opt.Own[r.Producer.ID] {
+				t.opt.OnOwnEvent(p, r)
+			}
+			e.digest, e.time = hasher.Sum(ContentOf(p.Topic, r)), r.Time
+		}
+		entries = append(entries, e)
+		return nil
+	}
+	return s.readRange(ctx, p, t.ranges[p],
+		func(call context.Context, from int64) (int64, error) {
+			entries = entries[:0]
+			return s.reader.Fetch(call, cursor, from, collect)
+		},
+		func() (bool, error) { return t.addEntries(p, entries, open), nil })
+}
+
+// addEntries indexes the entries of one response, and reports whether there is room for more. Events of another tool's
+// transaction wait in open, by producer id, and only count if it commits.
+func (t *Tail) addEntries(p Partition, entries []entry, open map[int64][]entry) (more bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range entries {
+		own := t.opt.Own[e.ProducerID]
+		if own {
+			t.LastOwn[p] = e.Write
+		}
+		if !t.opt.trusts(p, e.ProducerID) {
+			continue
+		}
+		if own && e.time.After(t.NewestOwn) {
+			t.NewestOwn = e.time
+		}
+		switch {
+		case e.marker == codec.Commit:
+			for _, committed := range open[e.ProducerID] {
+				t.addEvent(committed, own)
+			}
+			delete(open, e.ProducerID)
+		case e.marker == codec.Abort:
+			delete(open, e.ProducerID)
+		case e.transactional:
+			open[e.ProducerID] = append(open[e.ProducerID], e)
+		default:
+			t.addEvent(e, own)
+		}
+	}
+	return !t.full
+}
+
+func (t *Tail) addEvent(e entry, own bool) {
+	switch {
+	case t.opt.sought != nil:
+		t.opt.sought.Take(e.digest)
+	case t.Index.Len() == t.opt.MaxEvents:
+		t.full = true
+	case own:
+		t.Index.Add(e.digest)
+	default:
+		t.Index.AddForeign(e.digest, e.time)
+	}
+}
