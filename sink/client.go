@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 )
 
@@ -19,6 +20,7 @@ type kafkaClient struct {
 	observer Observer
 	timing   timing
 	client   *client.Client
+	dedup    *dedup.Reader
 	freezes  freezes
 	runEnded atomic.Bool // Run has returned
 }
@@ -54,14 +56,12 @@ func (k *Kafka) Inspect(ctx context.Context, wanted func() kafkafacts.Wanted) ka
 // cluster does not answer at all, GroupMembers waits.
 func (k *Kafka) GroupMembers(ctx context.Context, group string, limit time.Duration) (members []string, err error) {
 	defer k.disconnect()
-	patience := &patience{k: k, limit: limit}
+	budget := k.dedup.NewBudget(limit)
 	var failed time.Time
-	members, err = k.client.GroupMembers(ctx, group, func() bool { return patience.over(&failed) })
+	members, err = k.client.GroupMembers(ctx, group, func() bool { return budget.Charge(&failed) })
 	if err != nil {
-		spent := patience.failing(&failed)
-		k.mu.Lock()
-		k.startWaited = spent
-		k.mu.Unlock()
+		budget.Charge(&failed)
+		k.dedup.SetStartupSpent(budget.Spent())
 	}
 	return members, err
 }

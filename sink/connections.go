@@ -66,7 +66,7 @@ func (k *Kafka) allowTime() {
 // watchAddresses asks the configured addresses now and then, with new connections. When they have come to lead to
 // another cluster, the connections that there are do not tell, and those to brokers of ours are kept.
 func (k *Kafka) watchAddresses(ctx context.Context) error {
-	call, cancel := context.WithTimeout(ctx, k.timing.protect)
+	call, cancel := context.WithTimeout(ctx, k.timing.protect.Total)
 	err := k.client.CheckSingleCluster(call)
 	cancel()
 	if err != nil {

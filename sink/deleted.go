@@ -2,60 +2,15 @@ package sink
 
 import (
 	"context"
-	"errors"
-	"maps"
 	"slices"
 
-	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
-// A start doubts for long that a topic is deleted, see doubt. The next start gives that topic only the time of one that
+// A start doubts for long that a topic is deleted, see dedup.MetadataGrace. The next start gives that topic only the time of one that
 // was made a moment ago. Its offsets stay in the checkpoint: they tell what it lacks when it comes back.
-
-// deleted are the topics of which the cluster knows none of the partitions that were to be read. A topic that we may not
-// describe counts, too: Kafka does not tell whether it exists, and rights are often deleted with their topic (I9).
-func (t *tail) deleted() []string {
-	topics := make(map[string]bool)
-	for p := range t.broken {
-		topics[p.Topic] = true
-	}
-	for p, why := range t.broken {
-		if !errors.Is(why, kafka.UnknownTopicOrPartition) && !errors.Is(why, kafka.TopicAuthorizationFailed) {
-			delete(topics, p.Topic)
-		}
-	}
-	for p := range t.ends {
-		delete(topics, p.Topic)
-	}
-	return slices.Sorted(maps.Keys(topics))
-}
-
-// stillUnknown are those of the partitions whose topics were deleted, and show no sign of being back.
-func stillUnknown(l client.Leaders, partitions map[Partition]int64, deleted []string) (unknown []Partition) {
-	topics := make(map[string]bool, len(deleted))
-	for _, name := range deleted {
-		topics[name] = true
-	}
-	for _, led := range l.ByBroker {
-		for _, p := range led {
-			delete(topics, p.Topic)
-		}
-	}
-	for p, err := range l.Leaderless {
-		if !errors.Is(err, kafka.UnknownTopicOrPartition) {
-			delete(topics, p.Topic)
-		}
-	}
-	for p := range partitions {
-		if topics[p.Topic] {
-			unknown = append(unknown, p)
-		}
-	}
-	return unknown
-}
 
 // UnknownTopics gives those of the topics that do not exist. It is for commands, whose principal may have fewer rights than
 // the relay's: a topic that we may not describe is not among them.
@@ -64,7 +19,7 @@ func (k *Kafka) UnknownTopics(ctx context.Context, names []string) (unknown []st
 }
 
 // noteDeleted notes what a look of the running sink has found: topics that are deleted, and the ends of others. The mutex is held.
-func (k *Kafka) noteDeleted(topics []string, ends map[Partition]client.Bounds) {
+func (k *Kafka) noteDeleted(topics []string, ends map[client.Partition]client.Bounds) {
 	for p := range ends {
 		k.notDeleted(p.Topic)
 	}

@@ -36,7 +36,7 @@ func TestReplayMarksWhatWasInKafka(t *testing.T) {
 			acked(acks)
 		}
 	})
-	r.timing.protect, r.timing.protectNew = time.Hour, time.Hour
+	r.timing.protect.Total, r.timing.protectNew = time.Hour, time.Hour
 	r.start(t)
 	offsets := map[Partition]int64{{Topic: "t", Number: 0}: 0, {Topic: "t", Number: 1}: 0}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: offsets}))

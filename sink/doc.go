@@ -26,8 +26,8 @@
 // Every broker has senders (sender.go) that encode the heads of many queues
 // (batch.go) into one request and settle it partition by partition, by the
 // table in classify.go. topic.go follows topics, partitions and leaders. Before
-// anything is sent, recover.go fences earlier relays off and tail.go reads what they
-// delivered (fetch.go, records.go); content.go tells it from what has to be sent.
+// anything is sent, recover.go fences earlier relays off and scans for what they
+// delivered (package dedup); replay.go tells it from what has to be sent.
 // progress.go and producers.go keep what the next relay will have to know.
 //
 // With a Quarantine, records that Kafka refuses are set aside (quarantine.go), and so
@@ -38,7 +38,7 @@
 // Kafka embeds three structs: kafkaClient (client.go), producerState and asideState.
 // Kafka.mu guards queues, lanes and topics. Comments call it "the mutex". Some helpers have their own.
 //
-// Commands use the package, too: Scan, Find and LastValues read topics.
+// Scan, Find and LastValues read topics. They forward to the packages in internal/kafka.
 //
 // Why not the client library's Writer: it has no producer id and no sequence,
 // so a retry repeats or overtakes; after it gave up on a batch it sends the

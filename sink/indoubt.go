@@ -159,38 +159,38 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 	p, d := Partition{l.topic.name, l.partition}, l.doubt
 	from, early := d.from, d.early
 	k.mu.Unlock()
-	tail := newTail(k, &Recovery{MaxIDs: maxIDs})
-	tail.unawaited = true
+	survey := k.dedup.BackgroundSurvey(nil)
 	var all map[client.Partition]client.Offset
-	err := tail.again(ctx, func(call context.Context) (err error) {
+	err := survey.Retry(ctx, func(call context.Context) (err error) {
 		all, err = k.client.ListOffsets(call, []client.Partition{p}, client.LogEnd)
 		return err
 	})
 	if end := all[p]; early && end.Err == nil && end.At < from {
 		from = 0 // else each partition of a topic that was made anew is doubted for some seconds, one after the other
 	}
+	var tail *dedup.Tail
 	if err == nil {
-		err = tail.read(ctx, map[Partition]int64{p: from})
+		tail, err = survey.ScanTail(ctx, map[client.Partition]int64{p: from}, dedup.TailOptions{MaxEvents: dedup.DefaultMaxEvents})
 	}
 	k.mu.Lock()
 	if err != nil {
 		return err
 	}
-	if _, lost := tail.lost[p]; lost {
+	if _, lost := tail.Lost[p]; lost {
 		for _, other := range l.topic.lanes {
 			if other.doubt != nil {
 				other.doubt.early = true
 			}
 		}
 	}
-	why := cmp.Or(tail.broken[p], all[p].Err)
-	if why != nil && !errors.Is(why, errRemoved) && client.Classify(why).Class == client.Passing {
+	why := cmp.Or(tail.Skipped[p], all[p].Err)
+	if why != nil && !errors.Is(why, dedup.ErrRemoved) && client.Classify(why).Class == client.Passing {
 		return why
 	}
-	if end, known := tail.ends[p]; known && end < all[p].At {
+	if end, known := tail.Ends[p]; known && end < all[p].At {
 		return failure(p.Topic, p.Number, client.HiddenRecords(l.replicas), "Kafka has stored events that it does not show yet")
 	}
-	d.read, d.stored = true, tail.there
-	l.topic.partitionsBack = l.topic.partitionsBack || tail.there.Len() > 0
+	d.read, d.stored = true, tail.Index
+	l.topic.partitionsBack = l.topic.partitionsBack || tail.Index.Len() > 0
 	return nil
 }

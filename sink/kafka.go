@@ -16,6 +16,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Options of a Kafka sink. The zero value of a field is its default.
@@ -118,7 +119,7 @@ type producerState struct {
 	transactional     string                                           // the transactional id; empty: none
 	readEnds          map[Partition]int64                              // ends of the partitions when they were read
 	inherited         []Partition                                      // that another tool may have written, see Foreign
-	atStart           map[Partition]written                            // our newest batches there
+	atStart           map[client.Partition]dedup.Write                 // our newest batches there
 	predecessorsWrote bool                                             // earlier relays have written to this cluster
 	replay            replay                                           // events in Kafka that PostgreSQL sends again
 	register          func(context.Context, map[Partition]int64) error // makes new partitions durable; nil: not needed
@@ -126,7 +127,6 @@ type producerState struct {
 	alreadyThere      []Ack                                            // of waiting records that turned out to be in Kafka
 	producers         producers
 	protection        Protection
-	startWaited       time.Duration      // how long GroupMembers and OffsetsSince have waited in vain, before Recover
 	quotaSlowed       bool               // a quota has slowed us down, and will do so at the next start
 	fencing           chan struct{}      // has a token in it while the transactional id is taken
 	recovery          *Recovery          // the newest
@@ -225,6 +225,7 @@ func New(opt Options) (*Kafka, error) {
 	if k.client, err = client.New(connection); err != nil {
 		return nil, err
 	}
+	k.dedup = newDedupReader(k)
 	return k, nil
 }
 
@@ -471,11 +472,11 @@ func (k *Kafka) unreached(hold **Hold, v client.Verdict, err error) {
 	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
 		v.Hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
 	}
-	if errors.Is(err, errEndsEarly) {
+	if errors.Is(err, dedup.ErrEndsEarly) {
 		v.Hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
 	}
 	if hold == &k.sessionHold && v.Reason == NoLeader {
-		v.Hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect, v.Hint)
+		v.Hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect.Total, v.Hint)
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.

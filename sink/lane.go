@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // lane is one partition: a queue, and at most one batch whose fate is not known.
@@ -410,20 +411,19 @@ func (h *Hold) noteLogged(v client.Verdict, attempts int) bool {
 // usualTiming.
 type timing struct {
 	client.Timing
-	metadata              time.Duration // routine refresh
-	metadataRetry         time.Duration // while a topic or a leader is missing
-	metadataFloor         time.Duration // between forced refreshes
-	renewFirst, renewMost time.Duration // of the transactional id
-	// How long a protection may fail before delivery goes on without it: in general, where
-	// the cluster never had a transaction coordinator, and when it is tried again.
-	protect, protectNew, protectAgain time.Duration
-	regainFirst, regainMost           time.Duration // between those tries
-	rights                            time.Duration // between looks whether one that works may go on
-	ends                              time.Duration // between looks whether Kafka still has what it acknowledged
-	addresses                         time.Duration // between looks to which cluster the configured addresses lead
-	election                          time.Duration // a partition may have no leader for so long
-	elsewhere                         time.Duration // something may be held for so long before another broker is asked for metadata
-	failover                          time.Duration // a partition whose broker has died may have no leader for so long: 9 s, or 18 s with ZooKeeper
+	metadata                time.Duration // routine refresh
+	metadataRetry           time.Duration // while a topic or a leader is missing
+	metadataFloor           time.Duration // between forced refreshes
+	renewFirst, renewMost   time.Duration // of the transactional id
+	protect                 dedup.Limits  // how long a protection may fail before delivery goes on without it
+	protectNew              time.Duration // the same where the cluster never had a transaction coordinator
+	regainFirst, regainMost time.Duration // between tries to get the fence back
+	rights                  time.Duration // between looks whether one that works may go on
+	ends                    time.Duration // between looks whether Kafka still has what it acknowledged
+	addresses               time.Duration // between looks to which cluster the configured addresses lead
+	election                time.Duration // a partition may have no leader for so long
+	elsewhere               time.Duration // something may be held for so long before another broker is asked for metadata
+	failover                time.Duration // a partition whose broker has died may have no leader for so long: 9 s, or 18 s with ZooKeeper
 }
 
 func usualTiming() timing {
@@ -431,7 +431,7 @@ func usualTiming() timing {
 		Timing:   client.DefaultTiming(),
 		metadata: 5 * time.Second, metadataRetry: time.Second, metadataFloor: 100 * time.Millisecond,
 		renewFirst: 10 * time.Second, renewMost: time.Hour,
-		protect: 30 * time.Second, protectNew: 5 * time.Second, protectAgain: 2 * time.Second,
+		protect: dedup.DefaultLimits(), protectNew: 5 * time.Second,
 		regainFirst: 5 * time.Second, regainMost: 30 * time.Second, rights: time.Minute, ends: 30 * time.Second, addresses: time.Minute,
 		election: 5 * time.Second, failover: 20 * time.Second, elsewhere: 10 * time.Second,
 	}

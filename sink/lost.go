@@ -2,16 +2,14 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"time"
 
-	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // A partition lacks records that it had acknowledged when its end, or the offset of a new record,
@@ -47,7 +45,7 @@ func (k *Kafka) forgetCluster() {
 
 // gone stands for the offset of a partition that does not exist any more: the topic was created again with
 // fewer partitions. Nothing waits for such a partition.
-const gone = -1
+const gone = dedup.Gone
 
 // noteLost notes that a partition lacks records, with the offset from which the next relay has to read it.
 // The mutex is held.
@@ -86,7 +84,7 @@ func (k *Kafka) noteShortened(p Partition, end int64) {
 }
 
 // lostWithin bounds the look at the other partitions.
-const lostWithin = 3 * unknownDoubted
+const lostWithin = 3 * dedup.MetadataGrace
 
 // FindLost looks whether the other partitions of topics that have lost records lack theirs, too: those may
 // get no record for long. It reports whether there is anything for Lost.
@@ -167,92 +165,34 @@ func withFirst(had map[Partition]int64) map[Partition]int64 {
 // endsAtOnce bounds the partitions of one look.
 const endsAtOnce = 10_000
 
-// newWatcher is for looks that delivery does not wait for. A partition that does not answer, as without a leader, is
-// soon left out: the others are looked at all the same.
-func (k *Kafka) newWatcher() *tail {
-	t := newTail(k, &Recovery{})
-	t.unawaited, t.patience = true, &patience{k: k, limit: unknownDoubted}
-	return t
-}
-
 // compare notes which partitions lack records that they had, and gives the ends of those that answer.
-func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[Partition]client.Bounds {
+func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[client.Partition]client.Bounds {
 	defer k.disconnect()
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
-	t := k.newWatcher()
-	ends, err := t.bounds(ctx, had)
+	ends, err := k.dedup.CheckEnds(ctx, rekey[client.Partition](had))
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil {
 		return nil
 	}
-	k.noteDeleted(t.deleted(), ends)
-	for p, at := range t.lacking(had, ends) {
+	k.noteDeleted(ends.Deleted, ends.Bounds)
+	for p, at := range ends.Lost {
 		switch {
 		case k.registered[p] != had[p]: // a new record has told
 		case at == gone:
 			k.noteShortened(p, gone)
 		default:
-			k.noteShortened(p, ends[p].Last)
+			k.noteShortened(p, ends.Bounds[p].Last)
 		}
 	}
-	return ends
-}
-
-// behindMarkers gives the offsets that the partitions have to reach now. The fence has written a marker to each. Where a partition
-// has lost exactly one record, the marker has taken its place, and the partition ends at its offset as if nothing had happened.
-func (t *tail) behindMarkers(ctx context.Context, offsets map[Partition]int64, ends map[Partition]client.Bounds) map[Partition]int64 {
-	ctx, cancel := context.WithTimeout(ctx, unknownDoubted)
-	defer cancel()
-	offsets = maps.Clone(offsets)
-	for p, end := range ends {
-		if !t.fenced.known || end.Last != offsets[p] || end.Last == end.First {
-			continue
-		}
-		at := &client.Cursor{Partition: p, Leader: end.Leader, MaxBytes: 1}
-		_, _ = t.k.client.Fetch(ctx, at, end.Last-1, func(r *codec.Record) error { // what cannot be read is not known to be lost
-			if r.Offset == end.Last-1 && r.Marker != codec.NoMarker && r.Producer.ID == t.fenced.id && r.Producer.Epoch >= t.fenced.epoch {
-				offsets[p]++
-			}
-			return nil
-		})
-	}
-	return offsets
-}
-
-// lacking are the partitions that end below their offsets, and where they begin. Those that are gone
-// count, too, where their topic has lost anything: some of them may have had nothing.
-func (t *tail) lacking(offsets map[Partition]int64, ends map[Partition]client.Bounds) map[Partition]int64 {
-	there := make(map[string]bool)
-	for p := range ends {
-		there[p.Topic] = true
-	}
-	lost, hurt := make(map[Partition]int64), make(map[string]bool)
-	for p, offset := range offsets {
-		end, ok := ends[p]
-		switch {
-		case ok && end.Last < offset:
-			lost[p] = end.First
-		case !ok && there[p.Topic] && errors.Is(t.broken[p], kafka.UnknownTopicOrPartition):
-			lost[p] = gone
-		default:
-			continue
-		}
-		hurt[p.Topic] = hurt[p.Topic] || offset > 0
-	}
-	maps.DeleteFunc(lost, func(p Partition, _ int64) bool { return !hurt[p.Topic] })
-	return lost
+	return ends.Bounds
 }
 
 // Lacks looks once whether the partitions still reach up to their offsets, and gives one that does not; nil: all do. It is
 // for commands, and needs no Run; see CloseIdle. A DeliveryError names a partition that does not tell. A topic that does not exist is left out,
 // and so is what we have no right to.
 func (k *Kafka) Lacks(ctx context.Context, had map[Partition]int64) (*Partition, error) {
-	offsets := make(map[client.Partition]int64, len(had))
-	for p, offset := range had {
-		offsets[p] = offset
-	}
-	truncated, err := k.client.FindTruncated(ctx, offsets)
+	truncated, err := k.client.FindTruncated(ctx, rekey[client.Partition](had))
 	return (*Partition)(truncated), exportError(err)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -264,7 +264,7 @@ func testLostBesideALeaderlessPartition(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	predecessor(t, c, 8)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.ends, r.timing.protect = 10*time.Millisecond, time.Hour // longer than the test
+	r.timing.ends, r.timing.protect.Total = 10*time.Millisecond, time.Hour // longer than the test
 	r.start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{"t", 0}: 4, {"t", 1}: 4}}))
 	var mended atomic.Bool
@@ -291,7 +291,7 @@ func testNotShownIsNotLost(t *testing.T) {
 	ours := r.laneOf(p).written
 	r.Kafka.mu.Unlock()
 	showNothing(c, math.MaxInt32)
-	if there, end, err := r.hasWritten(r.ctx, &client.Cursor{Partition: p, Leader: -1}, ours); !there && err == nil {
+	if there, end, err := r.dedup.HasWrite(r.ctx, p, -1, dedup.Write{Offset: ours.offset, ProducerID: ours.producer}); !there && err == nil {
 		t.Errorf("the batch %+v counts as lost: the partition ends at %d", ours, end)
 	}
 }

@@ -82,47 +82,6 @@ func TestOffsetsSince(t *testing.T) {
 	}
 }
 
-// TestOffsetsSinceTheFuture: the application dates records, and an old one is newer than all others. No more records are looked at than are
-// remembered, and these are the newest.
-func TestOffsetsSinceTheFuture(t *testing.T) { virtual(t, testOffsetsSinceTheFuture) }
-func testOffsetsSinceTheFuture(t *testing.T) {
-	_, r := withHours(t)
-	tail := newTail(r.Kafka, &Recovery{MaxIDs: 3})
-	tail.patience = r.patience()
-	got, err := tail.since(r.ctx, Since{Topics: onlyA, Time: noon, Records: 1})
-	must.OK(t, err)
-	if diff := cmp.Diff(map[Partition]int64{{"a", 0}: 3, {"a", 1}: 0, {"a", 2}: 0}, got); diff != "" {
-		t.Error(diff)
-	}
-}
-
-// TestNewest: what is left of the partitions is not more than the limit, and as
-// much as fits.
-func TestNewest(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct {
-		limit      int64
-		a, b, c, d int64 // the first offsets that are left
-		cut        bool
-	}{
-		{1000, 100, 0, 5, 7, false},
-		{111, 100, 0, 5, 7, false},
-		{110, 100, 1, 5, 7, true},
-		{30, 100, 81, 5, 7, true},
-		{21, 100, 90, 5, 7, true}, // 10, 10, 1
-		{6, 108, 98, 5, 7, true},
-		{0, 110, 100, 6, 7, true},
-	} {
-		a, b, c, d := Partition{"a", 0}, Partition{"b", 0}, Partition{"c", 0}, Partition{"d", 0}
-		first := map[Partition]int64{a: 100, b: 0, c: 5, d: 7}
-		cut := newest(first, map[Partition]int64{a: 110, b: 100, c: 6, d: 7}, test.limit)
-		want := map[Partition]int64{a: test.a, b: test.b, c: test.c, d: test.d}
-		if cut != test.cut || !cmp.Equal(want, first) {
-			t.Errorf("limit %d: %v, %v", test.limit, cut, cmp.Diff(want, first))
-		}
-	}
-}
-
 // TestOffsetsSinceWaits: a topic that is not known to be well at this moment, and
 // a broker that does not answer, are asked again, and not left out.
 func TestOffsetsSinceWaits(t *testing.T) {
@@ -181,10 +140,8 @@ func TestOffsetsSinceWithoutLeader(t *testing.T) {
 			if diff := cmp.Diff(map[Partition]int64{{"t", 0}: 0}, got); diff != "" {
 				t.Error(diff)
 			}
-			r.Kafka.mu.Lock()
-			defer r.Kafka.mu.Unlock()
-			if r.startWaited < r.timing.protect {
-				t.Errorf("%s count as waited", r.startWaited)
+			if r.dedup.StartupSpent() < r.timing.protect.Total {
+				t.Errorf("%s count as waited", r.dedup.StartupSpent())
 			}
 		})
 	}

@@ -152,7 +152,7 @@ func testWaitForTheFenceIsSaid(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	refuseIDs(c, kafka.Unknown)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.protect = time.Hour
+	r.timing.protect.Total = time.Hour
 	r.start(t)
 	ctx, cancel := context.WithCancel(r.ctx)
 	ended := make(chan error)
@@ -169,7 +169,7 @@ func TestShortTransactions(t *testing.T) { virtual(t, testShortTransactions) }
 func testShortTransactions(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "5000"}))
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.protect = time.Hour // longer than the test
+	r.timing.protect.Total = time.Hour // longer than the test
 	r.start(t)
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0}}))
 	if off := r.Status().Protection.Fence; off != "" {
@@ -186,7 +186,7 @@ func testWaitedInVain(t *testing.T) {
 	var never atomic.Bool
 	withoutLeader(c, &never)
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.protect, r.timing.protectNew = time.Hour, time.Hour // longer than the test
+	r.timing.protect.Total, r.timing.protectNew = time.Hour, time.Hour // longer than the test
 	r.start(t)
 	plan := Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}
 	plan.InVain.Coordinator, plan.InVain.Leader = true, true
@@ -215,10 +215,8 @@ func testSharedPatience(t *testing.T) {
 	if _, err := r.GroupMembers(r.ctx, "id", 50*time.Millisecond); !errors.Is(err, kafka.GroupCoordinatorNotAvailable) {
 		t.Fatalf("members: %v", err)
 	}
-	r.Kafka.mu.Lock()
-	r.startWaited += time.Hour // as if it had taken that long
-	r.Kafka.mu.Unlock()
-	r.timing.protect = time.Hour
+	r.dedup.SetStartupSpent(r.dedup.StartupSpent() + time.Hour) // as if it had taken that long
+	r.timing.protect.Total = time.Hour
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id"}))
 }
 
@@ -234,9 +232,9 @@ func testOneLimitForAll(t *testing.T) {
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
 	r.start(t)
 	r.until(t, "the cluster", func() bool { return !r.Status().LastContact.IsZero() })
-	r.timing.protect = time.Hour // longer than the test
+	r.timing.protect.Total = time.Hour // longer than the test
 	r.Kafka.mu.Lock()
-	r.startWaited = time.Hour // on what was asked for before
+	r.dedup.SetStartupSpent(time.Hour) // on what was asked for before
 	r.Kafka.mu.Unlock()
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", Offsets: map[Partition]int64{{"t", 0}: 0, {"t", 1}: 0}}))
 	if p := r.Status().Protection; p.Fence == "" || !strings.HasPrefix(p.Tail, "2 partitions") {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // An acknowledgement shows a loss only after its batch has landed ahead of the lost records. So with
@@ -152,12 +153,12 @@ func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[client.Par
 	}
 	switch {
 	case len(short) == 0:
-		if intact || time.Since(c.asked) > unknownDoubted && (c.short.IsZero() || time.Since(c.short) > lostWithin) {
+		if intact || time.Since(c.asked) > dedup.MetadataGrace && (c.short.IsZero() || time.Since(c.short) > lostWithin) {
 			k.endPrecheck(t)
 		}
 	case c.short.IsZero():
 		c.short = time.Now()
-	case time.Since(c.short) > unknownDoubted:
+	case time.Since(c.short) > dedup.MetadataGrace:
 		for p, end := range short {
 			k.noteShortened(p, end)
 		}

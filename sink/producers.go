@@ -199,7 +199,7 @@ func (k *Kafka) newSession(ctx context.Context) error {
 	if slept {
 		k.client.CloseIdle() // connections are of no use after a freeze
 	}
-	f := &fence{k: k, id: id, patience: k.patience(), unanswered: unanswered}
+	f := &fence{k: k, id: id, budget: k.dedup.NewBudget(k.timing.protect.Total), unanswered: unanswered}
 	var next producer
 	var err error
 	switch {

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // protected is what Status says of the protection. What cannot be read is known
@@ -19,7 +20,7 @@ func (k *Kafka) protected() Protection {
 	p.NoLeader = len(k.unfenced) > 0
 	if p.Tail == "" {
 		for topic := range k.unreadable {
-			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.unreadable), topic, mayNotRead)
+			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.unreadable), topic, dedup.NoReadACL)
 			break
 		}
 	}

@@ -35,9 +35,3 @@ func (e *StalledError) Unwrap() error { return e.err }
 
 // Hint says what to do.
 func (e *StalledError) Hint() string { return e.err.Hint() }
-
-type topicReader struct{ k *Kafka }
-
-func (l *topicReader) again(ctx context.Context, call func(context.Context) error) error {
-	return exportError(l.k.client.Retry(ctx, call))
-}

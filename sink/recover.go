@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -13,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
@@ -67,8 +69,6 @@ type Recovery struct {
 	Compare func(ctx context.Context, newest time.Time) bool
 }
 
-const maxIDs = 2_000_000
-
 // Protection against duplicates of a restart, as far as it is there. An empty
 // string means that it is; otherwise it says why not.
 type Protection struct {
@@ -94,7 +94,7 @@ const transactionTimeout = 60 * time.Second
 func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	defer k.disconnect()
 	if r.MaxIDs <= 0 {
-		r.MaxIDs = maxIDs
+		r.MaxIDs = dedup.DefaultMaxEvents
 	}
 	select {
 	case k.fencing <- struct{}{}:
@@ -104,25 +104,28 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	}
 	started := time.Now()
 	tried := k.registerAhead(r)
-	tail, patience := newTail(k, &r), k.patience()
+	budget := k.dedup.StartupBudget()
 	k.mu.Lock()
-	patience.spent, k.startWaited = k.startWaited, 0
-	tail.own = ownProducers(r.Producers, k.producers.own)
+	own := producerIDs(r.Producers, k.producers.own)
 	k.mu.Unlock()
-	tail.patience = patience.next(r.InVain.Leader)
-	led, err := tail.led(ctx, r.Offsets, r.InVain.Topics)
+	survey := k.dedup.Survey(budget.NextStep(r.InVain.Leader))
+	led, err := survey.AwaitLeaders(ctx, rekey[client.Partition](r.Offsets), r.InVain.Topics, shortly)
 	if err != nil {
 		return err
 	}
-	f := &fence{k: k, id: r.TransactionalID, of: &r, patience: patience.next(r.InVain.Coordinator)}
-	session, err := f.raise(ctx, led)
+	f := &fence{k: k, id: r.TransactionalID, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
+	session, err := f.raise(ctx, rekey[Partition](led))
 	if err != nil {
 		return err
 	}
-	tail.fenced = f.first
-	tail.own[session.id] = true // with the same transactional id it is our predecessors', too
-	patience.next(false)
-	if err := tail.read(ctx, led); err != nil {
+	own[session.id] = true // with the same transactional id it is our predecessors', too
+	var replaced replacedRecords
+	budget.NextStep(false)
+	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
+		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: rekey[client.Partition](r.Inherited),
+		Own: own, Fence: f.first, OnOwnEvent: replaced.collect,
+	})
+	if err != nil {
 		return err
 	}
 	var quarantine Quarantine
@@ -132,8 +135,8 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		}
 		r.Quarantine = nil // r is kept, and this may refer to much memory
 	}
-	events := tail.there.Len()
-	compare := r.Compare != nil && !tail.newest.IsZero() && r.Compare(ctx, tail.newest)
+	events := tail.Index.Len()
+	compare := r.Compare != nil && !tail.NewestOwn.IsZero() && r.Compare(ctx, tail.NewestOwn)
 	k.mu.Lock()
 	k.producers.begin(&r, session)
 	k.mu.Unlock()
@@ -145,27 +148,22 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.producer, k.owned, k.sessionHold = session, session, nil
 	k.transactional = f.id
 	k.unanswered = false
-	k.replay = replay{fromTables: r.Rows, replaced: tail.replaced.list}
-	if events > 0 {
-		k.replay.matcher, k.replay.committed = dedup.NewMatcher(tail.there, r.MaxIDs/4, compare), make(map[uint64]time.Time)
-		if compare {
-			k.replay.comparison = &unmatched{own: tail.own, spans: tail.spans, index: tail.there, full: tail.full}
-		}
-	}
-	k.readEnds, k.inherited, k.predecessorsWrote, k.atStart = tail.ends, nil, len(tail.ends) > 0, tail.mine
-	maps.Copy(k.registered, tail.lost)
-	maps.Copy(k.registered, tail.ends)
+	k.replay = newReplay(&r, tail, compare, replaced.list)
+	ends, lost := rekey[Partition](tail.Ends), rekey[Partition](tail.Lost)
+	k.readEnds, k.inherited, k.predecessorsWrote, k.atStart = ends, nil, len(ends) > 0, tail.LastOwn
+	maps.Copy(k.registered, lost)
+	maps.Copy(k.registered, ends)
 	maps.DeleteFunc(k.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
 
 	for p, at := range k.lost { // what the relay has not fetched with Lost yet
-		if _, again := tail.lost[p]; !again {
-			tail.lost[p] = at
+		if _, again := lost[p]; !again {
+			lost[p] = at
 		}
 	}
-	k.lost = tail.lost
-	k.protection, k.quotaSlowed = Protection{Fence: f.off, Tail: tail.off(), NoCoordinator: f.inVain}, tail.slowed()
-	k.deleted = tail.deleted()
-	k.unfenced, k.withoutFence, k.recovery = tail.offline(), nil, &r
+	k.lost = lost
+	k.protection, k.quotaSlowed = Protection{Fence: f.off, Tail: tail.Incomplete(), NoCoordinator: f.inVain}, tail.Skipped.Throttled()
+	k.deleted = tail.Skipped.DeletedTopics(tail.Ends)
+	k.unfenced, k.withoutFence, k.recovery = rekey[Partition](tail.Skipped.Offline()), nil, &r
 	if f.id == "" && r.TransactionalID != "" {
 		k.withoutFence = &r
 	}
@@ -189,12 +187,40 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	return nil
 }
 
+// newDedupReader returns a reader that reports its failures in the sink's status.
+func newDedupReader(k *Kafka) *dedup.Reader {
+	r := dedup.NewReader(k.client)
+	r.Log, r.Limits, r.OnRetry, r.OnUnreadable = k.log, &k.timing.protect, k.askMetadata, k.cannotRead
+	r.Serving = func() bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return k.outage == nil && !k.lastAnswer.IsZero()
+	}
+	r.OnAttempt = func(err error) {
+		if err != nil {
+			k.unreached(&k.sessionHold, client.Classify(err), err)
+			return
+		}
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.sessionHold = nil
+	}
+	return r
+}
+
+func producerIDs(lists ...[]Producer) map[int64]bool {
+	ids := make(map[int64]bool)
+	for _, p := range slices.Concat(lists...) {
+		ids[p.ID] = true
+	}
+	return ids
+}
+
 // ClusterID names the cluster, once it answers.
 func (k *Kafka) ClusterID(ctx context.Context) (string, error) {
 	defer k.disconnect()
 	var id string
-	t := &tail{k: k}
-	err := t.again(ctx, func(call context.Context) error {
+	err := k.dedup.Survey(nil).Retry(ctx, func(call context.Context) error {
 		cluster, err := k.client.Metadata(call, []string{})
 		if err == nil {
 			id = cluster.ClusterID
@@ -226,14 +252,14 @@ func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string
 // transaction writes its marker to every partition; when it is complete, nothing
 // of an older epoch is accepted anywhere.
 type fence struct {
-	k        *Kafka
-	id       string // empty: there is none
-	of       *Recovery
-	off      string   // why there is none
-	first    producer // of the first empty transaction
-	inVain   bool     // the fence was waited for in vain
-	patience *patience
-	failed   time.Time // when the fence last failed; zero: it does not
+	k      *Kafka
+	id     string // empty: there is none
+	of     *Recovery
+	off    string          // why there is none
+	first  *codec.Producer // of the first empty transaction; nil: there was none
+	inVain bool            // the fence was waited for in vain
+	budget *dedup.Budget
+	failed time.Time // when the fence last failed; zero: it does not
 	// unanswered says that a request for an epoch failed: the cluster may have done what it asked for.
 	unanswered bool
 }
@@ -288,8 +314,8 @@ func (f *fence) takeOnce(ctx context.Context, offsets map[Partition]int64) (prod
 	if err != nil || len(offsets) == 0 {
 		return session, err
 	}
-	if !f.first.known {
-		f.first = session
+	if f.first == nil {
+		f.first = &codec.Producer{ID: session.id, Epoch: session.epoch}
 	}
 	if err := f.emptyTransaction(ctx, session, offsets); err != nil {
 		return producer{}, err
@@ -365,7 +391,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 // that we may not write, cannot have been written by a predecessor that lives
 // either; they are left out.
 func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka.AddPartitionToTxn) (added bool, err error) {
-	var missing doubt
+	var unknown dedup.Grace
 	err = f.try(ctx, func(call context.Context) error {
 		response, err := f.k.client.API.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
 			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Topics: topics,
@@ -379,7 +405,7 @@ func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka
 			for _, p := range partitions {
 				switch {
 				case p.Error == nil, errors.Is(p.Error, kafka.Error(55)): // OPERATION_NOT_ATTEMPTED: another one was refused
-				case errors.Is(p.Error, kafka.UnknownTopicOrPartition) && missing.doubted(p.Error):
+				case errors.Is(p.Error, kafka.UnknownTopicOrPartition) && unknown.Within(dedup.MetadataGrace):
 					retry = p.Error
 				case errors.Is(p.Error, kafka.UnknownTopicOrPartition), errors.Is(p.Error, kafka.TopicAuthorizationFailed):
 					bad[Partition{name, int32(p.Partition)}] = true
@@ -419,18 +445,18 @@ func without(topics map[string][]kafka.AddPartitionToTxn, bad map[Partition]bool
 // givesUp says whether delivery goes on without the fence. A cluster that never had a
 // transaction coordinator gives none soon, and no predecessor had the id.
 func (f *fence) givesUp(ctx context.Context, err error) bool {
-	failing := f.patience.failing(&f.failed)
+	exceeded := f.budget.Charge(&f.failed)
 	switch {
-	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), failing > f.patience.limit:
+	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), exceeded:
 		return true
 	case errors.Is(err, kafka.GroupCoordinatorNotAvailable), errors.Is(err, kafka.NotCoordinatorForGroup):
-		return failing > f.k.timing.protectNew && !f.k.coordinates(ctx)
+		return f.budget.Spent() > f.k.timing.protectNew && !f.k.coordinates(ctx)
 	}
 	return false
 }
 
 // try repeats a call to the coordinator until it succeeds. For a fence it gives up when
-// the transactional id is refused, or patience is at its end; being fenced is fatal.
+// the transactional id is refused, or the budget is exceeded; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		err := f.k.client.Timeout.Ask(ctx, call)
@@ -457,7 +483,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 			return given
 		}
 		if _, answered := errors.AsType[kafka.Error](err); answered && f.id != "" {
-			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect)
+			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect.Total)
 		}
 		if v.Class != client.Passing || attempt > youngBroker || v.MaybeStored || v.StaleMetadata {
 			f.k.unreached(&f.k.sessionHold, v, err)
@@ -467,7 +493,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		}
 		wait := f.k.timing.Backoff(v.Class, attempt)
 		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
-			wait = min(wait, max(f.patience.left(), f.k.timing.RetryMin))
+			wait = min(wait, max(f.budget.Left(), f.k.timing.RetryMin))
 		}
 		if errors.Is(err, kafka.ConcurrentTransactions) {
 			wait = min(wait, 20*time.Millisecond)

@@ -1,6 +1,12 @@
 package sink
 
-import "slices"
+import (
+	"slices"
+	"sync"
+
+	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
 
 // ReplacedHeader marks an event that an operator has changed in quarantine. It has the SHA-256 of the value before, in hex.
 const ReplacedHeader = "walpost-replaced"
@@ -15,20 +21,22 @@ type Replaced struct {
 	Was     [][]byte // the values of its ReplacedHeader: one for each change
 }
 
-// replacedRecords are those in the tails.
+// replacedRecords collects the replaced events that a deduplication scan finds.
 type replacedRecords struct {
+	mu    sync.Mutex
 	list  []Replaced
 	bytes int64
 }
 
-// noteReplaced keeps a copy of a record that has a ReplacedHeader.
-func (t *tail) noteReplaced(r *Record) {
-	if !slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Name == ReplacedHeader }) {
+// collect keeps a copy of a record that has a ReplacedHeader.
+func (c *replacedRecords) collect(p client.Partition, fetched *codec.Record) {
+	if !slices.ContainsFunc(fetched.Headers, func(h codec.Header) bool { return h.Name == ReplacedHeader }) {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.replaced.bytes+r.Cost() > mostReplaced {
+	r := exportRecord(p, fetched)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes+r.Cost() > mostReplaced {
 		return
 	}
 	found := Replaced{Record: r.clone()}
@@ -38,7 +46,7 @@ func (t *tail) noteReplaced(r *Record) {
 			found.Was = append(found.Was, h.Value)
 		}
 	}
-	t.replaced.list, t.replaced.bytes = append(t.replaced.list, found), t.replaced.bytes+r.Cost()
+	c.list, c.bytes = append(c.list, found), c.bytes+r.Cost()
 }
 
 // TakeReplaced gives the replaced events that Recover has found, once. Only records of our own producers count.

@@ -22,12 +22,23 @@ func (r *Record) content() dedup.Content {
 // delivered. Kafka.mu guards it.
 type replay struct {
 	matcher    *dedup.Matcher       // nil if the deduplication scan found nothing, and when the replay is over
-	comparison *unmatched           // nil unless Recovery.Compare asked for one
+	comparison *dedup.Tail          // nil unless Recovery.Compare asked for one
 	end        uint64               // events from this Tag.Commit on are new; 0 until ReplayOver
 	fromTables bool                 // see Recovery.Rows
 	mustSend   func(*Record) bool   // see SendBehind; may be nil
 	committed  map[uint64]time.Time // Record.Committed by Tag.Commit, which a topic's waiting queue does not store
 	replaced   []Replaced           // see TakeReplaced
+}
+
+func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced) replay {
+	p := replay{fromTables: r.Rows, replaced: replaced}
+	if tail.Index.Len() > 0 {
+		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[uint64]time.Time)
+		if compare {
+			p.comparison = tail
+		}
+	}
+	return p
 }
 
 // active reports whether any record can still turn out to be delivered.

@@ -2,7 +2,6 @@ package sink
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -48,30 +47,4 @@ func testTailOfASlowBroker(t *testing.T) {
 	}
 	r.sendAll(t, 4)
 	r.nothingSent(t)
-}
-
-// TestPatienceWithASlowBroker: while the limit of a slow broker grows, no protection has failed. A broker that only hangs gets no such time.
-func TestPatienceWithASlowBroker(t *testing.T) {
-	t.Parallel()
-	for slow, want := range map[bool]time.Duration{false: 50 * time.Second, true: 30 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			k := &Kafka{
-				kafkaClient:   kafkaClient{client: &client.Client{Timeout: client.NewResponseTimeout(time.Second)}},
-				producerState: producerState{lastAnswer: time.Now()},
-			}
-			if slow {
-				k.client.Timeout.NoteIfSlow(time.Second + 1) // the limit is 4 s now, and grows twice more
-			}
-			p, failed := k.patience(), time.Time{}
-			p.failing(&failed)
-			for range 5 {
-				<-time.After(10 * time.Second)
-				k.client.Timeout.NoteTimeout()
-				p.failing(&failed)
-			}
-			if got := p.soFar(); got != want {
-				t.Errorf("slow %t: %s are counted, want %s", slow, got, want)
-			}
-		})
-	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -49,7 +50,7 @@ func fastTiming() timing {
 		},
 		metadata: 100 * time.Millisecond, metadataRetry: 5 * time.Millisecond, metadataFloor: time.Millisecond,
 		renewFirst: time.Hour, renewMost: time.Hour,
-		protect: 200 * time.Millisecond, protectNew: 200 * time.Millisecond, protectAgain: 100 * time.Millisecond,
+		protect: dedup.Limits{Total: 200 * time.Millisecond, Step: 100 * time.Millisecond}, protectNew: 200 * time.Millisecond,
 		regainFirst: 10 * time.Millisecond, regainMost: 10 * time.Millisecond, rights: time.Hour, ends: time.Hour, addresses: time.Hour,
 		election: 10 * time.Millisecond, failover: 20 * time.Millisecond, elsewhere: time.Hour,
 	}

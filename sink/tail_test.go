@@ -60,7 +60,7 @@ func predecessor(t *testing.T, c *kfake.Cluster, n int) {
 func recovered(t *testing.T, c *kfake.Cluster, offset int64) *rig {
 	t.Helper()
 	r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true })
-	r.timing.protect, r.timing.protectNew = time.Hour, time.Hour // longer than the test
+	r.timing.protect.Total, r.timing.protectNew = time.Hour, time.Hour // longer than the test
 	r.start(t)
 	offsets := map[Partition]int64{{Topic: "t", Number: 0}: offset, {Topic: "t", Number: 1}: offset}
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: offsets}))

@@ -152,7 +152,7 @@ func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error)
 	names, stuck := k.topicsToLookUp(), k.isStuck()
 	k.mu.Unlock()
 	if stuck {
-		call, cancel := context.WithTimeout(ctx, k.timing.protectAgain)
+		call, cancel := context.WithTimeout(ctx, k.timing.protect.Step)
 		k.client.SwitchBroker(call)
 		cancel()
 	}

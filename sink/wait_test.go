@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -136,7 +137,7 @@ func testPrecheckStopsNothing(t *testing.T) {
 		t.Errorf("a record for an intact topic took %s of virtual time", took)
 	}
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "t", Err: kerr.OffsetNotAvailable, Count: -1})
-	if took := afterIdle(); took < unknownDoubted {
+	if took := afterIdle(); took < dedup.MetadataGrace {
 		t.Errorf("the check was given up after %s", took)
 	}
 	r.check(t, "t")

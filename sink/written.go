@@ -1,15 +1,12 @@
 package sink
 
 import (
-	"cmp"
 	"context"
-	"errors"
 
-	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // A partition that ends where it should can have other records than it had acknowledged: the topic was made
@@ -37,7 +34,8 @@ func (k *Kafka) lookFor(p Partition) written {
 	if l := k.laneOf(p); l != nil && l.looked.known {
 		return l.looked
 	}
-	return k.atStart[p]
+	w, known := k.atStart[p]
+	return written{w.Offset, w.ProducerID, known}
 }
 
 // suspected is one after which the broker did not know our sequence any more, or we have begun a new one.
@@ -64,7 +62,7 @@ func (k *Kafka) suspect(l *lane) {
 
 // lookWritten looks for batches of ours in the partitions with these ends, where others write, too, and for
 // those that are suspected to be missing.
-func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]client.Bounds) {
+func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]client.Bounds) {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
 	type look struct {
@@ -100,7 +98,7 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[Partition]client.Bound
 	}
 	k.mu.Unlock()
 	for _, at := range list {
-		there, end, err := k.hasWritten(ctx, &client.Cursor{Partition: at.Partition, Leader: at.leader, MaxBytes: 1}, at.written)
+		there, end, err := k.dedup.HasWrite(ctx, at.Partition, at.leader, dedup.Write{Offset: at.offset, ProducerID: at.producer})
 		if err != nil {
 			k.log.Debug("not known whether our last batch is there", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
 			continue // a later look tells
@@ -132,30 +130,4 @@ func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end 
 			k.suspects[p] = s
 		}
 	}
-}
-
-// hasWritten says whether a batch of ours is where it was written. What retention or compaction has removed
-// counts as there.
-func (k *Kafka) hasWritten(ctx context.Context, at *client.Cursor, w written) (there bool, end int64, err error) {
-	there = true
-	end, err = k.client.Peek(ctx, at, w.offset, func(r *codec.Record) error {
-		if r.Offset == w.offset {
-			there = r.Producer.ID == w.producer
-		}
-		return nil
-	})
-	if errors.Is(err, kafka.OffsetOutOfRange) || err == nil && w.offset >= end {
-		// It is lost, or was removed. Or the leader is new, and does not know yet how far its followers are.
-		t := k.newWatcher()
-		ends, err := t.bounds(ctx, map[Partition]int64{at.Partition: w.offset + 1})
-		b, known := ends[at.Partition]
-		if err == nil && known && (w.offset < b.First || w.offset >= b.Last) {
-			return w.offset < b.First, b.Last, nil
-		}
-		return false, 0, cmp.Or[error](err, t.broken[at.Partition], kafka.OffsetNotAvailable)
-	}
-	if err != nil {
-		return false, 0, err
-	}
-	return there, end, nil
 }

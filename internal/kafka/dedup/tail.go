@@ -99,6 +99,7 @@ func (s *Survey) ScanTail(ctx context.Context, offsets map[Partition]int64, opt 
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
+	t.opt.OnOwnEvent = nil // the tail may be kept, and must not retain what the callback has collected
 	if !s.throttledSince.IsZero() {
 		s.reader.CloseIdle() // a broker ignores a throttled connection for a while
 	}

@@ -5,15 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
-	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 func at(topic string, number int32) Partition { return Partition{Topic: topic, Number: number} }
@@ -85,36 +82,4 @@ func TestDeletedTopics(t *testing.T) {
 	if got := skipped.DeletedTopics(map[Partition]int64{at("fewer", 0): 0}); !slices.Equal(got, []string{"deleted", "hidden"}) {
 		t.Errorf("deleted topics: %q", got)
 	}
-}
-
-// TestI10Budget: concurrent failures are charged once, an outage of the whole cluster is free, and every step gets some time.
-func TestI10Budget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, err := client.New(client.Options{Brokers: []string{"localhost:1"}}) // never connects
-		must.OK(t, err)
-		r, serving := NewReader(c), true
-		r.Serving = func() bool { return serving }
-		b := r.StartupBudget()
-		var one, another time.Time
-		failFor := func(seconds int) (exceeded bool) {
-			for range seconds {
-				time.Sleep(time.Second)
-				b.Charge(&one)
-				exceeded = b.Charge(&another)
-			}
-			return exceeded
-		}
-		if failFor(21) || b.Spent() != 20*time.Second {
-			t.Errorf("%s are spent after 20 s", b.Spent())
-		}
-		if serving = false; failFor(100) || b.Spent() != 0 {
-			t.Errorf("%s are spent during an outage", b.Spent())
-		}
-		if serving = true; failFor(30) || !failFor(1) {
-			t.Errorf("%s are left after 31 s", b.Left())
-		}
-		if left := b.NextStep(false).Left(); left != r.Limits.Step {
-			t.Errorf("the next step has %s", left)
-		}
-	})
 }

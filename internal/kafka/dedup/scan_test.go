@@ -1,4 +1,4 @@
-package sink
+package dedup
 
 import (
 	"encoding/binary"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/segmentio/kafka-go/protocol"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -14,10 +15,22 @@ import (
 	"github.com/walpost/walpost/internal/testkit/recordset"
 )
 
+// newCluster starts an in-process broker with the topic "a", and returns a reader for it.
+func newCluster(t *testing.T, partitions int32) (*kfake.Cluster, *Reader) {
+	t.Helper()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, "a"))
+	must.OK(t, err)
+	t.Cleanup(cluster.Close)
+	c, err := client.New(client.Options{Brokers: cluster.ListenAddrs()})
+	must.OK(t, err)
+	t.Cleanup(c.CloseIdle)
+	return cluster, NewReader(c)
+}
+
 // scanBatches scans a partition that has these batches, each with one record. An answer has so many of them.
 func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64, span *Span) {
 	t.Helper()
-	c, r := withHours(t)
+	c, r := newCluster(t, 1)
 	for i, b := range batches {
 		binary.BigEndian.PutUint64(b, uint64(i))
 	}
@@ -30,20 +43,20 @@ func scanBatches(t *testing.T, batches [][]byte, inAnswer int) (offsets []int64,
 		resp.Topics = []kmsg.FetchResponseTopic{{Topic: "a", Partitions: []kmsg.FetchResponseTopicPartition{p}}}
 		return resp, nil, true
 	})
-	p, span := Partition{"a", 0}, &Span{Count: 1}
-	s := &scan{topicReader: topicReader{k: r.Kafka}, spans: map[Partition]*Span{p: span}, each: func(list []Scanned) error {
+	p, span := at("a", 0), &Span{Count: 1}
+	s := &scan{client: r.Client, ranges: map[Partition]client.Bounds{p: {Last: int64(len(batches)), Leader: -1}}, spans: map[Partition]*Span{p: span}, each: func(list []Record) error {
 		for i := range list {
 			offsets = append(offsets, list[i].Offset)
 		}
 		return nil
 	}}
-	must.OK(t, s.partition(r.ctx, newScanner(p, -1, scanBytes), client.Bounds{Last: int64(len(batches))}))
+	must.OK(t, s.readPartition(t.Context(), newFetcher(), p))
 	return offsets, span
 }
 
 // TestHeadersThatBecomeLarge: an empty header has two bytes, and takes forty. A scan skips such a batch, and counts it.
-func TestHeadersThatBecomeLarge(t *testing.T) { virtual(t, testHeadersThatBecomeLarge) }
-func testHeadersThatBecomeLarge(t *testing.T) {
+func TestHeadersThatBecomeLarge(t *testing.T) {
+	t.Parallel()
 	with := func(compression protocol.Attributes, headers int) []byte {
 		return recordset.Of(t, 2, compression, protocol.Record{Headers: make([]protocol.Header, headers)})
 	}
@@ -56,8 +69,8 @@ func testHeadersThatBecomeLarge(t *testing.T) {
 }
 
 // TestLargeTransactions: a scan does not keep them. It gives each committed record once, and counts the others.
-func TestLargeTransactions(t *testing.T) { virtual(t, testLargeTransactions) }
-func testLargeTransactions(t *testing.T) {
+func TestLargeTransactions(t *testing.T) {
+	t.Parallel()
 	of := func(producer uint64, b []byte) []byte {
 		binary.BigEndian.PutUint64(b[recordset.ProducerAt:], producer)
 		return recordset.Sign(b)
@@ -69,7 +82,7 @@ func testLargeTransactions(t *testing.T) {
 		return of(producer, recordset.Of(t, 2, protocol.Transactional|protocol.Control, protocol.Record{Key: protocol.NewBytes([]byte{0, 0, 0, commit})}))
 	}
 	batches := [][]byte{
-		record(1, 1), record(2, mostOpen), record(1, mostOpen), recordset.Of(t, 2, 0, protocol.Record{}), record(3, 1), record(1, 1), // 0 to 5
+		record(1, 1), record(2, maxOpenBytes), record(1, maxOpenBytes), recordset.Of(t, 2, 0, protocol.Record{}), record(3, 1), record(1, 1), // 0 to 5
 		end(2, 0), end(1, 1), record(1, 1), end(3, 1), end(1, 0), record(4, 1),
 	}
 	for _, inAnswer := range []int{1, len(batches)} {
@@ -77,11 +90,11 @@ func testLargeTransactions(t *testing.T) {
 			t.Errorf("%d batches in an answer: offsets %d, and %d left out", inAnswer, offsets, span.Uncommitted)
 		}
 	}
-	r := newScanner(Partition{}, -1, 0)
+	var open openTransactions
 	for producer := range int64(4) {
-		r.hold(producer, &Scanned{Record: Record{Value: make([]byte, mostOpen/2)}})
+		open.add(&Record{Record: codec.Record{Producer: codec.Producer{ID: producer}, Value: make([]byte, maxOpenBytes/2)}})
 	}
-	if r.held > mostOpen || len(r.open[0].records) != 1 || r.open[1].records != nil {
-		t.Errorf("%d bytes are kept", r.held)
+	if open.bytes > maxOpenBytes || len(open.byProducer[0].records) != 1 || open.byProducer[1].records != nil {
+		t.Errorf("%d bytes are kept", open.bytes)
 	}
 }
