@@ -18,13 +18,13 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/cleanup"
-	"github.com/walpost/walpost/internal/relay/heartbeat"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/relay/topology"
 	"github.com/walpost/walpost/internal/source"
@@ -217,7 +217,7 @@ func (w *wiring) run(intake, hard context.Context) error {
 	}
 	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
 		beside = append(beside, func(ctx context.Context) {
-			heartbeat.RunQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
+			debezium.RunHeartbeatQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
 		})
 	}
 	var cleanup func(context.Context)

@@ -1,5 +1,4 @@
-// Package heartbeat runs a connector's heartbeat.action.query.
-package heartbeat
+package debezium
 
 import (
 	"context"
@@ -11,9 +10,9 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// RunQuery runs the query at every interval on its own connection, until ctx ends. It logs a failure and tries
-// again at the next interval.
-func RunQuery(ctx context.Context, hosts *pg.Hosts, application, query string, every time.Duration, log *zap.Logger) {
+// RunHeartbeatQuery runs a connector's heartbeat.action.query at every interval on its own connection, until ctx
+// ends. It logs a failure and tries again at the next interval.
+func RunHeartbeatQuery(ctx context.Context, hosts *pg.Hosts, application, query string, every time.Duration, log *zap.Logger) {
 	var conn *pgx.Conn
 	var at *pgx.ConnConfig // the session's, when it was made
 	defer func() {
