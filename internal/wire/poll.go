@@ -11,8 +11,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// polls gives the relay a source that queries the table, and takes from it what only a slot can do.
-func (w *wiring) polls(opt *relay.Options, instance string) {
+// useCursor gives the relay a source that queries the table, and takes from it what only a slot can do.
+func (w *wiring) useCursor(opt *relay.Options, instance string) {
 	monitor := &poll.Monitor{}
 	var watcher relay.Watcher
 	opt.Source.NewMonitor = func(w relay.Watcher) relay.Monitor {

@@ -128,8 +128,6 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 			Locate:           w.locate,
 			CommitsElsewhere: w.servers.CommitsElsewhere,
 			Follows:          w.hosts.Follows,
-			Open:             w.open,
-			NewMonitor:       w.monitor,
 			Messages:         w.opt.Config.Messages(),
 		},
 		Cleanup:        w.cleanup.Overdue,
@@ -156,11 +154,10 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		InitialOnly:    translation.SnapshotMode == snapshot.ModeInitialOnly,
 		Log:            log,
 	}
-	switch cfg.Source {
-	case config.SourcePoll:
-		w.polls(&options, instance)
-	case config.SourceMessage: // no table has the events
-		options.Initial, options.Backfill, options.CountMissing = nil, nil, nil
+	if cfg.Source == config.SourcePoll {
+		w.useCursor(&options, instance)
+	} else {
+		w.useSlot(&options)
 	}
 	r, err := relay.New(options)
 	if err != nil {
@@ -209,12 +206,7 @@ func (i *Instance) Snapshot() relay.Snapshot { return i.snapshot() }
 // run runs the relay, and what runs as long as it does.
 func (w *wiring) run(intake, hard context.Context) error {
 	cfg := w.opt.Config
-	beside := []func(context.Context){w.servers.Watch}
-	if cfg.Source != config.SourcePoll { // a cursor holds no WAL back
-		beside = append(beside, w.guard, func(ctx context.Context) {
-			w.servers.WatchStandbys(ctx, func() slot.Observation { return w.slotMonitor.Latest() }, w.metrics.StandbysSeen)
-		})
-	}
+	beside := append([]func(context.Context){w.servers.Watch}, w.sourceJobs...)
 	if w.translation.Heartbeat != nil && w.translation.HeartbeatQuery != "" {
 		beside = append(beside, func(ctx context.Context) {
 			debezium.RunHeartbeatQuery(ctx, w.hosts, w.name, w.translation.HeartbeatQuery, w.translation.Heartbeat.Every, w.opt.Log)
@@ -258,7 +250,8 @@ type wiring struct {
 	cleanup     *cleanup.Job
 	relay       *relay.Relay
 	slotMonitor *slot.Monitor
-	kafka       *sink.Kafka // nil: the sink is another one
+	sourceJobs  []func(context.Context) // run beside the relay
+	kafka       *sink.Kafka             // nil: the sink is another one
 
 	stage               atomic.Int32                   // a guard.Stage
 	guarded             atomic.Pointer[admin.WALGuard] // nil before the first look
@@ -294,48 +287,9 @@ func (w *wiring) buildServices() {
 	}
 }
 
-func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Published) (relay.Stream, error) {
-	p := &w.opt.Config.Postgres
-	at := w.hosts.Config()
-	s, err := slot.Open(ctx, slot.StreamOptions{
-		Config: at, Slot: p.Slot, Publication: p.Publication, Application: w.name,
-		Begin: begin, Tables: w.translation.Tables, Select: w.selector, Expected: expected, Fits: w.fits,
-		Connector: w.opt.Translation != nil, Messages: w.translation.Messages, Unmoved: w.confirmsNothing(),
-		Check: func(ctx context.Context, conn *pgx.Conn) error {
-			return source.CheckOwner(ctx, conn, w.opt.Config, w.translation.Current())
-		},
-		LongMessage:    int(w.opt.Config.Relay.MaxEventBytes),
-		StatusInterval: p.StatusInterval, ConfirmInterval: p.ConfirmInterval, Log: w.opt.Log,
-	})
-	if err != nil {
-		w.servers.Failed(at, err)
-		return nil, err // not a typed nil in the interface
-	}
-	if err := w.noteTopic(ctx); err != nil {
-		s.Abort()
-		return nil, err
-	}
-	w.servers.Streams(at, s)
-	return s, nil
-}
-
 // confirmsNothing says that nothing is confirmed. What is printed is not delivered.
 func (w *wiring) confirmsNothing() bool {
 	return w.opt.Config.Sink == config.SinkStdout || w.translation.ConfirmNone
-}
-
-func (w *wiring) monitor(watcher relay.Watcher) relay.Monitor {
-	p := &w.opt.Config.Postgres
-	m := slot.NewMonitor(slot.MonitorOptions{
-		Config: w.hosts.Config(), Slot: p.Slot, Publication: p.Publication, Tables: w.translation.Tables, Select: w.selector,
-		Application: w.name, Connector: w.opt.Translation != nil, Interval: p.PollInterval, Log: w.opt.Log,
-		Primary: w.servers.PrimaryWas,
-	})
-	m.OnPublicationBroken(watcher.Broken)
-	m.OnPublicationChanged(watcher.Changed)
-	m.OnServerShutdown(watcher.Shutdown)
-	w.slotMonitor = m
-	return m
 }
 
 func (w *wiring) sink(acked func([]sink.Ack)) (sink.Sink, error) {
