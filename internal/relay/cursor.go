@@ -12,6 +12,7 @@ import (
 // UseCursor declares that the source is a polled table, and removes the options that need a slot. Store must be set.
 func (o *Options) UseCursor() {
 	o.Source.Polls = true
+	o.Source.IdleInterval = idleInterval // an idle relay should send few queries
 	o.Source.Reserve = math.MaxInt64 / 4 // positions follow a sequence, whose numbers can be far apart within one window
 	o.Store = cursorStore{o.Store}
 	o.Initial, o.Backfill, o.CountMissing, o.Timed = nil, nil, nil, false

@@ -29,10 +29,7 @@ type maintenance struct {
 func (m *maintenance) look(ctx context.Context, e *env) {
 	now := e.now()
 	m.mu.Lock()
-	every := maintenanceInterval
-	if e.opt.Source.Polls {
-		every = idleInterval
-	}
+	every := max(maintenanceInterval, e.opt.Source.IdleInterval)
 	due := m.now != nil || now.Sub(m.readAt) >= every
 	m.mu.Unlock()
 	if !due {

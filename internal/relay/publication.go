@@ -161,7 +161,7 @@ func (p *publication) expect(now *slot.Published, session *resume) {
 	if server := session.found.Info; server.PassesOver() && !p.opt.Source.Messages {
 		p.log.Warn(server.PassesOverText(), zap.String("hint", server.PassesOverHint()))
 	}
-	if risk := session.found.Info.IdleRisk(); risk != nil && !p.opt.Source.Polls {
+	if risk := session.found.Info.IdleRisk(); risk != nil {
 		p.log.Warn(risk.Text, zap.String("hint", risk.HintText))
 	}
 	p.monitor.Expect(now, session.found.Info)

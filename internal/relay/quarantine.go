@@ -16,7 +16,7 @@ import (
 func newQuarantine(t *term, kafka quarantine.Sink) *quarantine.Keeper {
 	return quarantine.New(quarantine.Parts{
 		Options: &t.opt.Quarantine, Term: quarantineTerm{t}, Sink: kafka, Census: &t.census, Tracker: t.tracker, Translator: t.opt.Translator,
-		Polls: t.opt.Source.Polls, Messages: t.opt.Source.Messages, Timed: t.opt.Timed, Log: t.log, Now: t.now,
+		Polls: t.opt.Source.Polls, Messages: t.opt.Source.Messages, Timed: t.opt.Timed, IdleInterval: t.opt.Source.IdleInterval, Log: t.log, Now: t.now,
 	})
 }
 

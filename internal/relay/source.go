@@ -32,8 +32,12 @@ type Source struct {
 	// tell whether it or an operator moved the source that far. Default 2 MB.
 	Reserve pglogrepl.LSN
 
-	// Polls says that the source is a query, not a slot. Only an operator fills gaps then, and walpost's
-	// tables are read twice a minute while nothing is open in them, so an idle relay sends few queries.
+	// IdleInterval is the least time between two reads of those of walpost's tables in which nothing is open. With
+	// zero, each is read at its usual interval.
+	IdleInterval time.Duration
+
+	// Polls says that the source is a polled table; see Options.UseCursor. Its positions are not in the WAL, a row can
+	// come again at another position, commit times are estimates, and only an operator fills gaps.
 	Polls bool
 	// Marks names the column that marks polled rows as published, if there is one.
 	Marks checkpoint.Marks
@@ -41,6 +45,11 @@ type Source struct {
 	Cursor func() *checkpoint.Cursor
 	// Undated reports whether rows are waiting whose commit time is unknown.
 	Undated func() bool
+}
+
+// describeGap sets the fields of a gap that depend on the source.
+func (s Source) describeGap(g *checkpoint.Gap) {
+	g.Messages, g.Polled, g.Marks = s.Messages, s.Polls, s.Marks
 }
 
 // Stream is the part of slot.Stream that the relay uses.

@@ -21,12 +21,8 @@ type Store interface {
 	Forgotten(context.Context, []checkpoint.Gap) ([]checkpoint.Gap, error)
 }
 
-const (
-	// readInterval is how often open gaps are read, because an operator may have closed one.
-	readInterval = 2 * time.Second
-	// idleReadInterval replaces it for a polling relay without gaps, which should query little.
-	idleReadInterval = 30 * time.Second
-)
+// readInterval is how often open gaps are read, because an operator may have closed one.
+const readInterval = 2 * time.Second
 
 // StoreTimeout bounds a call of the store by any part of the relay, and one synchronization of the Book.
 const StoreTimeout = 10 * time.Second
@@ -35,12 +31,12 @@ const StoreTimeout = 10 * time.Second
 type BookOptions struct {
 	// Store may be nil if Sync, Reload and Change are never called.
 	Store Store
-	// Messages, Polls and Marks describe the source. A gap's hint depends on them.
-	Messages bool
-	Polls    bool
-	Marks    checkpoint.Marks
-	Log      *zap.Logger
-	Now      func() time.Time
+	// Describe sets the fields of a gap that depend on the source, and that its hint needs. It may be nil.
+	Describe func(*checkpoint.Gap)
+	// IdleInterval is the least time between two reads while no gap is open.
+	IdleInterval time.Duration
+	Log          *zap.Logger
+	Now          func() time.Time
 }
 
 // Book holds the open gaps as last read from the database, and those that are not written yet. It is
@@ -58,11 +54,17 @@ type Book struct {
 }
 
 // NewBook returns an empty book.
-func NewBook(opt BookOptions) *Book { return &Book{opt: opt, writer: ctxlock.New()} }
+func NewBook(opt BookOptions) *Book {
+	if opt.Describe == nil {
+		opt.Describe = func(*checkpoint.Gap) {}
+	}
+	return &Book{opt: opt, writer: ctxlock.New()}
+}
 
 // Note makes a gap visible at once. The next Sync writes it.
 func (b *Book) Note(gap checkpoint.Gap) {
-	gap.NotedAt, gap.Messages, gap.Polled, gap.Marks = b.opt.Now(), b.opt.Messages, b.opt.Polls, b.opt.Marks
+	gap.NotedAt = b.opt.Now()
+	b.opt.Describe(&gap)
 	b.mu.Lock()
 	same := gap.Same
 	if i := slices.IndexFunc(b.unwritten, same); i >= 0 {
@@ -114,10 +116,10 @@ func (b *Book) Open() []checkpoint.Gap {
 			list = append(list, gap)
 		}
 	}
-	if b.opt.Messages {
-		return checkpoint.OfMessages(list)
+	for i := range list {
+		b.opt.Describe(&list[i])
 	}
-	return checkpoint.OfMarks(list, b.opt.Marks)
+	return list
 }
 
 // Any reports whether an open gap matches.
@@ -149,8 +151,8 @@ func (b *Book) due() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	every := readInterval
-	if b.opt.Polls && len(b.open) == 0 {
-		every = idleReadInterval
+	if len(b.open) == 0 {
+		every = max(every, b.opt.IdleInterval)
 	}
 	return len(b.unwritten) > 0 || b.opt.Now().Sub(b.readAt) >= every
 }

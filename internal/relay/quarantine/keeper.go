@@ -15,17 +15,18 @@ import (
 
 // Parts are what a Keeper works with.
 type Parts struct {
-	Options    *Options
-	Term       Term
-	Sink       Sink // nil: the sink cannot quarantine
-	Census     *Census
-	Tracker    *checkpoint.Tracker
-	Translator route.Translator
-	Polls      bool // the source is a polled table
-	Messages   bool // events are logical messages
-	Timed      bool // no record's time is before its commit
-	Log        *zap.Logger
-	Now        func() time.Time
+	Options      *Options
+	Term         Term
+	Sink         Sink // nil: the sink cannot quarantine
+	Census       *Census
+	Tracker      *checkpoint.Tracker
+	Translator   route.Translator
+	Polls        bool          // the source is a polled table
+	Messages     bool          // events are logical messages
+	Timed        bool          // no record's time is before its commit
+	IdleInterval time.Duration // see relay.Source
+	Log          *zap.Logger
+	Now          func() time.Time
 }
 
 // Keeper is one term's view of the quarantine. It stores events that would stall the relay, and publishes
@@ -41,6 +42,7 @@ type Keeper struct {
 	now        func() time.Time
 
 	polls, messages, timed bool
+	idleInterval           time.Duration
 
 	on         atomic.Bool
 	lacksOlder atomic.Bool   // after a restore; see awaitsOlder
@@ -87,7 +89,7 @@ type Keeper struct {
 func New(p Parts) *Keeper {
 	return &Keeper{
 		Census: p.Census, opt: p.Options, term: p.Term, sink: p.Sink, tracker: p.Tracker, translator: p.Translator, log: p.Log, now: p.Now,
-		polls: p.Polls, messages: p.Messages, timed: p.Timed,
+		polls: p.Polls, messages: p.Messages, timed: p.Timed, idleInterval: p.IdleInterval,
 		releaseSettled: make(chan struct{}, 1), topics: make(map[string]*topicPause), probed: make(map[string]time.Time), flowing: make(map[string]bool),
 	}
 }

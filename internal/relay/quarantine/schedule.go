@@ -112,7 +112,7 @@ func (q *Keeper) due(ctx context.Context, broken bool) (due []checkpoint.Group, 
 	empty, topics, partly := q.summary.Events+q.events == 0, q.summary.Topics, q.summary.Partly
 	q.mu.Unlock()
 	if now := q.now(); empty {
-		if since := now.Sub(q.askedAt); since < backInterval || q.polls && since < emptyInterval {
+		if now.Sub(q.askedAt) < max(backInterval, q.idleInterval) {
 			return nil, nil
 		}
 		q.askedAt = now
