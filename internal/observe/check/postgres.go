@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
@@ -91,7 +92,7 @@ func (d *database) gather(ctx context.Context) {
 	}
 	for _, step := range []func(context.Context){d.checkServer, d.resolvePatterns, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkSource, d.sampleTopics} {
 		if step(ctx); d.conn.IsClosed() {
-			d.facts.Connection = &pg.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
+			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/metrics"
@@ -32,9 +33,9 @@ type Job struct {
 	Snapshot    func() relay.Snapshot
 	WALIsScarce func() bool
 
-	cleanupBlocked    atomic.Pointer[kept]     // nil: the last sweep finished
-	partitionsBlocked atomic.Pointer[kept]     // nil: all future partitions exist
-	stays             atomic.Pointer[pg.Error] // see staying
+	cleanupBlocked    atomic.Pointer[kept]          // nil: the last sweep finished
+	partitionsBlocked atomic.Pointer[kept]          // nil: all future partitions exist
+	stays             atomic.Pointer[problem.Error] // see staying
 }
 
 // Run creates partitions and deletes published rows at every interval while this instance streams. It also creates
@@ -146,7 +147,7 @@ func (j *Job) sweep(ctx context.Context, db *connection, hurry bool) (slow bool,
 	}
 	for _, t := range tables {
 		if t.Refused != nil { // no later sweep resolves this, so the status reports it at once
-			j.stays.Store(&pg.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
+			j.stays.Store(&problem.Error{Text: "no row of " + t.Def.String() + " can be deleted: " + t.Refused.Text, HintText: t.Refused.HintText})
 		}
 	}
 	s.Hurry, s.Ahead = hurry, 0

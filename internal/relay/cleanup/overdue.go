@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
 
@@ -43,7 +42,7 @@ func (j *Job) Overdue() error {
 		k    *kept
 	}{{"partitions for times to come have not been made", j.partitionsBlocked.Load()}, {"published rows have not been deleted", j.cleanupBlocked.Load()}} {
 		if of.k != nil && !j.bearable(of.k.since, of.k.err) {
-			return &pg.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: problem.HintOr(of.k.err, "it is tried again")}
+			return &problem.Error{Text: of.what + " since " + of.k.since.UTC().Format(time.RFC3339) + ": " + of.k.err.Error(), HintText: problem.HintOr(of.k.err, "it is tried again")}
 		}
 	}
 	if stays := j.stays.Load(); stays != nil {
@@ -54,16 +53,16 @@ func (j *Job) Overdue() error {
 
 // staying describes the rows that no sweep will delete until an operator acts, or returns nil. Rows in a gap, and
 // rows that another slot has not confirmed, count once they are older than since.
-func staying(results []*retention.Result, since time.Time) *pg.Error {
+func staying(results []*retention.Result, since time.Time) *problem.Error {
 	for _, r := range results {
 		if c := r.Kept[retention.Undated]; c != nil {
-			return &pg.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
+			return &problem.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
 		}
 		if c := r.Kept[retention.InGap]; c != nil && c.Oldest.Before(since) {
-			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), HintText: r.Gap}
+			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), HintText: r.Gap}
 		}
 		if c := r.Kept[retention.Unpublished]; c != nil && r.Slow != "" && c.Oldest.Before(since) {
-			return &pg.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
+			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: slot %s has not confirmed them", c.Rows, r.Table, r.Slow), HintText: r.Idle}
 		}
 	}
 	return nil
