@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -79,9 +80,9 @@ func (s *Session) kafkaCluster(ctx context.Context, patience time.Duration) (str
 	return kafka.Reach(ctx, patience)
 }
 
-// KafkaReader returns a client for metadata, offsets and topic settings.
-func (s *Session) KafkaReader() (*sink.Kafka, error) {
-	return status.KafkaToAsk(s.Config, s.ReadFile)
+// KafkaReader returns a client for metadata, offsets and consumer groups.
+func (s *Session) KafkaReader() (*client.Client, error) {
+	return connection.KafkaClient(s.Config, s.ReadFile, "status")
 }
 
 // KafkaScanner returns a client that reads records, to compare them with the outbox.
@@ -109,13 +110,12 @@ func (a *App) ReadTopic(cfg *config.Config) func(context.Context, string, func([
 		if len(cfg.Kafka.Brokers) == 0 {
 			return nil, errors.New("no brokers are named")
 		}
-		security, err := connection.Security(cfg, a.ReadFile)
+		kafka, err := connection.KafkaClient(cfg, a.ReadFile, "")
 		if err != nil {
 			return nil, err
 		}
-		return sink.LastValues(ctx, sink.Options{
-			Brokers: cfg.Kafka.Brokers, ClientID: cfg.Kafka.ClientID, RequestTimeout: cfg.Kafka.RequestTimeout, Security: security,
-		}, topic, keep)
+		defer kafka.CloseIdle()
+		return kafka.LastValues(ctx, topic, keep)
 	}
 }
 

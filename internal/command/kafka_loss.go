@@ -6,19 +6,19 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/sink"
 )
 
 const NotKnownYet = "it is not known yet whether events are missing in Kafka: "
 
 // LostTopic names a topic that lacks records which it had; empty: none does. Such a topic has a partition that ends too early, or
 // it was made anew, and has another id than it had. LostTopic asks for a limited time, and closes the connections.
-func LostTopic(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]int64, hadIDs map[string]string) (string, error) {
+func LostTopic(ctx context.Context, kafka *client.Client, had map[client.Partition]int64, hadIDs map[string]string) (string, error) {
 	defer kafka.CloseIdle()
 	ctx, cancel := context.WithTimeout(ctx, PublishPatience)
 	defer cancel()
-	short, err := kafka.Lacks(ctx, had)
+	short, err := kafka.FindTruncated(ctx, had)
 	if err != nil {
 		return "", err
 	}
@@ -32,7 +32,7 @@ func LostTopic(ctx context.Context, kafka *sink.Kafka, had map[sink.Partition]in
 	return "", err
 }
 
-func TopicsOf(partitions map[sink.Partition]int64) []string {
+func TopicsOf(partitions map[client.Partition]int64) []string {
 	topics := make(map[string]bool)
 	for p := range partitions {
 		topics[p.Topic] = true
@@ -41,11 +41,11 @@ func TopicsOf(partitions map[sink.Partition]int64) []string {
 }
 
 // HadRecords are the partitions that had records, with the offsets up to which they had.
-func HadRecords(left *checkpoint.Checkpoint) map[sink.Partition]int64 {
-	had := make(map[sink.Partition]int64)
+func HadRecords(left *checkpoint.Checkpoint) map[client.Partition]int64 {
+	had := make(map[client.Partition]int64)
 	for p, offset := range left.Offsets {
 		if offset > 0 {
-			had[sink.Partition(p)] = offset
+			had[p] = offset
 		}
 	}
 	return had

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/sink"
 )
@@ -42,7 +43,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 		return err
 	}
 	lost, err := command.LostTopic(ctx, kafka, had, left.TopicIDs)
-	if e, ok := errors.AsType[*sink.DeliveryError](err); ok {
+	if e, ok := errors.AsType[*client.Error](err); ok {
 		return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + e.Error()), HintText: e.Hint()}
 	}
 	if err != nil {

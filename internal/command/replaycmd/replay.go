@@ -14,13 +14,13 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/relay/topology"
-	"github.com/walpost/walpost/sink"
 )
 
 // ReplayOptions are the options of replay.
@@ -271,7 +271,7 @@ func (r *replaying) unnoted(ctx context.Context) error {
 		return nil
 	}
 	had := command.HadRecords(r.left)
-	maps.DeleteFunc(had, func(p sink.Partition, _ int64) bool { return r.plan.Topics[p.Topic] == 0 })
+	maps.DeleteFunc(had, func(p client.Partition, _ int64) bool { return r.plan.Topics[p.Topic] == 0 })
 	if len(had) == 0 {
 		return nil
 	}

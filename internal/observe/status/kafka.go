@@ -13,7 +13,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/relay/topology"
-	"github.com/walpost/walpost/sink"
 )
 
 // Kafka is asked for probePatience. If it has neither answered nor failed by then, it gets slowPatience more.
@@ -21,17 +20,6 @@ const (
 	probePatience = time.Second
 	slowPatience  = 4 * time.Second
 )
-
-// KafkaToAsk is a sink that publishes nothing.
-func KafkaToAsk(cfg *config.Config, readFile func(path string) ([]byte, error)) (*sink.Kafka, error) {
-	opt, err := connection.SinkOptions(cfg, readFile)
-	if err != nil {
-		return nil, err
-	}
-	opt.ClientID += "-status"
-	opt.Acked = func([]sink.Ack) {}
-	return sink.New(opt)
-}
 
 // probe asks Kafka for its metadata, if the configuration names brokers.
 func (g *Gatherer) probe(ctx context.Context) health.Probe {
@@ -53,7 +41,7 @@ func (g *Gatherer) probe(ctx context.Context) health.Probe {
 
 // findClone recognizes a clone on which no relay has run yet, by the relay of its original.
 func (g *Gatherer) findClone(ctx context.Context, conn *pgx.Conn, left *checkpoint.Checkpoint) error {
-	kafka, err := KafkaToAsk(g.Config, g.ReadFile)
+	kafka, err := connection.KafkaClient(g.Config, g.ReadFile, "status")
 	if err != nil {
 		return nil // the probe reports that
 	}

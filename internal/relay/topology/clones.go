@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
@@ -86,9 +87,14 @@ func (h *copyDetector) Join(ctx context.Context, systemID, databaseID, installat
 	return "", false
 }
 
+// memberCaller is the relay's sink or a command's client.
+type memberCaller interface {
+	CallMembers(ctx context.Context, group, caller string) (serves map[string]bool, err error)
+}
+
 // askElsewhere returns the server of a live member that streams from another server than here, or "". With an
 // error it is unknown whether that member is alive.
-func askElsewhere(ctx context.Context, kafka *sink.Kafka, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
+func askElsewhere(ctx context.Context, kafka memberCaller, group, caller string, members []string, here *pg.Server, slot string) (server string, serving bool, err error) {
 	name := firstElsewhere(members, nil, here, slot)
 	if name == "" {
 		return "", false, nil
@@ -114,7 +120,7 @@ func firstElsewhere(members []string, serves map[string]bool, here *pg.Server, s
 
 // RefuseCopy returns an error while a relay of this database streams from another primary. It is for commands that
 // publish without a relay. If Kafka or the server cannot tell, the command goes on, as a relay does (I10).
-func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot string, left *checkpoint.Checkpoint) error {
+func RefuseCopy(ctx context.Context, kafka *client.Client, conn *pgx.Conn, slot string, left *checkpoint.Checkpoint) error {
 	here, _ := pg.Identify(ctx, conn.PgConn())
 	if here == nil || left == nil {
 		return nil
@@ -122,7 +128,7 @@ func RefuseCopy(ctx context.Context, kafka *sink.Kafka, conn *pgx.Conn, slot str
 	id := Group(left.SystemID, left.DatabaseID, left.Installation, slot)
 	look, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	members, _ := kafka.GroupMembers(look, id, lookTimeout/10)
+	members, _ := kafka.GroupMembers(look, id, nil)
 	if server, serving, _ := askElsewhere(ctx, kafka, id, rand.Text(), members, here, ""); serving { // no slot: a relay on a standby may be ours
 		return relay.StreamsFrom(server)
 	}
