@@ -90,7 +90,7 @@ func exportError(err error) error {
 		return failure(e.Topic, e.Partition, e.Verdict, e.Detail)
 	}
 	if e, ok := errors.AsType[*client.StalledError](err); ok {
-		return &problem.Error{Text: err.Error(), Err: &StalledError{e}}
+		return &problem.Error{Text: err.Error(), Err: &StalledError{*e}}
 	}
 	return err
 }

@@ -26,12 +26,12 @@ func LastValues(ctx context.Context, opt Options, topic string, keep func(key []
 
 // StalledError ends the reading of topics: a failure that should pass has lasted longer than a
 // change of leaders takes.
-type StalledError struct{ err *client.StalledError }
+type StalledError struct{ err client.StalledError }
 
 func (e *StalledError) Error() string { return e.err.Error() }
 
 // Unwrap gives the cause.
-func (e *StalledError) Unwrap() error { return e.err }
+func (e *StalledError) Unwrap() error { return &e.err }
 
 // Hint says what to do.
 func (e *StalledError) Hint() string { return e.err.Hint() }
