@@ -15,6 +15,7 @@ import (
 
 // kafkaClient is the part of Kafka that sends requests. Its methods need neither Run nor Kafka.mu.
 type kafkaClient struct {
+	clientRef
 	opt      Options
 	log      *zap.Logger
 	observer Observer
@@ -24,6 +25,9 @@ type kafkaClient struct {
 	freezes  freezes
 	runEnded atomic.Bool // Run has returned
 }
+
+// clientRef keeps the name of the embedded field unexported.
+type clientRef = client.Ref
 
 // forClient returns the options that say how to connect.
 func (o *Options) forClient() client.Options {

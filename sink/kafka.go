@@ -225,6 +225,7 @@ func New(opt Options) (*Kafka, error) {
 	if k.client, err = client.New(connection); err != nil {
 		return nil, err
 	}
+	k.clientRef = k.client.Ref()
 	k.dedup = newDedupReader(k)
 	return k, nil
 }

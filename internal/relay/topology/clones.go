@@ -217,9 +217,10 @@ func isElsewhere(name string, here *pg.Server, slot string) bool {
 
 // tell records whether this protection works, and warns once if it does not.
 func (h *copyDetector) tell(ctx context.Context, id string, err error) {
-	why := ""
+	var why, reason, hint string
 	if err != nil {
-		why = h.kafka().ExplainGroupError(ctx, id, err)
+		reason, hint = client.Of(h.kafka()).ExplainGroupError(ctx, id, err)
+		why = reason + "; " + hint
 	}
 	h.mu.Lock()
 	if h.off == "" {
@@ -230,7 +231,6 @@ func (h *copyDetector) tell(ctx context.Context, id string, err error) {
 	h.said = h.said || first
 	h.mu.Unlock()
 	if first {
-		reason, hint, _ := strings.Cut(why, "; ")
 		h.Log.Warn("relays of copies of this database do not see each other", zap.String("reason", reason), zap.String("hint", hint))
 	}
 }
