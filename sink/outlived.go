@@ -51,25 +51,15 @@ func (k *kafkaClient) Outlived(ctx context.Context, list []*Record) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tellWithin)
 	defer cancel()
-	var response *kafka.DescribeConfigsResponse
+	var settings map[string]string
 	for attempt := 1; ; attempt++ {
-		err := k.client.Timeout.Ask(ctx, func(call context.Context) (err error) {
-			response, err = k.client.API.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
-				ResourceType: kafka.ResourceTypeTopic, ResourceName: name, ConfigNames: []string{"retention.ms", "cleanup.policy", "message.timestamp.type"},
-			}}})
-			return err
-		})
+		var err error
+		settings, err = k.client.Settings(ctx, kafka.ResourceTypeTopic, name, "retention.ms", "cleanup.policy", "message.timestamp.type")
 		if err == nil {
 			break
 		}
 		if client.Classify(err).Class != client.Passing || retry.Wait(ctx, k.timing.Backoff(client.Passing, attempt)) != nil {
 			return nil
-		}
-	}
-	settings := make(map[string]string)
-	for _, r := range response.Resources {
-		for _, e := range r.ConfigEntries {
-			settings[e.ConfigName] = e.ConfigValue
 		}
 	}
 	ms, err := strconv.ParseInt(settings["retention.ms"], 10, 64)

@@ -121,31 +121,10 @@ func (b *broker) closedVerdict(v client.Verdict, size int) client.Verdict {
 // findLimit returns the broker's limit if that is below the size of a request on which it closed the
 // connection, and else zero. known is the limit that was found before, if any.
 func (s *sender) findLimit(ctx context.Context, topic string, request, known int) (limit int, closesLarge bool) {
-	if told := s.kafka.configuredLimit(ctx, s.broker.id); told > 0 && told < request {
+	const setting = "socket.request.max.bytes"
+	settings, _ := s.kafka.client.Settings(ctx, kafka.ResourceTypeBroker, strconv.Itoa(int(s.broker.id)), setting) // without it the limit is measured
+	if told, err := strconv.Atoi(settings[setting]); err == nil && told > 0 && told < request {
 		return told, true
 	}
 	return measureLimit(func(size int) outcome { return s.probe(ctx, topic, size) }, request, known)
-}
-
-// configuredLimit asks a broker for its setting; zero: it does not tell.
-func (k *kafkaClient) configuredLimit(ctx context.Context, id int32) int {
-	const setting = "socket.request.max.bytes"
-	var response *kafka.DescribeConfigsResponse
-	err := k.client.Timeout.Ask(ctx, func(call context.Context) (err error) {
-		response, err = k.client.API.DescribeConfigs(call, &kafka.DescribeConfigsRequest{Resources: []kafka.DescribeConfigRequestResource{{
-			ResourceType: kafka.ResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{setting},
-		}}})
-		return err
-	})
-	if err != nil {
-		return 0
-	}
-	for _, r := range response.Resources {
-		for _, e := range r.ConfigEntries {
-			if limit, err := strconv.Atoi(e.ConfigValue); err == nil && e.ConfigName == setting {
-				return limit
-			}
-		}
-	}
-	return 0
 }

@@ -171,7 +171,7 @@ func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error)
 		k.askMetadata()
 	}
 	if len(s.asked) > 0 {
-		k.askForTopics(ctx, s.asked)
+		k.client.AutoCreateTopics(ctx, s.asked)
 		k.askMetadata()
 	}
 	k.settleKnown()
@@ -257,17 +257,6 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 
 // askEvery is how often a missing topic is asked for.
 const askEvery = time.Second
-
-// askForTopics looks the topics up in the way that makes a broker create them,
-// if it is set to. What came of it is seen the next time.
-func (k *kafkaClient) askForTopics(ctx context.Context, names []string) {
-	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
-	defer cancel()
-	_, err := k.client.API.Transport.RoundTrip(ctx, k.client.API.Addr, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})
-	if err != nil {
-		k.log.Debug("topics asked for", zap.Strings("topics", names), zap.Error(err))
-	}
-}
 
 // updateTopic takes over what the cluster says of a topic's partitions. The mutex is held.
 func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, brokers []metadata.ResponseBroker) (incomplete bool) {

@@ -7,6 +7,6 @@
 //   - security.go, oauth.go and certificate.go log in.
 //   - identity.go and guard.go keep requests from reaching another cluster at the same addresses.
 //   - classify.go, codes.go and hints.go turn an error into a [Verdict], errors.go into a message.
-//   - metadata.go, offsets.go, fetch.go, group.go and topicids.go send the requests.
+//   - metadata.go, offsets.go, fetch.go, lastvalues.go, settings.go, group.go and topicids.go send the requests.
 //   - inspect.go and inspect_topics.go gather the facts for "walpost check".
 package client

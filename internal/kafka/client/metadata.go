@@ -10,6 +10,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/retry"
 )
@@ -52,6 +53,17 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*metadata.Respo
 		}
 	}
 	return cluster, nil
+}
+
+// AutoCreateTopics requests the topics' metadata in the way that makes a broker with auto.create.topics.enable
+// create them. A later Metadata shows the result.
+func (c *Client) AutoCreateTopics(ctx context.Context, names []string) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Allowed())
+	defer cancel()
+	_, err := uncached{c.conns}.RoundTrip(ctx, nil, &metadata.Request{TopicNames: names, AllowAutoTopicCreation: true})
+	if err != nil {
+		c.opt.Log.Debug("topics asked for", zap.Strings("topics", names), zap.Error(err))
+	}
 }
 
 // Reach retries until the cluster responds, and returns its id. After the timeout it returns an *Error.
