@@ -45,6 +45,13 @@ func (k *Kafka) OffsetsSince(ctx context.Context, s Since) (map[Partition]int64,
 	return rekey[Partition](offsets), exportSkipped(err)
 }
 
+// UsedTopics returns the topics in which OffsetsSince may find records. Unlike OffsetsSince it asks once and waits for no
+// partition: a topic that gives no answer counts as used. It refuses to ask about more partitions than fit in one request.
+func (k *Kafka) UsedTopics(ctx context.Context, s Since) (map[string]bool, error) {
+	defer k.disconnect()
+	return k.dedup.UsedTopics(ctx, dedup.Since(s))
+}
+
 // exportSkipped turns a *dedup.SkippedError into an *UnreadError, and returns other errors as they are.
 func exportSkipped(err error) error {
 	if e, ok := errors.AsType[*dedup.SkippedError](err); ok {

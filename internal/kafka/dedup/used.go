@@ -1,4 +1,4 @@
-package sink
+package dedup
 
 import (
 	"context"
@@ -9,9 +9,8 @@ import (
 
 // UsedTopics returns the topics in which OffsetsSince may find records. Unlike OffsetsSince it asks once and waits for no
 // partition: a topic that gives no answer counts as used. It refuses to ask about more partitions than fit in one request.
-func (k *Kafka) UsedTopics(ctx context.Context, s Since) (map[string]bool, error) {
-	defer k.disconnect()
-	cluster, err := k.client.Metadata(ctx, nil)
+func (r *Reader) UsedTopics(ctx context.Context, s Since) (map[string]bool, error) {
+	cluster, err := r.Metadata(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -24,18 +23,18 @@ func (k *Kafka) UsedTopics(ctx context.Context, s Since) (map[string]bool, error
 			used[topic.Name] = true
 		default:
 			for _, p := range topic.Partitions {
-				partitions = append(partitions, Partition{topic.Name, p.PartitionIndex})
+				partitions = append(partitions, Partition{Topic: topic.Name, Number: p.PartitionIndex})
 			}
 		}
 	}
 	if len(partitions) > client.PartitionsPerRequest {
 		return nil, fmt.Errorf("the topics have more than %d partitions", client.PartitionsPerRequest)
 	}
-	var first, last, recent map[client.Partition]client.Offset
+	var first, last, recent map[Partition]client.Offset
 	if s.All || s.Records > 0 {
-		first, last, err = k.client.ListBounds(ctx, client.Partitions(partitions))
+		first, last, err = r.ListBounds(ctx, partitions)
 	} else {
-		recent, err = k.client.ListOffsets(ctx, client.Partitions(partitions), max(s.Time.UnixMilli(), 0))
+		recent, err = r.ListOffsets(ctx, partitions, max(s.Time.UnixMilli(), 0))
 	}
 	if err != nil {
 		return nil, err
