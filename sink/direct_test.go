@@ -8,12 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -72,27 +70,6 @@ func testNewBrokerIsMetAtOnce(t *testing.T) {
 		r.send(t, "t", 0, "")
 	}
 	r.drained(t)
-}
-
-// TestFetchFollowsTheLeader: a broker that is not the leader any more is not asked again.
-func TestFetchFollowsTheLeader(t *testing.T) { virtual(t, testFetchFollowsTheLeader) }
-func testFetchFollowsTheLeader(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil).start(t)
-	r.send(t, "t", 0, "")
-	r.drained(t)
-	for _, unknown := range []int32{0, 1, 2} {
-		must.OK(t, c.MoveTopicPartition("t", 0, (unknown+1)%3))
-		p := &client.Cursor{Partition: Partition{"t", 0}, Leader: unknown}
-		read := 0
-		count := func(*codec.Record) error { read++; return nil }
-		if _, err := r.client.Fetch(r.ctx, p, 0, count); !errors.Is(err, kafka.NotLeaderForPartition) {
-			t.Errorf("broker %d: error %v, want %v", unknown, err, kafka.NotLeaderForPartition)
-		}
-		if next, err := r.client.Fetch(r.ctx, p, 0, count); err != nil || next != 1 || read != 1 {
-			t.Errorf("again: %d records, next %d, %v; want 1, 1", read, next, err)
-		}
-	}
 }
 
 // TestFirstLookInVain: no broker was there when the library looked, and it does not

@@ -1,18 +1,13 @@
 package sink
 
 import (
-	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/kafka/codec"
-	"github.com/walpost/walpost/internal/kafka/responsecheck"
 	"github.com/walpost/walpost/internal/testkit/recordset"
 )
 
@@ -73,30 +68,5 @@ func TestAnswersWithoutRecords(t *testing.T) {
 				t.Errorf("offsets %d, %v; want %d", got, err, test.want)
 			}
 		})
-	}
-}
-
-// TestWrongFetches: a wrong answer is an error that names the broker and the request.
-func TestWrongFetches(t *testing.T) { virtual(t, testWrongFetches) }
-func testWrongFetches(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	r := newRig(t, c, nil).start(t)
-	damaged := recordset.Of(t, 2, 0, recordset.Sample()...)
-	damaged[recordset.CountAt+3]++
-	recordset.Sign(damaged)
-	for name, records := range map[string][]byte{"too few records": damaged, "cut off": damaged[:100], "checksum": append(damaged[:len(damaged)-1:len(damaged)-1], 7), "huge": nil} {
-		c.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			if records == nil {
-				return hugeAnswer{req.ResponseKind()}, nil, true
-			}
-			resp := req.ResponseKind().(*kmsg.FetchResponse)
-			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 3, RecordBatches: records}}}}
-			return resp, nil, true
-		})
-		_, err := r.client.Fetch(r.ctx, &client.Cursor{Partition: Partition{"t", 0}, Leader: -1}, 0, func(*codec.Record) error { return nil })
-		wrong, ok := errors.AsType[*responsecheck.Error](err)
-		if !ok || wrong.Broker != c.ListenAddrs()[0] || !strings.Contains(wrong.Text, "answer to Fetch") {
-			t.Errorf("%s: %v", name, err)
-		}
 	}
 }

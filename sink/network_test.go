@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/testkit/fakekafka"
 )
 
 // network is the way to the brokers, with faults.
@@ -48,7 +50,7 @@ func (n *network) dial(ctx context.Context, network, addr string) (net.Conn, err
 	down := n.down
 	n.mu.Unlock()
 	if down {
-		return nil, connectionRefused(network)
+		return nil, fakekafka.ConnectionRefused(network)
 	}
 	c, err := n.connect(ctx, network, addr)
 	if err != nil {

@@ -56,14 +56,6 @@ func fastTiming() timing {
 	}
 }
 
-func newCluster(t testing.TB, opts ...kfake.Opt) *kfake.Cluster {
-	t.Helper()
-	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.ListenFn(listenVirtual)}, opts...)...)
-	must.OK(t, err)
-	t.Cleanup(c.Close)
-	return c
-}
-
 // neverAnswered lets produce requests arrive, and tells of each.
 func neverAnswered(c *kfake.Cluster) <-chan struct{} {
 	arrived := make(chan struct{}, 100)

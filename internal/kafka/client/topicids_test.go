@@ -4,6 +4,11 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/walpost/walpost/internal/testkit/fakekafka"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -24,6 +29,17 @@ func TestTopicIDsResponse(t *testing.T) {
 	for n := range len(answer) - 5 { // what follows the topics is not read
 		if answer[:n].Read(asked, ids) {
 			t.Errorf("%d of %d bytes are taken", n, len(answer))
+		}
+	}
+}
+
+// TestTopicIDs: only topics that exist have one, and an older broker is not asked.
+func TestTopicIDs(t *testing.T) { fakekafka.Virtual(t, testTopicIDs) }
+func testTopicIDs(t *testing.T) {
+	for want, versions := range map[int]*kversion.Versions{0: kversion.V2_7_0(), 2: kversion.V2_8_0()} {
+		client := newClient(t, fakekafka.NewCluster(t, kfake.SeedTopics(3, "a", "b"), kfake.MaxVersions(versions)))
+		if ids, err := client.TopicIDs(t.Context(), []string{"a", "missing", "b"}); err != nil || len(ids) != want {
+			t.Errorf("%v, %v; want %d ids", ids, err, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package sink
+package client
 
 import (
 	"errors"
@@ -11,20 +11,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/testkit/fakekafka"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // TestListOffsetsAsksEachLeaderOnce: thousands of partitions are no reason for
 // thousands of requests.
-func TestListOffsetsAsksEachLeaderOnce(t *testing.T) { virtual(t, testListOffsetsAsksEachLeaderOnce) }
+func TestListOffsetsAsksEachLeaderOnce(t *testing.T) {
+	fakekafka.Virtual(t, testListOffsetsAsksEachLeaderOnce)
+}
 func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 	const topics, each = 20, 50
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprint("t", i))
 	}
-	c := newCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(each, names...))
+	c := fakekafka.NewCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(each, names...))
 	var requests, asked atomic.Int64
 	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -34,15 +36,14 @@ func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	r := newRig(t, c, nil)
-	t.Cleanup(r.client.CloseIdle)
+	client := newClient(t, c)
 	var partitions []Partition
 	for _, name := range names {
 		for n := range int32(each) {
 			partitions = append(partitions, Partition{name, n})
 		}
 	}
-	answers, err := r.client.ListOffsets(r.ctx, client.Partitions(partitions), client.Latest)
+	answers, err := client.ListOffsets(t.Context(), partitions, Latest)
 	must.OK(t, err)
 	for _, p := range partitions {
 		if o, ok := answers[p]; !ok || o.At != 0 || o.Err != nil {
@@ -56,17 +57,13 @@ func testListOffsetsAsksEachLeaderOnce(t *testing.T) {
 
 // TestListOffsetsAnswers: each partition has its own answer, whatever becomes of
 // the others.
-func TestListOffsetsAnswers(t *testing.T) { virtual(t, testListOffsetsAnswers) }
+func TestListOffsetsAnswers(t *testing.T) { fakekafka.Virtual(t, testListOffsetsAnswers) }
 func testListOffsetsAnswers(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(4, "t"))
+	c := fakekafka.NewCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(4, "t"))
 	for p := range int32(4) {
 		must.OK(t, c.MoveTopicPartition("t", p, p%2))
 	}
-	before := newRig(t, c, nil).start(t)
-	for range 6 {
-		before.send(t, "t", int32(before.sent%2), "")
-	}
-	before.drained(t)
+	client := newClient(t, c)
 	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		ask := req.(*kmsg.ListOffsetsRequest)
@@ -90,7 +87,7 @@ func testListOffsetsAnswers(t *testing.T) {
 		resp.Topics = append(resp.Topics, answer)
 		return resp, nil, true
 	})
-	answers, err := before.client.ListOffsets(before.ctx, []client.Partition{{"t", 0}, {"t", 1}, {"t", 2}, {"t", 3}, {"t", 4}, {"no", 0}}, client.Earliest)
+	answers, err := client.ListOffsets(t.Context(), []Partition{{"t", 0}, {"t", 1}, {"t", 2}, {"t", 3}, {"t", 4}, {"no", 0}}, Earliest)
 	must.OK(t, err)
 	type seen struct {
 		At       int64

@@ -1,4 +1,4 @@
-package sink
+package client
 
 import (
 	"context"
@@ -10,14 +10,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walpost/walpost/internal/testkit/fakekafka"
 )
 
 // TestRefusalOutlastsAnIdleConnection: the group refuses us, and the broker closes the connection in each pause. The reason stays the refusal.
 func TestRefusalOutlastsAnIdleConnection(t *testing.T) {
-	virtual(t, testRefusalOutlastsAnIdleConnection)
+	fakekafka.Virtual(t, testRefusalOutlastsAnIdleConnection)
 }
 func testRefusalOutlastsAnIdleConnection(t *testing.T) {
-	c := newCluster(t, kfake.NumBrokers(1))
+	c := fakekafka.NewCluster(t, kfake.NumBrokers(1))
 	var asked atomic.Int32
 	c.ControlKey(int16(kmsg.JoinGroup), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -28,11 +30,11 @@ func testRefusalOutlastsAnIdleConnection(t *testing.T) {
 		response.ErrorCode = kerr.InvalidSessionTimeout.Code
 		return response, nil, true
 	})
-	r := newRig(t, c, nil).start(t)
-	ctx, stop := context.WithCancel(r.ctx)
+	client := newClient(t, c)
+	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	told := 0
-	r.StayInGroup(ctx, "walpost-test", "relay", func(context.Context) bool { return true }, func(err error) {
+	client.StayInGroup(ctx, "walpost-test", "relay", func(context.Context) bool { return true }, func(err error) {
 		if !errors.Is(err, kafka.InvalidSessionTimeout) {
 			t.Errorf("the reason is %v", err)
 		}
