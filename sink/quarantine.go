@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Quarantined is a record that Kafka does not get for now. It is in quarantine because
@@ -262,10 +263,7 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 
 // explained is an error with its hint.
 func explained(e *DeliveryError) string {
-	if e.HintText == "" {
-		return e.Error()
-	}
-	return e.Error() + "; " + e.HintText
+	return string(stored.Explain(e.Error(), e.HintText))
 }
 
 // RowTooLarge is the reason of a row that was not read for its size.

@@ -4,6 +4,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Unavailable is the Reason of records that were set aside because their partition took
@@ -20,7 +21,7 @@ const NoLeader = "LEADER_NOT_AVAILABLE"
 const NoEnd = "OFFSET_NOT_AVAILABLE"
 
 // CannotBeMade stands before the refusal of Kafka in the detail of a missing topic that the sink has tried to make.
-const CannotBeMade = "cannot be made:"
+const CannotBeMade = stored.TopicNotCreated
 
 // topicAtFault says whether a reason to hold a partition is one of the whole topic.
 func topicAtFault(reason string) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -135,7 +136,7 @@ func (t *term) runBackfill(intake, delivery context.Context, plan backfill.Plan)
 	}
 	if doubt := verdict.Doubt; doubt != nil {
 		t.log.Warn("gap refilled in part", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("missing", doubt.Text))
-		return 0, t.leaveOpen(intake, plan.Gaps, &slot.Error{Text: verdict.Summary + "; " + doubt.Text, HintText: doubt.HintText})
+		return 0, t.leaveOpen(intake, plan.Gaps, problem.New(verdict.Summary+"; "+doubt.Text, doubt.HintText))
 	}
 	t.log.Info("gap refilled", zap.Int("rows", result.Rows), zap.Uint64("published", result.Published), zap.String("complete", verdict.Proof))
 	if plan.Complete() {
@@ -270,10 +271,7 @@ func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err e
 
 // leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.
 func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
-	why := cause.Error()
-	if h := problem.Hint(cause); h != "" {
-		why += "; " + h
-	}
+	why := string(stored.Explain(cause.Error(), problem.Hint(cause)))
 	return t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.RefillFailed(ctx, gaps, why) })
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -182,10 +183,7 @@ func (f *Facts) gapFinding(g checkpoint.Gap, said list) Finding {
 			g.Detail = strings.Replace(g.Detail, s.Text, "see above", 1)
 		}
 		if s.Code == SlotLost && g.Reason == checkpoint.SlotLost { // its text has positions, which have moved since
-			_, rest, more := strings.Cut(g.Detail, "; ")
-			if g.Detail = "see above"; more {
-				g.Detail += "; " + rest
-			}
+			g.Detail = stored.GapDetail(g.Detail).WithCause("see above")
 		}
 	}
 	found := finding(Gap, g.String(), g.Hint())

@@ -3,11 +3,11 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/shell"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -55,9 +55,9 @@ func QuarantineFindings(q *checkpoint.QuarantineSummary, gaps []checkpoint.Gap) 
 // ExplainReason says why events are in quarantine now, and what to do.
 func ExplainReason(r checkpoint.QuarantineReason) (why, hint string) {
 	why, hint = Meaning(&r), Remedy(r)
-	if now := checkpoint.NotTriedReason(r.Detail); now != "" && !(r.Reason == sink.TopicMissing && strings.Contains(now, sink.CannotBeMade)) { // the first reason may be mended
-		why, hint, _ = strings.Cut(now, "; ")
-		why, hint = "they cannot be sent now: "+oneLine(why), hint+"; these events are published by themselves then"
+	detail := stored.QuarantineDetail(r.Detail)
+	if now := detail.NotTried(); now != "" && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed()) { // the first reason may be mended
+		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Hint()+"; these events are published by themselves then"
 	}
 	return why, hint
 }
@@ -125,19 +125,18 @@ func Remedy(r checkpoint.QuarantineReason) string {
 	then := `, then "` + retry + `"`
 	const other = `; or give the event another form with "walpost quarantine replace"`
 	set := func(setting string) string { return "set " + setting + " of topic " + topic + then }
+	detail := stored.QuarantineDetail(r.Detail)
 	switch r.Reason {
 	case sink.Unavailable:
-		_, hint := r.Words()
-		hint += "; these events are published by themselves then"
-		if strings.Contains(hint, "min.insync.replicas") && !strings.Contains(hint, "restart") { // the detail is that of one partition
+		hint := detail.Refusal().Hint() + "; these events are published by themselves then"
+		if detail.SuggestsMinISRWithoutRestart() { // the detail is that of one partition
 			hint += ". If some still wait a minute after a lower setting, restart walpost: Kafka shows what it has stored only after a write"
 		}
 		return hint
 	case sink.TopicMissing:
-		why, hint, _ := strings.Cut(cmp.Or(checkpoint.NotTriedReason(r.Detail), r.Detail), "; ")
-		if strings.Contains(why, sink.CannotBeMade) { // the relay has tried, and an operator may fail in the same way
+		if latest := detail.Latest(); detail.TopicCreationFailed() { // the relay has tried, and an operator may fail in the same way
 			return fmt.Sprintf(`%s; %s; the events are published by themselves when the topic is there. They keep this topic also with another template: `+
-				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(why), hint, topic)
+				`"walpost quarantine replace --in-topic %s --to-topic TOPIC --reason WHY" moves them; run it before newer events go to TOPIC`, oneLine(latest.Cause()), latest.Hint(), topic)
 		}
 		// Kafka deletes at once what is older than the topic keeps.
 		return fmt.Sprintf("create topic %s: its events are published by themselves then; where columns.timestamp is set, it needs a retention.ms of at least %d, because the oldest event is from %s",
