@@ -11,17 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// unusableError is ErrNoStore, with what makes the tables usable.
-type unusableError struct {
-	error
-	hint string
-}
-
-func (e *unusableError) Unwrap() error { return e.error }
-
-// Hint says what to do.
-func (e *unusableError) Hint() string { return e.hint }
-
 // usableHint names the missing grants, or the command that makes the tables.
 func usableHint(err error, conn *pgx.Conn) string {
 	grants := Grants(pg.QuoteIdent(conn.Config().User))

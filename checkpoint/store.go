@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -624,7 +625,7 @@ func (s *Store) do(ctx context.Context, doing string, f func(*pgx.Conn) error) e
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	if err = noStore(err); errors.Is(err, ErrNoStore) {
-		return &unusableError{fmt.Errorf("%s: %w", doing, err), usableHint(err, s.conn)}
+		return problem.WithHint(fmt.Errorf("%s: %w", doing, err), usableHint(err, s.conn))
 	}
 	s.close(context.WithoutCancel(ctx))
 	return fmt.Errorf("%s: %w", doing, s.explained(pg.Describe(err)))

@@ -55,7 +55,6 @@ func classify(err error) kind {
 	var unconfigured *unconfiguredError
 	var gap *incompleteTransactionError
 	var kafka *kafkaError
-	var notEmpty *quarantine.NotEmptyError
 	var elsewhere *elsewhereError
 	switch {
 	case err == nil:
@@ -106,7 +105,7 @@ func classify(err error) kind {
 		return kind{holdLong, Holding, unsendableRow, false}
 	case errors.Is(err, slot.ErrProtocol):
 		return kind{hold, Holding, "protocol", false}
-	case errors.As(err, &notEmpty):
+	case errors.Is(err, quarantine.ErrNotEmpty):
 		return kind{hold, Holding, "quarantine", false}
 	case errors.Is(err, ErrMisnamed):
 		return kind{reconnect, Holding, Misnamed, false}

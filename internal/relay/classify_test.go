@@ -51,7 +51,7 @@ func TestClassifyBlamesTheRightOne(t *testing.T) {
 		{"slot of a relay that prints", &slot.Error{Kind: slot.ErrOnlyPrinted}, waitForSlot, "only_printed"},
 		{"slot of another program", &slot.Error{Kind: slot.ErrStranger}, waitForSlot, "another_program"},
 		{"slot lost", &slot.Error{Kind: slot.ErrLost}, giveUp, "slot_lost"},
-		{"events in a quarantine that is off", fmt.Errorf("begin: %w", &quarantine.NotEmptyError{Events: 1}), hold, "quarantine"},
+		{"events in a quarantine that is off", fmt.Errorf("begin: %w", quarantine.ErrNotEmpty), hold, "quarantine"},
 		{"of neither", errors.New("snapshot: public.orders is not a configured table"), hold, "unexpected"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

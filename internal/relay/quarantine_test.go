@@ -264,8 +264,7 @@ func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 		b.commit(row{"1", "a", "x"})
 		b.awaitRecords(1)
 		refused := []sink.Quarantined{{Record: &b.kafka.records[0]}}
-		var full *quarantine.FullError
-		if err := q.Keep(t.Context(), refused); !errors.As(err, &full) {
+		if err := q.Keep(t.Context(), refused); !errors.Is(err, quarantine.ErrFull) {
 			t.Fatalf("while events flow: %v", err)
 		}
 		b.await("the end of the session", func() bool {
@@ -281,7 +280,7 @@ func TestFullQuarantineTakesWhatIsInFlight(t *testing.T) {
 		if l.settling.Load() {
 			t.Error("the sink still takes it that nothing else comes")
 		}
-		if err := r.current().quarantine.Keep(t.Context(), refused); !errors.As(err, &full) {
+		if err := r.current().quarantine.Keep(t.Context(), refused); !errors.Is(err, quarantine.ErrFull) {
 			t.Errorf("in the next session: %v", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
@@ -49,7 +50,7 @@ type Scan struct {
 }
 
 // UndecidedError says that nothing shows which rows were published, so an operator has to choose them.
-type UndecidedError struct{ Doubt *slot.Error }
+type UndecidedError struct{ Doubt *problem.Error }
 
 func (e *UndecidedError) Error() string { return e.Doubt.Text }
 
@@ -188,7 +189,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, tables []string) error {
 	}
 	for p, offset := range first {
 		if offset > 0 {
-			return &UndecidedError{&slot.Error{
+			return &UndecidedError{&problem.Error{
 				Text: fmt.Sprintf("nothing tells which rows of %s were published before: the table was written anew, or came from a dump; and Kafka does not have all records any more, such as the first %d of %s/%d",
 					strings.Join(tables, ", "), offset, p.Topic, p.Number),
 				HintText: chooseRows,
@@ -226,7 +227,7 @@ func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, 
 	}
 	for _, name := range cut {
 		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
-			return &UndecidedError{&slot.Error{
+			return &UndecidedError{&problem.Error{
 				Text:     fmt.Sprintf("nothing tells which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
 				HintText: chooseRows + `; if "walpost drain" succeeded before, and nothing was written since: "walpost recover --give-up REASON"`,
 			}}
@@ -248,7 +249,7 @@ type Verdict struct {
 	// Summary says what was published. It begins with stored.BackfillSummary, a stored format.
 	Summary string
 	Proof   string
-	Doubt   *slot.Error
+	Doubt   *problem.Error
 }
 
 // Conclude decides whether the published rows were all that the gaps can have had.
@@ -275,13 +276,13 @@ func (j *Job) Conclude(ctx context.Context, result Result) (v Verdict, err error
 }
 
 // topicsWithoutRows is the doubt about topics that lost records and to which no row belongs, or nil.
-func (j *Job) topicsWithoutRows(result Result) *slot.Error {
+func (j *Job) topicsWithoutRows(result Result) *problem.Error {
 	without := maps.Clone(j.Topics)
 	maps.DeleteFunc(without, func(topic string, _ bool) bool { return result.Topics[topic] })
 	if len(without) == 0 {
 		return nil
 	}
-	return &slot.Error{
+	return &problem.Error{
 		Text:     stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
 		HintText: `"walpost verify --settle 0s" names them, and the replay that publishes them to the topics of now; after that, or if they are not wanted: "walpost recover --give-up REASON"`,
 	}

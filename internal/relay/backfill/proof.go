@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/slot"
 )
@@ -57,7 +58,7 @@ type Counter struct {
 }
 
 // Judge returns the proof that no row is missing, or else the doubt.
-func (e Evidence) Judge() (proof string, doubt *slot.Error) {
+func (e Evidence) Judge() (proof string, doubt *problem.Error) {
 	c := e.Counter
 	switch {
 	case e.truncated():
@@ -79,7 +80,7 @@ func (e Evidence) Judge() (proof string, doubt *slot.Error) {
 	case !c.Valid:
 		return "", ask("nothing tells how many rows were deleted since the gap began, because the server has begun to count anew, as after a crash, a promotion or a restore, or did not count: they may be missing")
 	}
-	return "", &slot.Error{
+	return "", &problem.Error{
 		Text:     "the session with PID " + c.BusyPID + " is in a long transaction, and has not told the server yet whether it has deleted rows before",
 		HintText: `when that transaction has ended, "walpost recover"; to end it: select pg_terminate_backend(` + c.BusyPID + `)`,
 	}
@@ -103,8 +104,8 @@ func (e Evidence) anchored() bool {
 }
 
 // ask is a doubt that only an operator can resolve.
-func ask(format string, args ...any) *slot.Error {
-	return &slot.Error{
+func ask(format string, args ...any) *problem.Error {
+	return &problem.Error{
 		Text:     fmt.Sprintf(format, args...),
 		HintText: `nothing tells whether rows were deleted before they were published: compare with what the application knows, then "walpost recover --give-up REASON"`,
 	}

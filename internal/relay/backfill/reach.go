@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -17,13 +18,16 @@ import (
 
 // outOfReach returns a doubt if events of the gaps may be in a table or partition that the snapshot does
 // not have, because it was dropped, detached, truncated, swapped or left out of the configuration.
-func (j *Job) outOfReach(ctx context.Context) (*slot.Error, error) {
-	for _, doubt := range []*slot.Error{j.rows.Emptied(), j.swappedTables(), j.droppedTables()} {
+func (j *Job) outOfReach(ctx context.Context) (*problem.Error, error) {
+	if emptied := j.rows.Emptied(); emptied != nil {
+		return &problem.Error{Text: emptied.Text, HintText: emptied.HintText}, nil
+	}
+	for _, doubt := range []*problem.Error{j.swappedTables(), j.droppedTables()} {
 		if doubt != nil {
 			return doubt, nil
 		}
 	}
-	for _, check := range []func(context.Context) (*slot.Error, error){j.youngerTables, j.gonePartitions, j.unconfiguredTables} {
+	for _, check := range []func(context.Context) (*problem.Error, error){j.youngerTables, j.gonePartitions, j.unconfiguredTables} {
 		if doubt, err := check(ctx); err != nil || doubt != nil {
 			return doubt, err
 		}
@@ -39,7 +43,7 @@ func (j *Job) outOfReach(ctx context.Context) (*slot.Error, error) {
 }
 
 // swappedTables is the doubt about another table that had an outbox's name for a while.
-func (j *Job) swappedTables() *slot.Error {
+func (j *Job) swappedTables() *problem.Error {
 	var replaced, others, inserts []string
 	for _, gap := range j.Gaps {
 		replaced, others = append(replaced, gap.Replaced...), append(others, gap.Others...)
@@ -50,7 +54,7 @@ func (j *Job) swappedTables() *slot.Error {
 	for _, name := range replaced {
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from THAT_TABLE")
 	}
-	doubt := &slot.Error{
+	doubt := &problem.Error{
 		Text:     "what was written to another table that had the name " + strings.Join(replaced, " or ") + " for a while is not among them",
 		HintText: "if there is such a table, publish its rows: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
 	}
@@ -65,7 +69,7 @@ func (j *Job) swappedTables() *slot.Error {
 
 // droppedTables is the doubt about tables whose rows waited for a slot that is gone, or were written outside
 // the publication. A table that was dropped while it was published is complete in the stream.
-func (j *Job) droppedTables() *slot.Error {
+func (j *Job) droppedTables() *problem.Error {
 	var waited, unpublished []string
 	for _, gap := range j.Gaps {
 		switch {
@@ -89,7 +93,7 @@ func (j *Job) droppedTables() *slot.Error {
 }
 
 // youngerTables is the doubt about a table that did not take its name directly from a known outbox.
-func (j *Job) youngerTables(ctx context.Context) (*slot.Error, error) {
+func (j *Job) youngerTables(ctx context.Context) (*problem.Error, error) {
 	for _, gap := range j.Gaps {
 		if len(gap.Younger) == 0 {
 			continue
@@ -103,7 +107,7 @@ func (j *Job) youngerTables(ctx context.Context) (*slot.Error, error) {
 }
 
 // namesakes is the doubt about unread tables that may have had an outbox's name. why says what makes that possible.
-func (j *Job) namesakes(ctx context.Context, name, why string) (*slot.Error, error) {
+func (j *Job) namesakes(ctx context.Context, name, why string) (*problem.Error, error) {
 	tables, err := j.rows.Unread(ctx)
 	if err != nil || len(tables) == 0 {
 		return nil, err
@@ -113,7 +117,7 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*slot.Error, err
 		names = append(names, t.String())
 		inserts = append(inserts, "insert into "+name+" overriding user value select * from "+t.String())
 	}
-	return &slot.Error{
+	return &problem.Error{
 		Text:     name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
 		HintText: "if nobody has published its rows, do it: " + strings.Join(inserts, "; ") + `; then "walpost recover --give-up REASON"`,
 	}, nil
@@ -121,7 +125,7 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*slot.Error, err
 
 // gonePartitions is the doubt about partitions that may have taken unpublished rows with them. If Kafka has
 // lost the events, the partitions that walpost's cleanup dropped count too.
-func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
+func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 	call, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	tables, published := j.rows.Tables(), j.WasPublished()
@@ -144,7 +148,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
 			dropped = append(dropped, g.Name)
 		}
 	}
-	doubt := &slot.Error{HintText: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
+	doubt := &problem.Error{HintText: `nothing tells whether all their rows were published: compare with what the application knows, then "walpost recover --give-up REASON"`}
 	switch {
 	case len(attach) > 0:
 		doubt.Text = "partitions were detached, and their rows are not among them"
@@ -166,7 +170,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*slot.Error, error) {
 
 // unconfiguredTables is the doubt about a table of the gaps that the configuration does not name any more.
 // A gap may know a table by a partition's OID, or after a dump only by its name.
-func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
+func (j *Job) unconfiguredTables(ctx context.Context) (*problem.Error, error) {
 	readOIDs, read := make(map[uint32]bool), make(map[string]bool)
 	for _, def := range j.rows.Tables() {
 		readOIDs[def.OID], read[def.String()], read[def.PublishedAs().String()] = true, true, true
@@ -196,7 +200,7 @@ func (j *Job) unconfiguredTables(ctx context.Context) (*slot.Error, error) {
 }
 
 // unconfiguredTable is nil if another slot has read the table since before the gap, or if it has no new rows.
-func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table stored.Table) (*slot.Error, error) {
+func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table stored.Table) (*problem.Error, error) {
 	name := table.Name
 	others, err := j.otherSlots(ctx, table.String())
 	if err != nil {
@@ -214,7 +218,7 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table s
 		return nil, err
 	}
 
-	doubt := &slot.Error{Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it"}
+	doubt := &problem.Error{Text: "the relay does not read " + name + ", which was an outbox and may have rows from since the gap began: its configuration does not name it"}
 	if !known {
 		doubt.Text += "; the relay could not look at its rows in time, or has no right to"
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -18,25 +19,18 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// FullError reports that the quarantine takes no more events.
-type FullError struct {
-	Events, Bytes int64
-	// Table says that a table's rows are being published. They are older than the quarantined events, so
-	// nothing is released until they are delivered.
-	Table bool
-}
+// ErrFull reports that the quarantine takes no more events.
+var ErrFull = errors.New("the quarantine is full")
 
-func (e *FullError) Error() string {
-	return fmt.Sprintf("the quarantine is full: %d events with %d bytes", e.Events, e.Bytes)
-}
-
-// Hint says what to do.
-func (e *FullError) Hint() string {
+// fullError returns ErrFull with the quarantine's size and a hint. While a table's rows are being published, nothing
+// is released, because those rows are older than the quarantined events.
+func fullError(events, bytes int64, publishingTable bool) error {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
-	if e.Table {
-		return raise + `; "walpost quarantine discard" makes room, too, but not for the events that are held behind. To mend their reasons does not help now: the relay publishes older rows of the table first`
+	hint := `"walpost quarantine list" shows the reasons; mend them, then "walpost quarantine retry"; or ` + raise
+	if publishingTable {
+		hint = raise + `; "walpost quarantine discard" makes room, too, but not for the events that are held behind. To mend their reasons does not help now: the relay publishes older rows of the table first`
 	}
-	return `"walpost quarantine list" shows the reasons; mend them, then "walpost quarantine retry"; or ` + raise
+	return problem.WithHint(fmt.Errorf("%w: %d events with %d bytes", ErrFull, events, bytes), hint)
 }
 
 // Refuse hands the sink a row that makes no record, to be quarantined for this cause.
@@ -152,7 +146,7 @@ func (q *Keeper) Keep(ctx context.Context, list []sink.Quarantined) error {
 	if fresh > 0 {
 		full := !q.beyond.Load() && !q.lacksOlder.Load() && atLimit // a list is stored whole, and may exceed the limits
 		if q.full.Store(full); full {
-			return &FullError{events, bytes, q.table.Load() != 0}
+			return fullError(events, bytes, q.table.Load() != 0)
 		}
 	}
 	if err := failpoint.Fail("quarantine.before-keep"); err != nil {

@@ -43,7 +43,7 @@ func TestRoomForWhatComesTogether(t *testing.T) {
 		event := sink.Quarantined{Record: &sink.Record{Topic: "t", Value: []byte("v"), Tag: sink.Tag{Tx: tx}}, Scope: sink.Topic}
 		must.OK(t, q.Keep(t.Context(), []sink.Quarantined{event, event, event}))
 		err := q.Keep(t.Context(), []sink.Quarantined{event})
-		if full, ok := errors.AsType[*FullError](err); !ok || full.Events != 3 || full.Bytes != 3 || len(k.list) != 3 {
+		if !errors.Is(err, ErrFull) || err.Error() != "the quarantine is full: 3 events with 3 bytes" || len(k.list) != 3 {
 			t.Errorf("with at most %d events of %d bytes, %d are kept: %v", most.MaxEvents, most.MaxBytes, len(k.list), err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -32,7 +33,7 @@ func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSin
 	if q.opt.Off {
 		left, err := q.opt.Store.Quarantine(ctx)
 		if err == nil && left.Events > 0 {
-			return nil, &NotEmptyError{left.Events}
+			return nil, notEmptyError(left.Events)
 		}
 		if errors.Is(err, checkpoint.ErrNoStore) {
 			err = nil
@@ -70,17 +71,16 @@ func (q *Keeper) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSin
 	return in, nil
 }
 
-// NotEmptyError reports events in a disabled quarantine. No relay would publish them, and later events of their
+// ErrNotEmpty reports events in a disabled quarantine. No relay would publish them, and later events of their
 // aggregates would pass them.
-type NotEmptyError struct{ Events int64 }
+var ErrNotEmpty = errors.New("the quarantine is disabled and not empty")
 
-func (e *NotEmptyError) Error() string {
-	return fmt.Sprintf("quarantine.enabled is false, and %d events are in quarantine: later events of their aggregates would be published before them", e.Events)
-}
-
-// Hint says what to do.
-func (e *NotEmptyError) Hint() string {
-	return `set quarantine.enabled to true until they are published: "walpost quarantine list" shows what keeps them there; "walpost quarantine discard" gives up those that nobody needs`
+func notEmptyError(events int64) error {
+	return &problem.Error{
+		Err:      ErrNotEmpty,
+		Text:     fmt.Sprintf("quarantine.enabled is false, and %d events are in quarantine: later events of their aggregates would be published before them", events),
+		HintText: `set quarantine.enabled to true until they are published: "walpost quarantine list" shows what keeps them there; "walpost quarantine discard" gives up those that nobody needs`,
+	}
 }
 
 // foundAtOnce bounds one statement: after a backfill, Kafka can have all events of a full quarantine.
