@@ -162,11 +162,13 @@ func describeNetwork(err error) (what, hint string) {
 		return what, hint
 	}
 	// sslmode=prefer tries twice, and the second error is the one that counts.
-	if what := tlsFault(err); what != "" && !isNetwork(err) {
-		if strings.Contains(what, "refused TLS") {
-			return what, "turn TLS on there (ssl=on), or set sslmode=disable on a network that you trust"
+	if !isNetwork(err) {
+		if strings.Contains(err.Error(), "server refused TLS connection") { // pgx has no type for it
+			return "the server refused TLS", "turn TLS on there (ssl=on), or set sslmode=disable on a network that you trust"
 		}
-		return what, "name the authority's certificate in sslrootcert (or PGSSLROOTCERT) and the server as its certificate does in host"
+		if what := tlsFault(err); what != "" {
+			return what, "name the authority's certificate in sslrootcert (or PGSSLROOTCERT) and the server as its certificate does in host"
+		}
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
@@ -220,11 +222,8 @@ func refusedLogin(err error) (what, hint string, ok bool) {
 	return "", "", false
 }
 
-// tlsFault says what is wrong with TLS, or nothing.
+// tlsFault describes a failed TLS handshake in err's chain, or returns "".
 func tlsFault(err error) string {
-	if strings.Contains(err.Error(), "server refused TLS connection") {
-		return "the server refused TLS"
-	}
 	for e := err; e != nil; {
 		switch fault := e.(type) {
 		case x509.UnknownAuthorityError, x509.HostnameError, x509.CertificateInvalidError, *tls.CertificateVerificationError, tls.RecordHeaderError:

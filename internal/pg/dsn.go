@@ -17,21 +17,21 @@ const dsnHint = `write it as "postgres://user@host:5432/database?sslmode=verify-
 // dsnFaults are the driver's words for what is wrong with a DSN. Only these are
 // passed on: everything else in its errors may be a piece of the DSN, and a
 // piece of a broken DSN may be a password.
-var dsnFaults = []struct{ driver, ours string }{
-	{"invalid port", "the port is not a number"},
-	{"port numbers to", "there are not as many ports as hosts"},
-	{"invalid connect_timeout", "connect_timeout is not a number of seconds"},
-	{"sslmode is invalid", "sslmode is none of disable, allow, prefer, require, verify-ca, verify-full"},
-	{"unknown target_session_attrs", "target_session_attrs is none of any, read-write, read-only, primary, standby, prefer-standby"},
-	{"failed to read service", "the service is not in the service file"},
-	{"sslpassword", "the client key cannot be read with sslpassword"},
-	{"unable to add CA to cert pool", "sslrootcert holds no certificate"},
-	{"unable to read CA file", "the file of sslrootcert cannot be read"},
-	{"unable to read cert", "the files of sslcert and sslkey cannot be read"},
-	{"unable to load cert", "the files of sslcert and sslkey cannot be read"},
-	{"unable to read sslkey", "the file of sslkey cannot be read"},
-	{`both "sslcert" and "sslkey" are required`, "sslcert and sslkey go together"},
-	{"failed to configure TLS", "its TLS settings do not fit together"},
+var dsnFaults = []struct{ driver, ours, hint string }{
+	{"invalid port", "the port is not a number", dsnHint},
+	{"port numbers to", "there are not as many ports as hosts", dsnHint},
+	{"invalid connect_timeout", "connect_timeout is not a number of seconds", dsnHint},
+	{"sslmode is invalid", "sslmode is none of disable, allow, prefer, require, verify-ca, verify-full", dsnHint},
+	{"unknown target_session_attrs", "target_session_attrs is none of any, read-write, read-only, primary, standby, prefer-standby", dsnHint},
+	{"failed to read service", "the service is not in the service file", dsnHint},
+	{"sslpassword", "the client key cannot be read with sslpassword", dsnHint},
+	{"unable to add CA to cert pool", "sslrootcert holds no certificate", dsnHint},
+	{"unable to read CA file", "the file of sslrootcert cannot be read", fileHint},
+	{"unable to read cert", "the files of sslcert and sslkey cannot be read", fileHint},
+	{"unable to load cert", "the files of sslcert and sslkey cannot be read", fileHint},
+	{"unable to read sslkey", "the file of sslkey cannot be read", fileHint},
+	{`both "sslcert" and "sslkey" are required`, "sslcert and sslkey go together", dsnHint},
+	{"failed to configure TLS", "its TLS settings do not fit together", dsnHint},
 }
 
 // parameterName is what a run-time parameter can be called. Anything else in
@@ -46,7 +46,7 @@ var hostName = regexp.MustCompile(`^(/.*|[\pL\pN._:%-]+)$`)
 // error never quotes the DSN.
 func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	if scheme, _, ok := strings.Cut(dsn, "://"); ok && scheme != "postgres" && scheme != "postgresql" && !strings.ContainsAny(scheme, "= ") {
-		return nil, badDSN("it does not begin with postgres://")
+		return nil, badDSN("it does not begin with postgres://", dsnHint)
 	}
 	dsn, pair, err := certificate(dsn)
 	if err != nil {
@@ -60,18 +60,18 @@ func ParseDSN(dsn string) (*pgx.ConnConfig, error) {
 	maskPasswordTail(cfg)
 	for name := range cfg.RuntimeParams {
 		if !parameterName.MatchString(name) {
-			return nil, badDSN("it is neither a URL nor a list of keyword=value")
+			return nil, badDSN("it is neither a URL nor a list of keyword=value", dsnHint)
 		}
 	}
 	// A password that was not escaped ends up in the host or the database; as
 	// such it would be printed and looked up.
 	for _, host := range hostNames(&cfg.Config) {
 		if !hostName.MatchString(host) {
-			return nil, badDSN("a host name holds a character that none can have")
+			return nil, badDSN("a host name holds a character that none can have", dsnHint)
 		}
 	}
 	if strings.Contains(cfg.Database, "@") {
-		return nil, badDSN("the database name holds an @")
+		return nil, badDSN("the database name holds an @", dsnHint)
 	}
 	if cfg.Database == "" {
 		cfg.Database = cfg.User // as the server would
@@ -112,24 +112,21 @@ func maskPasswordTail(cfg *pgx.ConnConfig) {
 
 const fileHint = "put the file where walpost can read it, or correct its path: in the DSN, or in a connector's settings database.ssl*"
 
-func badDSN(reason string) error {
-	hint := dsnHint
-	if strings.HasPrefix(reason, "the file") {
-		hint = fileHint
-	}
+func badDSN(reason, hint string) error {
 	return &Error{Text: "the DSN cannot be read: " + reason, HintText: hint, permanent: true}
 }
 
-func dsnFault(err error) string {
+func dsnFault(err error) (reason, hint string) {
 	// The DSN comes first in the driver's text, so the last match is the
 	// driver's and not the DSN's.
-	text, best, found := err.Error(), "it is neither a URL nor a list of keyword=value", -1
+	text, found := err.Error(), -1
+	reason, hint = "it is neither a URL nor a list of keyword=value", dsnHint
 	for _, f := range dsnFaults {
 		if i := strings.LastIndex(text, f.driver); i > found {
-			best, found = f.ours, i
+			reason, hint, found = f.ours, f.hint, i
 		}
 	}
-	return best
+	return reason, hint
 }
 
 func hostNames(cfg *pgconn.Config) []string {
