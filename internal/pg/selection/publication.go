@@ -19,9 +19,10 @@ func AddStatement(publication string, tables []slot.Table) string {
 }
 
 // Quoted lists tables for an SQL statement.
-func Quoted(tables []slot.Table) string { return strings.Join(quoteEach(tables), ", ") }
+func Quoted(tables []slot.Table) string { return strings.Join(QuoteEach(tables), ", ") }
 
-func quoteEach(tables []slot.Table) []string {
+// QuoteEach returns the quoted, qualified name of each table.
+func QuoteEach(tables []slot.Table) []string {
 	names := make([]string, len(tables))
 	for i, t := range tables {
 		names[i] = pg.QuoteQualified(t.Schema, t.Name)
@@ -31,7 +32,7 @@ func quoteEach(tables []slot.Table) []string {
 
 // CheckOwners prepares a command for reading many tables: see pg.CheckMany.
 func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
-	pg.CheckMany(ctx, conn, quoteEach(tables))
+	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
 // Addable returns those of the tables that an existing publication lacks, or an error if one of them must not be added.

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -86,7 +87,7 @@ func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, opt Options, t s
 // exposure warns of tables that an open role can use; nil: there are none.
 func exposure(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Error, error) {
 	var roles, tables []string
-	if err := conn.QueryRow(ctx, exposedSQL, quotedNames(opt.Tables), opt.grantees()).Scan(&roles, &tables); err != nil || len(roles) == 0 {
+	if err := conn.QueryRow(ctx, exposedSQL, selection.QuoteEach(opt.Tables), opt.grantees()).Scan(&roles, &tables); err != nil || len(roles) == 0 {
 		return nil, err
 	}
 	from := " from " + strings.Join(roles, ", ")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/selection"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -51,7 +51,7 @@ select distinct format('%I.%I', n.nspname, c.relname)
 // insert, and logical decoding cannot distinguish that insert from a new event.
 func DefaultPartitions(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]*slot.Error, error) {
 	var names []string
-	if err := conn.QueryRow(ctx, "select array("+defaultPartitionsSQL+")", quotedNames(tables)).Scan(&names); err != nil {
+	if err := conn.QueryRow(ctx, "select array("+defaultPartitionsSQL+")", selection.QuoteEach(tables)).Scan(&names); err != nil {
 		return nil, failed("check the outbox for default partitions", err)
 	}
 	if len(names) == 0 {
@@ -66,12 +66,4 @@ func DefaultPartitions(ctx context.Context, conn *pgx.Conn, tables []slot.Table)
 		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
 		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
 	}}, nil
-}
-
-func quotedNames(tables []slot.Table) []string {
-	names := make([]string, len(tables))
-	for i, t := range tables {
-		names[i] = pg.QuoteQualified(t.Schema, t.Name)
-	}
-	return names
 }
