@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/quarantine"
@@ -40,10 +41,10 @@ func (n noRows) Taken() time.Time           { return time.Now() }
 func (n noRows) Rows(context.Context, *slot.Definition, func([][]byte, *slot.Long) error) error {
 	return nil
 }
-func (n noRows) Start() pglogrepl.LSN  { return n.history.LSN }
-func (n noRows) History() slot.History { return n.history }
-func (n noRows) Close(context.Context) {}
-func (n noRows) Emptied() *slot.Error  { return nil }
+func (n noRows) Start() pglogrepl.LSN    { return n.history.LSN }
+func (n noRows) History() slot.History   { return n.history }
+func (n noRows) Close(context.Context)   {}
+func (n noRows) Emptied() *problem.Error { return nil }
 func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
 	return nil, nil
 }

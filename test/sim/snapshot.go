@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
@@ -157,7 +158,7 @@ func (*snapshot) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot
 // There is one table, without partitions, and its rows keep their payloads.
 
 func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
-func (*snapshot) Emptied() *slot.Error                          { return nil }
+func (*snapshot) Emptied() *problem.Error                       { return nil }
 func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {
 	return false, true, nil

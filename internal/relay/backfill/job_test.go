@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -63,7 +64,7 @@ func outbox() *tables {
 
 func (s *tables) Tables() []*slot.Definition                 { return s.defs }
 func (*tables) Start() pglogrepl.LSN                         { return 100 }
-func (*tables) Emptied() *slot.Error                         { return nil }
+func (*tables) Emptied() *problem.Error                      { return nil }
 func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
 
 func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string) (slot.Anchor, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -51,7 +52,7 @@ type Rows interface {
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
 	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
 	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
-	Emptied() *slot.Error
+	Emptied() *problem.Error
 	// Unread returns the published tables that have an outbox's columns and are not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
 }

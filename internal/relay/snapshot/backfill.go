@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -121,11 +122,11 @@ func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row 
 }
 
 // Emptied implements backfill.Rows.
-func (m *missing) Emptied() *slot.Error {
+func (m *missing) Emptied() *problem.Error {
 	if len(m.emptied) == 0 {
 		return nil
 	}
-	all := &slot.Error{HintText: m.emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
+	all := &problem.Error{HintText: m.emptied[0].HintText + `, then "walpost recover"; or, if Kafka has them or nobody needs them, "walpost recover --give-up REASON"`}
 	for _, e := range m.emptied {
 		all.Text += e.Text + "; "
 	}
