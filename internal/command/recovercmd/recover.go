@@ -517,8 +517,7 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	gaps, others := r.split(open)
 	for _, g := range gaps {
 		if !g.Requested && g.Problem != "" {
-			text, _, _ := strings.Cut(g.Problem, "; ")
-			_, hint, _ := strings.Cut(g.Hint(), "; ") // names the gap
+			text, hint := g.ProblemParts()
 			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), HintText: hint}
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -228,7 +227,7 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 		if !is {
 			continue
 		}
-		if slices.ContainsFunc(next.Tables, func(entry string) bool { return strings.HasPrefix(entry, fmt.Sprint(c.OID, " ")) }) {
+		if _, found := stored.FindTable(next.Tables, c.OID); found {
 			r.successor = next.Slot
 			r.sentByOther += c.Events - since[c.OID]
 			c.Events = since[c.OID]

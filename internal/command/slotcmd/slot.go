@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -28,10 +29,8 @@ func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 		return "logical messages", true, nil
 	}
 	if left != nil {
-		for _, entry := range left.Tables {
-			if number, was, _ := strings.Cut(entry, " "); number == fmt.Sprint(oid) {
-				return was, true, nil
-			}
+		if was, found := stored.FindTable(left.Tables, oid); found {
+			return was.Name, true, nil
 		}
 	}
 	root, _, there, err := slot.Root(ctx, r.SlotConn, r.Config.Postgres.Publication, oid)
