@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -86,7 +87,7 @@ func (s *Session) KafkaReader() (*client.Client, error) {
 }
 
 // KafkaScanner returns a client that reads records, to compare them with the outbox.
-func (s *Session) KafkaScanner(ctx context.Context) (*sink.Kafka, error) {
+func (s *Session) KafkaScanner(ctx context.Context) (*dedup.Reader, error) {
 	return wire.KafkaToCompare(ctx, s.Config, s.ReadFile)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/sink"
@@ -154,7 +155,7 @@ var ErrNotConfirmed = errors.New("the slot has not confirmed what was committed 
 
 // comesLater says that the comparison waits for the relay, or for a partition of Kafka.
 func comesLater(err error) bool {
-	_, stalled := errors.AsType[*sink.StalledError](err)
+	_, stalled := errors.AsType[*client.StalledError](err)
 	return stalled || errors.Is(err, ErrNotConfirmed)
 }
 

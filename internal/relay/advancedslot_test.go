@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -71,7 +71,7 @@ func TestI9NothingCompared(t *testing.T) {
 		"no room":                    {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 1, true},
 		"no right to the table":      {Snapshot{}, errors.New("Kafka is away"), noRight, 0, true},
 		"a long time to catch up":    {Snapshot{Ready: true}, ErrNotConfirmed, nil, 0, true},
-		"a partition has no leader":  {Snapshot{Ready: true}, &sink.StalledError{}, nil, 0, true},
+		"a partition has no leader":  {Snapshot{Ready: true}, &client.StalledError{}, nil, 0, true},
 		"another relay has the slot": {Snapshot{}, errors.New("Kafka is away"), errors.New("no room for what is compared"), 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,8 +7,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -22,7 +24,7 @@ import (
 // compare. The connection is for it alone, and so is the translation. For an error with a report, see verify.Run.
 func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error), conn *pgx.Conn, t *Translation, opt verify.Options) (*verify.Report, error) {
 	if t.NoID {
-		return nil, &verify.Error{
+		return nil, &problem.Error{
 			Text:     "the tables cannot be compared with Kafka: a transform of the connector takes away the header id, by which events are found there",
 			HintText: "leave id out of the headers of DropHeaders; events from before that stay without it",
 		}
@@ -56,22 +58,16 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 }
 
 // KafkaToCompare gives a client that only reads, once Kafka has answered. The caller calls its CloseIdle.
-func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error)) (*sink.Kafka, error) {
-	options, err := connection.SinkOptions(cfg, readFile)
+func KafkaToCompare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error)) (*dedup.Reader, error) {
+	kafka, err := connection.KafkaClient(cfg, readFile, "verify")
 	if err != nil {
 		return nil, err
 	}
-	options.ClientID += "-verify"
-	options.Acked = func([]sink.Ack) {}
-	kafka, err := sink.New(options)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := kafka.Reach(ctx, max(answersWithin, 3*options.RequestTimeout)); err != nil {
+	if _, err := kafka.Reach(ctx, max(answersWithin, 3*cfg.Kafka.RequestTimeout)); err != nil {
 		kafka.CloseIdle()
 		return nil, err
 	}
-	return kafka, nil
+	return dedup.NewReader(kafka), nil
 }
 
 // writtenTopics are those that a relay or Debezium has written for this slot, also where the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 )
@@ -19,7 +20,7 @@ func TestNothingIsComparedWithoutIDs(t *testing.T) {
 		}
 	}
 	_, err := Compare(t.Context(), &config.Config{}, nil, nil, &Translation{NoID: true}, verify.Options{})
-	if _, ok := errors.AsType[*verify.Error](err); !ok {
+	if _, ok := errors.AsType[*problem.Error](err); !ok {
 		t.Errorf("compared: %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
@@ -45,7 +46,7 @@ type Estimate struct {
 	Config      *config.Config
 	Conn        *pgx.Conn
 	Translation *rows.Translation
-	Kafka       *sink.Kafka
+	Kafka       *dedup.Reader
 
 	inKafka map[[16]byte]bool // by digest, for every row read so far
 }
@@ -102,7 +103,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		return nil, err
 	}
 	defer tables.Close(context.WithoutCancel(ctx))
-	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: e.Kafka, Topics: e.Translation.Topics, Log: zap.NewNop(), Now: time.Now})
+	job, err := backfill.Prepare(ctx, plan, tables, backfill.Options{Store: store, Kafka: backfillReader{e.Kafka}, Topics: e.Translation.Topics, Log: zap.NewNop(), Now: time.Now})
 	if err != nil {
 		return nil, err
 	}
@@ -122,18 +123,19 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	}
 	tables.Close(ctx) // an open snapshot holds vacuum back
 
-	scan := sink.ScanOptions{Topics: func(name string) bool { return topics[name] }, Offsets: make(map[sink.Partition]int64)}
+	scan := dedup.ScanOptions{Topics: func(name string) bool { return topics[name] }, Offsets: make(map[dedup.Partition]int64)}
 	for p, offset := range job.Scan.From {
 		if job.Scan.Whole == nil {
-			scan.Offsets[sink.Partition(p)] = offset
+			scan.Offsets[p] = offset
 		}
 	}
 	var mu sync.Mutex
-	_, err = e.Kafka.Scan(ctx, scan, func(records []sink.Scanned) error {
+	hasher := dedup.NewHasher()
+	_, err = e.Kafka.Scan(ctx, scan, func(records []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for i := range records {
-			digest := sink.Digest(&records[i].Record)
+			digest := hasher.Sum(dedup.ContentOf(records[i].Topic, &records[i].Record))
 			if _, wanted := e.inKafka[digest]; wanted {
 				e.inKafka[digest] = true
 			}
@@ -204,4 +206,25 @@ func WhyNoCost(ctx context.Context, err error) string {
 		return fmt.Sprintf("the outbox and Kafka could not be compared within %s", CostTime)
 	}
 	return err.Error()
+}
+
+// backfillReader implements backfill.Kafka without a producer.
+type backfillReader struct{ *dedup.Reader }
+
+func (r backfillReader) OffsetsSince(ctx context.Context, s sink.Since) (map[sink.Partition]int64, error) {
+	offsets, err := r.Reader.OffsetsSince(ctx, dedup.Since(s))
+	converted := make(map[sink.Partition]int64, len(offsets))
+	for p, offset := range offsets {
+		converted[p] = offset
+	}
+	return converted, err
+}
+
+func (r backfillReader) DescribeTopics(ctx context.Context, topics []string) (map[string]sink.TopicInfo, error) {
+	infos, err := r.Reader.DescribeTopics(ctx, topics)
+	converted := make(map[string]sink.TopicInfo, len(infos))
+	for name, info := range infos {
+		converted[name] = sink.TopicInfo(info)
+	}
+	return converted, err
 }

@@ -238,9 +238,6 @@ func CompareConsumer(ctx context.Context, a *command.App, cfg *config.Config, op
 		opt.Conn, opt.Kafka, opt.Limit = s.Conn, kafka, max(limit, 1)
 		opt.Show = func(done, of int64) { progress.Show("records read", done, of) }
 		report, err = verify.Consumer(ctx, opt)
-		if _, setup := errors.AsType[*verify.Error](err); setup {
-			return &problem.Error{Code: cli.Usage, Err: err}
-		}
 		return err
 	})
 	return report, err

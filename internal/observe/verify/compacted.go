@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/sink"
 )
 
 // A compacted topic keeps the last event of a key. So an event that is missing there may have been replaced, but
@@ -98,7 +98,7 @@ func (r *comparison) settleAlone(ctx context.Context) error {
 		time int64
 	}
 	keys, topics := make(map[keyOf]last), make(map[string]bool)
-	opt := sink.ScanOptions{Topics: func(name string) bool { return topics[name] }}
+	opt := dedup.ScanOptions{Topics: func(name string) bool { return topics[name] }}
 	for _, a := range r.alone {
 		keys[a.key], topics[r.names[a.key.topic]] = last{}, true
 		if since := time.UnixMilli(a.since); r.Timed && (opt.From.IsZero() || since.Before(opt.From)) {
@@ -106,17 +106,17 @@ func (r *comparison) settleAlone(ctx context.Context) error {
 		}
 	}
 	var mu sync.Mutex
-	if _, err := r.Kafka.Scan(ctx, opt, func(list []sink.Scanned) error {
+	if _, err := r.Kafka.Scan(ctx, opt, func(list []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for i := range list {
 			s := &list[i]
-			if header(s.Headers, sink.ReplayHeader) != nil {
+			if header(s.Headers, dedup.ReplayHeader) != nil {
 				continue // it may be an old event
 			}
 			key := keyOf{r.topic(s.Topic), hashOf(s.Key)}
 			if l, wanted := keys[key]; wanted && s.Time.UnixMilli() >= l.time {
-				keys[key] = last{retention.Hash(r.idOf(&s.Record)), s.Time.UnixMilli()}
+				keys[key] = last{retention.Hash(r.idOfScanned(s)), s.Time.UnixMilli()}
 			}
 		}
 		return nil

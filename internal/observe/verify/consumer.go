@@ -9,9 +9,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/sink"
 )
 
 // The findings of a consumer, beside Unproven.
@@ -56,8 +58,8 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 	}
 	var mu sync.Mutex // of the connection and the report
 	// The reading does not end at To: an older record can stand behind a newer one.
-	scan := sink.ScanOptions{Topics: func(name string) bool { return slices.Contains(opt.Topics, name) }, From: opt.From, Show: opt.Show}
-	spans, err := opt.Kafka.Scan(ctx, scan, func(list []sink.Scanned) error {
+	scan := dedup.ScanOptions{Topics: func(name string) bool { return slices.Contains(opt.Topics, name) }, From: opt.From, Show: opt.Show}
+	spans, err := opt.Kafka.Scan(ctx, scan, func(list []dedup.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
 		var events []outbox.Message
@@ -77,21 +79,21 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 		return nil, err
 	}
 	for _, name := range opt.Topics {
-		if spans[sink.Partition{Topic: name}] == nil {
-			return nil, &Error{Text: "topic " + name + " does not exist, or this principal may not see it", HintText: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
+		if spans[dedup.Partition{Topic: name}] == nil {
+			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + name + " does not exist, or this principal may not see it", HintText: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
 		}
 	}
 	for p, span := range spans {
 		report.Cut = report.Cut || span.Cut
 		if span.Larger > 0 {
-			return nil, &Error{Text: "topic " + p.Topic + " has records that become too large when they are unpacked", HintText: "compare a later time with --from"}
+			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + p.Topic + " has records that become too large when they are unpacked", HintText: "compare a later time with --from"}
 		}
 	}
 	return report, nil
 }
 
 // messageOf reads a record as the consumer does.
-func messageOf(s *sink.Scanned) (outbox.Message, error) {
+func messageOf(s *dedup.Record) (outbox.Message, error) {
 	return outbox.Parse(outbox.Record{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset, Time: s.Time, Key: s.Key}, func(yield func(string, []byte) bool) {
 		for _, h := range s.Headers {
 			if !yield(h.Name, h.Value) {
@@ -139,7 +141,7 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		return nil
 	})
 	if err == nil && opt.ByVersion && byID > 0 {
-		return &Error{Text: "consumer " + opt.Name + " keeps ids: --by-version would hide the events that it has passed over", HintText: "leave --by-version out"}
+		return &problem.Error{Code: cli.Usage, Text: "consumer " + opt.Name + " keeps ids: --by-version would hide the events that it has passed over", HintText: "leave --by-version out"}
 	}
 	if err == nil {
 		return nil
@@ -147,7 +149,8 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 	if !strings.HasPrefix(pg.SQLState(err), "42") {
 		return pg.Describe(err)
 	}
-	return &Error{
+	return &problem.Error{
+		Code:     cli.Usage,
 		Text:     "read the consumer's tables: " + pg.Describe(err).Error(),
 		HintText: "let --dsn lead to the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors",
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Whoever may write to a topic can give a record the id of an event, the header of a replay, and any time. So a further
@@ -35,8 +35,8 @@ type knownRuns struct {
 
 // checkRun marks a replayed record whose run is not known. A run is noted before it sends, but it may be newer than
 // the last answer. So the database is asked again, once for the records that came together: asked says that it was.
-func (r *comparison) checkRun(ctx context.Context, e *entry, s *sink.Scanned, asked *bool) (err error) {
-	run := string(header(s.Headers, sink.ReplayHeader))
+func (r *comparison) checkRun(ctx context.Context, e *entry, s *dedup.Record, asked *bool) (err error) {
+	run := string(header(s.Headers, dedup.ReplayHeader))
 	if slices.Contains(r.Trusted, run) {
 		return nil
 	}

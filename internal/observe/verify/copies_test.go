@@ -9,6 +9,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/testkit"
@@ -16,26 +18,34 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
+// inKafka returns a record as a scan finds it at an offset of its key's partition.
+func inKafka(r sink.Record, offset int64) dedup.Record {
+	return dedup.Record{
+		Record: codec.Record{Offset: offset, Time: r.Time, Key: r.Key, Value: r.Value, Headers: codec.CastHeaders[codec.Header](r.Headers)},
+		Topic:  r.Topic, Partition: r.Partition, Home: true,
+	}
+}
+
 // holding is a Kafka with these records. Their offsets are their places in the list.
 type holding struct {
 	empty
 	records []sink.Record
 }
 
-func (h holding) Scan(_ context.Context, opt sink.ScanOptions, each func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+func (h holding) Scan(_ context.Context, opt dedup.ScanOptions, each func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
 	for i, rec := range h.records {
 		if !opt.From.IsZero() && rec.Time.Before(opt.From) || !opt.To.IsZero() && !rec.Time.Before(opt.To) {
 			continue
 		}
-		if err := each([]sink.Scanned{{Record: rec, Offset: int64(i), Home: true}}); err != nil {
+		if err := each([]dedup.Record{inKafka(rec, int64(i))}); err != nil {
 			return nil, err
 		}
 	}
 	return nil, nil
 }
 
-func (h holding) ScanAt(_ context.Context, _ sink.Partition, offset int64) ([]sink.Scanned, error) {
-	return []sink.Scanned{{Record: h.records[offset], Offset: offset}}, nil
+func (h holding) ScanAt(_ context.Context, _ dedup.Partition, offset int64) ([]dedup.Record, error) {
+	return []dedup.Record{inKafka(h.records[offset], offset)}, nil
 }
 
 // oneEvent is an outbox with one row, and the record that the relay makes of it.
@@ -55,7 +65,7 @@ func TestReplayedCopies(t *testing.T) {
 	again := func(topic string, partition int32, key, value string, minute time.Duration) sink.Record {
 		return sink.Record{
 			Topic: topic, Partition: partition, Key: []byte(key), Value: []byte(value), Time: own.Time.Add(minute * time.Minute),
-			Headers: []sink.Header{own.Headers[0], {Name: sink.ReplayHeader, Value: []byte("run")}},
+			Headers: []sink.Header{own.Headers[0], {Name: dedup.ReplayHeader, Value: []byte("run")}},
 		}
 	}
 	right, otherKey, otherValue := again("order", 0, "a", "{}", 2), again("order", 1, "b", "{}", 3), again("order", 0, "a", "[]", 2)
@@ -97,7 +107,7 @@ func TestForgedRecords(t *testing.T) {
 		return map[string]bool{string(own.Headers[0].Value): true, "old": true}, nil
 	}
 	of := func(run string, rec sink.Record) sink.Record {
-		rec.Headers = []sink.Header{rec.Headers[0], {Name: sink.ReplayHeader, Value: []byte(run)}}
+		rec.Headers = []sink.Header{rec.Headers[0], {Name: dedup.ReplayHeader, Value: []byte(run)}}
 		return rec
 	}
 	with := func(id string, rec sink.Record) sink.Record {

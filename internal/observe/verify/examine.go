@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -260,12 +262,12 @@ func (r *comparison) describe(ctx context.Context, f *Finding) error {
 	return nil
 }
 
-func (r *comparison) placeOf(at uint64) (sink.Partition, int64) {
+func (r *comparison) placeOf(at uint64) (dedup.Partition, int64) {
 	return r.partitions[at>>heapShift], int64(at & (1<<heapShift - 1))
 }
 
-func (r *comparison) name(f *Finding, s *sink.Scanned) {
-	f.ID, f.Key, f.Time = string(r.idOf(&s.Record)), shortened(s.Key), s.Time
+func (r *comparison) name(f *Finding, s *dedup.Record) {
+	f.ID, f.Key, f.Time = string(r.idOfScanned(s)), shortened(s.Key), s.Time
 	if year := f.Time.UTC().Year(); year < 0 || year > 9999 { // JSON has no such time
 		f.Time = time.Time{}
 	}
@@ -291,7 +293,7 @@ func (r *comparison) settleMissing(ctx context.Context, list []Finding) error {
 		return err
 	}
 	for _, f := range list {
-		if first := r.spans[sink.Partition{Topic: f.Topic}]; first != nil && f.Partition < 0 {
+		if first := r.spans[dedup.Partition{Topic: f.Topic}]; first != nil && f.Partition < 0 {
 			f.Partition = sink.Resolve(f.Partition, []byte(f.Key), first.Count)
 		}
 		expired, err := r.expired(&f)
@@ -319,7 +321,7 @@ func (r *comparison) settleMissing(ctx context.Context, list []Finding) error {
 // is older than it keeps them.
 // An operator who deletes records moves the partition's start, too. That proves nothing: the event may never have been there.
 func (r *comparison) expired(f *Finding) (bool, error) {
-	span, info := r.spans[sink.Partition{Topic: f.Topic, Number: f.Partition}], r.topics[f.Topic]
+	span, info := r.spans[dedup.Partition{Topic: f.Topic, Number: f.Partition}], r.topics[f.Topic]
 	if span == nil || f.stamp.IsZero() {
 		return false, nil
 	}
@@ -328,7 +330,7 @@ func (r *comparison) expired(f *Finding) (bool, error) {
 	}
 	before := !span.First.IsZero() && f.stamp.Before(span.First)
 	if info.Unknown != nil && (before || span.First.IsZero()) {
-		return false, &Error{
+		return false, &problem.Error{
 			Text:     fmt.Sprintf("it cannot be told how long topic %s keeps its records, and whether it had those that are missing: %s", f.Topic, info.Unknown),
 			HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal; or compare only what the topic still has: --from",
 			Err:      info.Unknown,
@@ -339,7 +341,7 @@ func (r *comparison) expired(f *Finding) (bool, error) {
 
 // moved says that partitions may have been added to the topic since the event was published: the one where its key belongs now has
 // had no record so early, and another one has removed old records.
-func (r *comparison) moved(f *Finding, home *sink.Span) bool {
+func (r *comparison) moved(f *Finding, home *dedup.Span) bool {
 	if !home.Whole || !home.First.IsZero() && !f.stamp.Before(home.First) {
 		return false
 	}
@@ -354,7 +356,7 @@ func (r *comparison) moved(f *Finding, home *sink.Span) bool {
 // ageless says that nothing tells whether the topic has removed the event's record, or never had it: the row has no time.
 func (r *comparison) ageless(f *Finding) bool {
 	info := r.topics[f.Topic]
-	return f.stamp.IsZero() && r.Since == "" && r.cut[sink.Partition{Topic: f.Topic, Number: f.Partition}] && (info.Keeps > 0 || info.Bounded || info.Unknown != nil)
+	return f.stamp.IsZero() && r.Since == "" && r.cut[dedup.Partition{Topic: f.Topic, Number: f.Partition}] && (info.Keeps > 0 || info.Bounded || info.Unknown != nil)
 }
 
 // lookAt finds out what topics keep.
@@ -362,7 +364,7 @@ func (r *comparison) lookAt(ctx context.Context, names []string) error {
 	var unseen []string
 	for _, name := range names {
 		if _, ok := r.topics[name]; !ok {
-			unseen, r.topics[name] = append(unseen, name), sink.TopicInfo{}
+			unseen, r.topics[name] = append(unseen, name), dedup.TopicInfo{}
 		}
 	}
 	if len(unseen) == 0 {
@@ -387,7 +389,7 @@ func (r *comparison) examineExtra(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var answer []sink.Scanned // of Kafka, from the last record on
+	var answer []dedup.Record // of Kafka, from the last record on
 	var records []entry
 	var list []Finding
 	size := 0 // of the list
@@ -412,7 +414,7 @@ func (r *comparison) examineExtra(ctx context.Context) error {
 		}
 		r.name(&f, &answer[0])
 		if e.flags&claimed != 0 {
-			run := header(answer[0].Headers, sink.ReplayHeader)
+			run := header(answer[0].Headers, dedup.ReplayHeader)
 			f.Kind, f.Run = UnknownReplay, string(run[:min(len(run), longestRun)])
 		}
 		size += len(f.ID) + len(f.Key)
@@ -455,7 +457,7 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 	}
 	// By their places: a sequence may have given their ids to other events since.
 	type place struct {
-		sink.Partition
+		dedup.Partition
 		offset int64
 	}
 	lost, uncertain := make(map[place]bool), make(map[place]bool)
@@ -472,7 +474,7 @@ func (r *comparison) lookUp(ctx context.Context, records []entry, list []Finding
 		return pg.Describe(err)
 	}
 	for i, f := range list {
-		e, at := &records[i], place{sink.Partition{Topic: f.Topic, Number: f.Partition}, f.Offset}
+		e, at := &records[i], place{dedup.Partition{Topic: f.Topic, Number: f.Partition}, f.Offset}
 		if !known[f.ID] && decided[f.ID] == nil {
 			f.ID = shortened(f.ID)
 		}

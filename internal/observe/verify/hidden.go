@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -12,7 +14,7 @@ import (
 
 // lookForUnread asks by name for those of the topics that Kafka has not listed.
 func (r *comparison) lookForUnread(ctx context.Context, names []string) error {
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || r.spans[sink.Partition{Topic: name}] != nil })
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || r.spans[dedup.Partition{Topic: name}] != nil })
 	slices.Sort(names)
 	return r.lookAt(ctx, slices.Compact(names))
 }
@@ -28,7 +30,7 @@ func (r *comparison) firstHidden(ctx context.Context) (string, error) {
 }
 
 func hidden(topic string) error {
-	return &Error{
+	return &problem.Error{
 		Text:     "it cannot be told whether Kafka has the events of topic " + topic + ": this principal may not describe it",
 		HintText: "grant READ, DESCRIBE and DESCRIBE_CONFIGS on the topic to the principal, or log in as one that has them (kafka.sasl)",
 		Err:      sink.ErrHidden,

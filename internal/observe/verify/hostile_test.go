@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -93,12 +94,12 @@ func TestIDsInOtherEncodings(t *testing.T) {
 // decoyed is a Kafka that ends a scan as a broker does: before the first record that has the time To, or a later one.
 type decoyed struct{ holding }
 
-func (d decoyed) Scan(ctx context.Context, opt sink.ScanOptions, each func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+func (d decoyed) Scan(ctx context.Context, opt dedup.ScanOptions, each func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
 	if end := slices.IndexFunc(d.records, func(r sink.Record) bool { return !opt.To.IsZero() && !r.Time.Before(opt.To) }); end >= 0 {
 		d.records = d.records[:end]
 	}
 	_, err := d.holding.Scan(ctx, opt, each)
-	return map[sink.Partition]*sink.Span{{Topic: "order"}: {Count: 1, Uncommitted: 2}}, err
+	return map[dedup.Partition]*dedup.Span{{Topic: "order"}: {Count: 1, Uncommitted: 2}}, err
 }
 
 // TestForgeryBehindTheFuture: a record from the future hides none of a window that ends now. Those of aborted transactions are counted.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -18,7 +18,7 @@ const examineAtOnce = 1000
 // window, and then before it, and all is compared again.
 func (r *comparison) compare(ctx context.Context) error {
 	if r.Timed && !r.From.IsZero() {
-		r.beyond = append(r.beyond, sink.ScanOptions{To: r.recordsFrom()})
+		r.beyond = append(r.beyond, dedup.ScanOptions{To: r.recordsFrom()})
 	}
 	for {
 		if err := r.join(ctx); err != nil {

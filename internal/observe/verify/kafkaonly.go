@@ -5,14 +5,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/sink"
 )
 
 // lostRecord is that of an event which the database has lost, as by a failover. No row stands for it, and no line of the ledger.
 type lostRecord struct {
-	sink.Partition
+	dedup.Partition
 	offset int64
 	id     uint64
 }

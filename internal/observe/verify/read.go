@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/socket"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -400,7 +401,7 @@ func (r *comparison) readRecords(ctx context.Context) (err error) {
 		return err
 	}
 	r.ofRows = len(r.names)
-	scan := sink.ScanOptions{
+	scan := dedup.ScanOptions{
 		Topics: func(name string) bool { return r.has(name) || r.Topics != nil && r.Topics(name) },
 		Show:   func(done, of int64) { r.Show("records read", done, of) },
 	}
@@ -409,14 +410,14 @@ func (r *comparison) readRecords(ctx context.Context) (err error) {
 	}
 	// The first record with a later time ends the reading, and its writer chooses that time. So a time in the future ends none.
 	if end := r.To.Add(r.Margin); r.Timed && !r.To.IsZero() && end.Before(time.Now()) {
-		scan.To, r.beyond = end, append(r.beyond, sink.ScanOptions{From: end})
+		scan.To, r.beyond = end, append(r.beyond, dedup.ScanOptions{From: end})
 	}
 	r.spans, err = r.scan(ctx, scan, func(*entry) bool { return true })
 	r.noteCut(r.spans)
 	return err
 }
 
-func (r *comparison) noteCut(spans map[sink.Partition]*sink.Span) {
+func (r *comparison) noteCut(spans map[dedup.Partition]*dedup.Span) {
 	for p, span := range spans {
 		if span.Cut {
 			r.cut[p] = true
@@ -425,7 +426,7 @@ func (r *comparison) noteCut(spans map[sink.Partition]*sink.Span) {
 }
 
 // readBeyond reads those records of a part beyond the window that belong to events in it.
-func (r *comparison) readBeyond(ctx context.Context, part sink.ScanOptions) error {
+func (r *comparison) readBeyond(ctx context.Context, part dedup.ScanOptions) error {
 	hours := make(map[uint32]bool)
 	for _, b := range r.ledger {
 		if b.short() {
@@ -446,9 +447,9 @@ func (r *comparison) readBeyond(ctx context.Context, part sink.ScanOptions) erro
 }
 
 // scan adds the records that are wanted.
-func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func(*entry) bool) (map[sink.Partition]*sink.Span, error) {
+func (r *comparison) scan(ctx context.Context, opt dedup.ScanOptions, wanted func(*entry) bool) (map[dedup.Partition]*dedup.Span, error) {
 	rooms := sync.Pool{New: func() any { return new([]entry) }}
-	spans, err := r.Kafka.Scan(ctx, opt, func(list []sink.Scanned) error {
+	spans, err := r.Kafka.Scan(ctx, opt, func(list []dedup.Record) error {
 		if len(list) == 0 {
 			return nil
 		}
@@ -501,7 +502,7 @@ func (r *comparison) scan(ctx context.Context, opt sink.ScanOptions, wanted func
 
 // withoutID is for a record that is no event. It is a finding in a topic that is only for the events of the rows.
 // A tombstone is none: with it an operator deletes a key from a compacted topic.
-func (r *comparison) withoutID(s *sink.Scanned, topic uint16) {
+func (r *comparison) withoutID(s *dedup.Record, topic uint16) {
 	if !r.within(s.Time) {
 		return
 	}
@@ -524,8 +525,8 @@ func (r *comparison) has(name string) bool {
 }
 
 // scanned fills in the empty entry of a record. It is false for one that is no event.
-func (r *comparison) scanned(e *entry, s *sink.Scanned, partition uint64, topic uint16) bool {
-	id := r.idOf(&s.Record)
+func (r *comparison) scanned(e *entry, s *dedup.Record, partition uint64, topic uint16) bool {
+	id := r.idOfScanned(s)
 	if id == nil {
 		return false
 	}
@@ -539,7 +540,7 @@ func (r *comparison) scanned(e *entry, s *sink.Scanned, partition uint64, topic 
 		switch h := &s.Headers[i]; h.Name {
 		case checkpoint.LateHeader:
 			late = h.Value
-		case sink.ReplayHeader:
+		case dedup.ReplayHeader:
 			replayed = h.Value
 		case "aggregate_version":
 			version = h.Value

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"unsafe"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // entry stands for a row or a record.
@@ -201,7 +203,7 @@ func (s *sorter) spill() error {
 	if s.file == nil {
 		f, err := os.CreateTemp(s.dir, "walpost-verify-")
 		if err != nil {
-			return &Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
+			return &problem.Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
 		}
 		s.file = f
 		_ = os.Remove(f.Name()) // it is there until it is closed
@@ -214,7 +216,7 @@ func (s *sorter) spill() error {
 			block[i] = s.chunk[list[i].i]
 		}
 		if _, err := s.file.Write(raw(block)); err != nil {
-			return &Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
+			return &problem.Error{Text: "no room for what is compared: " + err.Error(), HintText: roomHint}
 		}
 	}
 	s.chunk = s.chunk[:0]

@@ -11,17 +11,19 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
-// Kafka is the part of sink.Kafka that is used.
+// Kafka is the part of dedup.Reader that is used.
 type Kafka interface {
-	Scan(context.Context, sink.ScanOptions, func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error)
-	ScanAt(context.Context, sink.Partition, int64) ([]sink.Scanned, error)
-	DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error)
+	Scan(context.Context, dedup.ScanOptions, func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error)
+	ScanAt(context.Context, dedup.Partition, int64) ([]dedup.Record, error)
+	DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error)
 }
 
 // Options say what to compare.
@@ -32,7 +34,7 @@ type Options struct {
 	Were       map[uint32]slot.Table // the names that tables had which were renamed, by their OIDs
 	TimeColumn string                // column that tells when a row was written; empty: see slot.WrittenAt
 	Translator route.Translator
-	// EventID reads the event's id from a record; nil: it is the header id.
+	// EventID reads the event's id from a record's headers; nil: it is the header id.
 	EventID func(*sink.Record) []byte
 	Kafka   Kafka
 	// Topics says of a topic that events of the tables may be in it, beside those to which the
@@ -79,20 +81,6 @@ type Options struct {
 	Show func(what string, done, of int64)
 }
 
-// Error says what to do.
-type Error struct {
-	Text, HintText string
-	Err            error // the cause; may be nil
-}
-
-func (e *Error) Error() string { return e.Text }
-
-// Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.HintText }
-
-// Unwrap gives the cause.
-func (e *Error) Unwrap() error { return e.Err }
-
 // comparison is one run.
 type comparison struct {
 	Options
@@ -101,14 +89,14 @@ type comparison struct {
 	number map[string]uint16 // guarded by mu, as are the two lists
 
 	mu         sync.Mutex
-	partitions []sink.Partition // by their number in an entry's place
-	places     map[sink.Partition]uint64
+	partitions []dedup.Partition // by their number in an entry's place
+	places     map[dedup.Partition]uint64
 	heaps      []heap
 	rows       *sorter
 	records    *sorter
 	aggregates *sorter
-	spans      map[sink.Partition]*sink.Span
-	cut        map[sink.Partition]bool // they have removed old records, which may be from before the window
+	spans      map[dedup.Partition]*dedup.Span
+	cut        map[dedup.Partition]bool // they have removed old records, which may be from before the window
 	ledger     []*balance
 	slices     map[uint32]*balance
 	oldest     time.Time // of the rows that Since names; zero: none has a time
@@ -123,9 +111,9 @@ type comparison struct {
 	filled []checkpoint.Filled
 	runs   knownRuns
 	lost   map[lostRecord]bool
-	topics map[string]sink.TopicInfo // that were looked at
-	alone  []lonely                  // see settleAlone
-	again  map[int]bool              // see begunAgain
+	topics map[string]dedup.TopicInfo // that were looked at
+	alone  []lonely                   // see settleAlone
+	again  map[int]bool               // see begunAgain
 
 	firstTable []int  // of which each topic has an event, by the topic's number; -1: none
 	apart      []bool // by the tables' numbers: see Report.Apart
@@ -138,7 +126,7 @@ type comparison struct {
 	extra  *sorter // records without a row, and copies
 	untold error   // why it cannot be told whether Kafka had some of the missing events; nil: it can
 	// beyond are the parts of the topics that are not read yet, and sought the events that may be there.
-	beyond []sink.ScanOptions
+	beyond []dedup.ScanOptions
 	sought wantedEvents
 }
 
@@ -159,7 +147,7 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 		opt.Limit = 20
 	}
 	r := &comparison{
-		Options: opt, number: make(map[string]uint16), places: make(map[sink.Partition]uint64), cut: make(map[sink.Partition]bool), topics: make(map[string]sink.TopicInfo), again: make(map[int]bool), slices: make(map[uint32]*balance),
+		Options: opt, number: make(map[string]uint16), places: make(map[dedup.Partition]uint64), cut: make(map[dedup.Partition]bool), topics: make(map[string]dedup.TopicInfo), again: make(map[int]bool), slices: make(map[uint32]*balance),
 		rows: newSorter(opt.TempDir, byID), records: newSorter(opt.TempDir, byID),
 	}
 	r.report.Other = make(map[string]int64)
@@ -225,7 +213,16 @@ func (r *comparison) idOf(rec *sink.Record) []byte {
 	return sink.EventID(rec.Headers)
 }
 
-func header(headers []sink.Header, name string) []byte {
+// idOfScanned is idOf for a record from Kafka.
+func (r *comparison) idOfScanned(s *dedup.Record) []byte {
+	headers := codec.CastHeaders[sink.Header](s.Headers)
+	if r.EventID != nil {
+		return r.EventID(&sink.Record{Headers: headers})
+	}
+	return sink.EventID(headers)
+}
+
+func header(headers []codec.Header, name string) []byte {
 	for i := range headers {
 		if headers[i].Name == name {
 			return headers[i].Value

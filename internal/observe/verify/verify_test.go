@@ -13,6 +13,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/setup"
@@ -29,16 +31,16 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // empty is a Kafka without topics. It calls the function when it is read.
 type empty func()
 
-func (e empty) Scan(context.Context, sink.ScanOptions, func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+func (e empty) Scan(context.Context, dedup.ScanOptions, func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
 	e()
 	return nil, nil
 }
 
-func (e empty) ScanAt(context.Context, sink.Partition, int64) ([]sink.Scanned, error) {
+func (e empty) ScanAt(context.Context, dedup.Partition, int64) ([]dedup.Record, error) {
 	return nil, nil
 }
 
-func (e empty) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+func (e empty) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
 	return nil, nil
 }
 
@@ -136,12 +138,12 @@ func TestI9RowWithoutATime(t *testing.T) {
 // expiring is a Kafka whose topic has removed all old records. Those of the last hour are there, and are none.
 type expiring struct{ empty }
 
-func (expiring) Scan(_ context.Context, opt sink.ScanOptions, _ func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
-	return map[sink.Partition]*sink.Span{{Topic: "order"}: {Cut: opt.From.IsZero(), Count: 1}}, nil
+func (expiring) Scan(_ context.Context, opt dedup.ScanOptions, _ func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
+	return map[dedup.Partition]*dedup.Span{{Topic: "order"}: {Cut: opt.From.IsZero(), Count: 1}}, nil
 }
 
-func (expiring) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"order": {Exists: true, Keeps: time.Hour}}, nil
+func (expiring) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"order": {Exists: true, Keeps: time.Hour}}, nil
 }
 
 // TestRowWithoutATimeExpired: the record of a row without a time may have been removed with others that were old. It is
@@ -176,12 +178,12 @@ type untold struct{ expiring }
 
 var errUntold = errors.New("no right to describe the topic")
 
-func (untold) Scan(context.Context, sink.ScanOptions, func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
-	return map[sink.Partition]*sink.Span{{Topic: "order"}: {Cut: true, First: time.Now().Add(-time.Hour), Count: 1}}, nil
+func (untold) Scan(context.Context, dedup.ScanOptions, func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
+	return map[dedup.Partition]*dedup.Span{{Topic: "order"}: {Cut: true, First: time.Now().Add(-time.Hour), Count: 1}}, nil
 }
 
-func (untold) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"order": {Exists: true, Unknown: errUntold}}, nil
+func (untold) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"order": {Exists: true, Unknown: errUntold}}, nil
 }
 
 // TestI9UntoldRetention: without the right to see how long a topic keeps its records, nothing tells whether it had those of old
@@ -204,8 +206,8 @@ func TestI9UntoldRetention(t *testing.T) {
 // secretive is a Kafka that does not list the topic "order" for this principal.
 type secretive struct{ empty }
 
-func (secretive) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"order": {Hidden: true}}, nil
+func (secretive) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"order": {Hidden: true}}, nil
 }
 
 // TestHiddenTopic: events are not missing because their topic may not be seen. Those of a topic that does not exist are.
@@ -228,15 +230,15 @@ type grown struct {
 	whole bool
 }
 
-func (g grown) Scan(context.Context, sink.ScanOptions, func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
-	return map[sink.Partition]*sink.Span{
+func (g grown) Scan(context.Context, dedup.ScanOptions, func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
+	return map[dedup.Partition]*dedup.Span{
 		{Topic: "order"}:            {Cut: true, Count: 2, First: time.Now().Add(-time.Hour)},
 		{Topic: "order", Number: 1}: {Whole: g.whole, Count: 2, First: time.Now().Add(-time.Hour / 2)},
 	}, nil
 }
 
-func (grown) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
-	return map[string]sink.TopicInfo{"order": {Exists: true, Keeps: time.Hour}}, nil
+func (grown) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
+	return map[string]dedup.TopicInfo{"order": {Exists: true, Keeps: time.Hour}}, nil
 }
 
 // TestExpiredBeforePartitionsWereAdded: the key of an event belongs to a partition that was added later. The topic has
@@ -285,16 +287,16 @@ func TestI9RowsOfAnyTime(t *testing.T) {
 // scanned is a Kafka without topics that notes from when on they are read.
 type scanned struct{ from *[]time.Time }
 
-func (s scanned) Scan(_ context.Context, opt sink.ScanOptions, _ func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
+func (s scanned) Scan(_ context.Context, opt dedup.ScanOptions, _ func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
 	*s.from = append(*s.from, opt.From)
 	return nil, nil
 }
 
-func (scanned) ScanAt(context.Context, sink.Partition, int64) ([]sink.Scanned, error) {
+func (scanned) ScanAt(context.Context, dedup.Partition, int64) ([]dedup.Record, error) {
 	return nil, nil
 }
 
-func (scanned) DescribeTopics(context.Context, []string) (map[string]sink.TopicInfo, error) {
+func (scanned) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
 	return nil, nil
 }
 
@@ -304,12 +306,12 @@ type crowded struct {
 	ids []string
 }
 
-func (c crowded) Scan(_ context.Context, _ sink.ScanOptions, each func([]sink.Scanned) error) (map[sink.Partition]*sink.Span, error) {
-	var list []sink.Scanned
+func (c crowded) Scan(_ context.Context, _ dedup.ScanOptions, each func([]dedup.Record) error) (map[dedup.Partition]*dedup.Span, error) {
+	var list []dedup.Record
 	for i, id := range c.ids {
-		list = append(list, sink.Scanned{Record: sink.Record{Topic: "order", Headers: []sink.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now()}, Offset: int64(i)})
+		list = append(list, dedup.Record{Topic: "order", Record: codec.Record{Headers: []codec.Header{{Name: "id", Value: []byte(id)}}, Time: time.Now(), Offset: int64(i)}})
 	}
-	return map[sink.Partition]*sink.Span{{Topic: "order"}: {Whole: true, Count: 1}}, each(list)
+	return map[dedup.Partition]*dedup.Span{{Topic: "order"}: {Whole: true, Count: 1}}, each(list)
 }
 
 // TestSharedAndDeleted: cleanup has deleted a row of this hour, and others have written records of this hour to its topic. Their
