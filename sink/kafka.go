@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"sort"
 	"sync"
 	"time"
 
-	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
@@ -470,14 +468,8 @@ func (k *Kafka) unreached(hold **Hold, v client.Verdict, err error) {
 			v = v.AsRoutineDisconnect()
 		}
 	}
-	if hold == &k.sessionHold && errors.Is(err, kafka.UnknownTopicOrPartition) { // no event waits for that topic
-		v.Hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
-	}
-	if errors.Is(err, dedup.ErrEndsEarly) {
-		v.Hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
-	}
-	if hold == &k.sessionHold && v.Reason == NoLeader {
-		v.Hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", k.timing.protect.Total, v.Hint)
+	if hold == &k.sessionHold {
+		v = k.dedup.WithWaitHint(v, err)
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.

@@ -91,7 +91,16 @@ func (s *Session) KafkaScanner(ctx context.Context) (*dedup.Reader, error) {
 	return wire.KafkaToCompare(ctx, s.Config, s.ReadFile)
 }
 
-// NewSink makes a sink whose client id names the command. acked may be nil.
+// TopicReader returns a reader for topics whose client id names the command. It does not wait for Kafka to respond.
+func (s *Session) TopicReader(command string) (*dedup.Reader, error) {
+	kafka, err := connection.KafkaClient(s.Config, s.ReadFile, command)
+	if err != nil {
+		return nil, &problem.Error{Code: cli.Usage, Err: err}
+	}
+	return dedup.NewReader(kafka), nil
+}
+
+// NewSink makes a producer whose client id names the command.
 func (s *Session) NewSink(command string, acked func([]sink.Ack)) (*sink.Kafka, error) {
 	opt, err := connection.SinkOptions(s.Config, s.ReadFile)
 	if err != nil {
@@ -99,9 +108,6 @@ func (s *Session) NewSink(command string, acked func([]sink.Ack)) (*sink.Kafka, 
 	}
 	opt.ClientID += "-" + command
 	opt.Acked = acked
-	if acked == nil {
-		opt.Acked = func([]sink.Ack) {}
-	}
 	return sink.New(opt)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -146,13 +147,13 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 }
 
 // describeTopics is nil where Kafka does not answer, or is not configured.
-func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]sink.TopicInfo) {
+func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]dedup.TopicInfo) {
 	if len(names) == 0 || len(r.Config.Kafka.Brokers) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	k, err := r.NewSink(r.Name(), nil)
+	k, err := r.TopicReader(r.Name())
 	if err == nil {
 		topics, err = k.DescribeTopics(ctx, names)
 	}
@@ -164,7 +165,7 @@ func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (to
 }
 
 // refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
-func (r *QuarantineRun) refuseOverwrite(name string, t sink.TopicInfo, instead string) error {
+func (r *QuarantineRun) refuseOverwrite(name string, t dedup.TopicInfo, instead string) error {
 	switch {
 	case r.flags.Overwrite || t.Empty:
 	case t.Compacted:

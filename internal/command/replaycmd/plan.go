@@ -13,6 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
@@ -38,12 +40,12 @@ type replayPlan struct {
 	// Cleaned is null where cleanup has deleted no row that may be selected.
 	Cleaned *replayCleaned `json:"deleted_between"`
 
-	search      *sink.Search
+	search      *dedup.Search
 	oldest      time.Time
 	quarantined map[string]bool // aggregates, with their topics
 	tooLarge    []string        // ids
 	orders      []string
-	topics      map[string]sink.TopicInfo
+	topics      map[string]dedup.TopicInfo
 	gaps        []checkpoint.Gap
 	lost        bool // the row at which the run had stopped
 }
@@ -162,7 +164,7 @@ func (r *replaying) count(ctx context.Context) error {
 	p := &r.plan
 	p.Topics, p.Left, p.quarantined, p.oldest = map[string]int64{}, map[string]int64{}, map[string]bool{}, time.Now()
 	if r.flags.Plan {
-		p.search = sink.NewSearch(mostSearched)
+		p.search = dedup.NewSearch(mostSearched)
 	}
 	if !r.sel.From.IsZero() {
 		p.oldest = r.sel.From
@@ -184,7 +186,7 @@ func (r *replaying) count(ctx context.Context) error {
 				p.oldest = rec.Time
 			}
 			if p.search != nil {
-				p.search.Add(rec)
+				p.search.Add(dedup.Content{Topic: rec.Topic, Key: rec.Key, Value: rec.Value, Headers: codec.CastHeaders[codec.Header](rec.Headers)})
 			}
 			topic := rec.Topic
 			if r.sel.ToTopic != "" {
@@ -255,26 +257,14 @@ func orderText(table *slot.Definition, order slot.Order) string {
 
 // lookAtTopics finds out where an old event would take the place of a newer one.
 func (r *replaying) lookAtTopics(ctx context.Context) error {
-	k, err := r.sink(nil)
+	k, err := r.TopicReader("replay")
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(r.flags.Wait, time.Second))
 	defer cancel()
-	if r.plan.topics, err = k.DescribeTopics(ctx, slices.Collect(maps.Keys(r.plan.Topics))); err == nil {
-		return nil
-	}
-	for _, h := range k.Status().Holds {
-		if h.Err != nil {
-			err = h.Err
-		}
-	}
-	return err
-}
-
-// sink makes one of the run's own.
-func (r *replaying) sink(acked func([]sink.Ack)) (*sink.Kafka, error) {
-	return r.NewSink("replay", acked)
+	r.plan.topics, err = k.DescribeTopics(ctx, slices.Collect(maps.Keys(r.plan.Topics)))
+	return k.Explain(err)
 }
 
 // steps are the plan for people.
@@ -431,7 +421,7 @@ func (r *replaying) stillThere(ctx context.Context) {
 	if p.Events == 0 {
 		return
 	}
-	k, err := r.sink(nil)
+	k, err := r.TopicReader("replay")
 	if err != nil {
 		return
 	}

@@ -59,7 +59,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 		}
 		progress.Show("published again", events, of)
 	}
-	k, err := r.sink(run.Acked)
+	k, err := r.NewSink("replay", run.Acked)
 	if err != nil {
 		return "", &problem.Error{Code: cli.Usage, Err: err}
 	}

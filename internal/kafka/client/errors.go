@@ -56,6 +56,25 @@ func (e *Error) Error() string {
 // Hint returns what to do.
 func (e *Error) Hint() string { return e.Verdict.Hint }
 
+// LastError keeps the failure that explains why a series of retries has not succeeded.
+type LastError struct {
+	Err     *Error // nil before the first failure
+	ignored bool
+}
+
+// Note records a failure. Brokers close old connections routinely, so a single disconnect does not
+// replace a more specific failure.
+func (l *LastError) Note(v Verdict, err error) {
+	disconnected := v.Reason == ReasonConnection && ClosedByBroker(err)
+	if disconnected {
+		v = v.AsRoutineDisconnect()
+	}
+	l.ignored = disconnected && !l.ignored && l.Err != nil && (IsDialFailure(l.Err.Verdict.Reason) || IsCode(l.Err.Verdict.Reason))
+	if !l.ignored {
+		l.Err = clusterError(v, ErrorText(err))
+	}
+}
+
 // QuotaError reports a fetch that a quota left empty. The broker ignores the connection for Wait.
 type QuotaError struct{ Wait time.Duration }
 

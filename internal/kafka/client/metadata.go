@@ -70,8 +70,7 @@ func (c *Client) AutoCreateTopics(ctx context.Context, names []string) {
 func (c *Client) Reach(ctx context.Context, timeout time.Duration) (id string, err error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last *Error
-	ignoredLast := false
+	var last LastError
 	for attempt := 1; limited.Err() == nil; attempt++ {
 		err := c.Timeout.AskSeveral(limited, func(call context.Context) error {
 			cluster, err := c.Metadata(call, []string{})
@@ -87,26 +86,18 @@ func (c *Client) Reach(ctx context.Context, timeout time.Duration) (id string, e
 			break
 		}
 		v := Classify(err)
-		disconnected := v.Reason == ReasonConnection && ClosedByBroker(err)
-		if disconnected {
-			v = v.AsRoutineDisconnect()
-		}
-		// Brokers close old connections routinely, so a single disconnect must not hide a more specific failure.
-		ignoredLast = disconnected && !ignoredLast && last != nil && (IsDialFailure(last.Verdict.Reason) || IsCode(last.Verdict.Reason))
-		if !ignoredLast {
-			last = clusterError(v, ErrorText(err))
-		}
+		last.Note(v, err)
 		_ = retry.Wait(limited, c.Timing.Backoff(v.Class, attempt))
 	}
 	cause := context.Cause(limited)
 	if ctx.Err() != nil {
 		return "", cause
 	}
-	if last == nil {
-		last = clusterError(Classify(cause), ErrorText(cause))
-		last.Pending = true
+	if last.Err == nil {
+		last.Err = clusterError(Classify(cause), ErrorText(cause))
+		last.Err.Pending = true
 	}
-	return "", last
+	return "", last.Err
 }
 
 // UnknownTopics returns those of the topics that do not exist. A topic that the principal may not describe is

@@ -1,9 +1,13 @@
 package dedup
 
 import (
+	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -30,14 +34,53 @@ type Reader struct {
 	OnUnreadable func(topic string)
 
 	startupSpent atomic.Int64 // a time.Duration; see StartupBudget
+
+	mu        sync.Mutex
+	lastError client.LastError
 }
 
 // NewReader returns a Reader for a command. It logs nothing, and waits for unavailable partitions until the context ends.
 func NewReader(c *client.Client) *Reader {
-	return &Reader{
+	r := &Reader{
 		Client: c, Log: zap.NewNop(), Limits: new(DefaultLimits()),
-		Serving: func() bool { return false }, OnAttempt: func(error) {}, OnRetry: func() {}, OnUnreadable: func(string) {},
+		Serving: func() bool { return false }, OnRetry: func() {}, OnUnreadable: func(string) {},
 	}
+	r.OnAttempt = r.noteAttempt
+	return r
+}
+
+func (r *Reader) noteAttempt(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil {
+		r.lastError = client.LastError{}
+		return
+	}
+	r.lastError.Note(r.WithWaitHint(client.Classify(err), err), err)
+}
+
+// Explain returns the failure that the reader was retrying when its context ended with err, or else err.
+// It needs the OnAttempt that NewReader sets.
+func (r *Reader) Explain(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil && r.lastError.Err != nil {
+		return r.lastError.Err
+	}
+	return err
+}
+
+// WithWaitHint adapts the hint for a failure that the fence or a survey waits out only for a limited time.
+func (r *Reader) WithWaitHint(v client.Verdict, err error) client.Verdict {
+	switch {
+	case errors.Is(err, errEndsEarly):
+		v.Hint = "nothing: a partition has lost records, or its new leader lags; walpost goes on after some seconds, and shows a gap if records are lost"
+	case errors.Is(err, kafka.UnknownTopicOrPartition): // no event waits for that topic
+		v.Hint = "nothing: a topic that was written before is deleted, or a broker has just started; walpost goes on after some seconds"
+	case errors.Is(err, kafka.LeaderNotAvailable):
+		v.Hint = fmt.Sprintf("nothing for the other partitions: walpost publishes to them after %s at most. For this one, %s", r.Limits.Total, v.Hint)
+	}
+	return v
 }
 
 // Limits say how long delivery waits for a protection against duplicates. Tests shorten them.

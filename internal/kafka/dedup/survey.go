@@ -102,8 +102,8 @@ func (r *retries) allow(err error) bool {
 	return !r.budget.Charge(&r.lastFailure)
 }
 
-// ErrEndsEarly is reported during MetadataGrace for a partition that ends below its expected offset.
-var ErrEndsEarly = fmt.Errorf("it has lost records, or: %w", kafka.OffsetNotAvailable)
+// errEndsEarly is reported during MetadataGrace for a partition that ends below its expected offset.
+var errEndsEarly = fmt.Errorf("it has lost records, or: %w", kafka.OffsetNotAvailable)
 
 // bounds returns the partitions' current bounds. It retries during MetadataGrace if one ends below its offset in expected.
 func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[Partition]client.Bounds, error) {
@@ -136,7 +136,7 @@ func (s *Survey) bounds(ctx context.Context, expected map[Partition]int64) (map[
 			}
 			grace := short[p]
 			if grace.Within(MetadataGrace) {
-				again = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, end.At, expected[p], ErrEndsEarly)
+				again = fmt.Errorf("%s/%d ends at %d, and had records up to %d: %w", p.Topic, p.Number, end.At, expected[p], errEndsEarly)
 			}
 			short[p] = grace
 		}
