@@ -365,7 +365,7 @@ func testStoredWithoutAnswer(t *testing.T) {
 	inDoubt := func() bool {
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		return r.laneOf(Partition{"t", 1}).doubt != nil
+		return r.topics.lane(Partition{"t", 1}).doubt != nil
 	}
 	for range 2 { // what comes after the first answer can fail
 		there, err := r.Stored(r.ctx, list)

@@ -25,16 +25,16 @@ func (l *lane) explainsDuplicate() bool {
 }
 
 // classifyProduce is classify for a partition's error code in the answer to Produce. text describes the error. The mutex is held.
-func (k *Kafka) classifyProduce(l *lane, code kafka.Error) (v client.Verdict, text string) {
+func (l *lane) classifyProduce(code kafka.Error, compression string) (v client.Verdict, text string) {
 	v, text = client.Classify(code), client.ErrorText(code)
-	switch codec := k.opt.Compression; {
+	switch {
 	case code == kafka.PolicyViolation:
 		return produceThrottled, "the service throttles walpost"
 	case code == kafka.DuplicateSequenceNumber && l.maybeStored == 0:
 		return unexplainedDuplicate, text
-	case code == kafka.UnsupportedForMessageFormat && codec != "" && codec != "none":
+	case code == kafka.UnsupportedForMessageFormat && compression != "" && compression != "none":
 		v.Hint = "set kafka.compression to none: a service that lacks a codec answers like this, and Event Hubs has at most gzip. On Kafka itself, " + v.Hint
-		text = fmt.Sprintf("the broker does not accept the message format, with compression %s", codec)
+		text = fmt.Sprintf("the broker does not accept the message format, with compression %s", compression)
 	}
 	return v, text
 }

@@ -45,12 +45,12 @@ var wrongClock = client.Verdict{Class: client.Passing, Reason: "wrong_clock", Hi
 
 // retime gives the records of a refused batch the broker's time, where theirs is in its future. It is
 // false where there is none, or the application has chosen the time. The mutex is held.
-func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
+func (b *broker) retime(l *lane, refused *batch, detail string, limiter *logLimiter) bool {
 	at := time.Now()
 	now, latest := readClock(detail, at.UnixMilli())
 	ahead := int64(0)
 	c := l.queue.first()
-	for range b.n {
+	for range refused.n {
 		m, _ := c.next()
 		if m.dated || m.millis <= latest {
 			continue
@@ -63,12 +63,12 @@ func (k *Kafka) retime(from *broker, l *lane, b *batch, detail string) bool {
 		return false
 	}
 	level := zapcore.DebugLevel
-	if _, told := from.clock.now(clockShown); !told {
-		level = k.limiter.level(wrongClock.Reason, zapcore.WarnLevel)
+	if _, told := b.clock.now(clockShown); !told {
+		level = limiter.level(wrongClock.Reason, zapcore.WarnLevel)
 	}
-	from.clock = clock{at, now}
-	k.log.Log(level, "events are ahead of a broker's clock: they get its time",
-		zap.Int32("broker", from.id), zap.Duration("events_ahead", time.Duration(ahead)*time.Millisecond),
+	b.clock = clock{at, now}
+	limiter.logger.Log(level, "events are ahead of a broker's clock: they get its time",
+		zap.Int32("broker", b.id), zap.Duration("events_ahead", time.Duration(ahead)*time.Millisecond),
 		zap.Duration("this_machine_ahead", time.Duration(at.UnixMilli()-now)*time.Millisecond),
 		zap.String("hint", `"walpost status" names the clock that is wrong`))
 	return true

@@ -88,7 +88,7 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 		c, key := h.Sum(r.content()), k.quarantine.name(r.Topic, r.Key, false)
 		l := t.doubtOf(c)
 		if l != nil && !l.doubt.read {
-			if err := cmp.Or(k.refusal(t, nil), l.refusal()); err != nil {
+			if err := cmp.Or(t.refusal(k.outage, nil), l.refusal()); err != nil {
 				return nil, err // a partition that takes nothing cannot be read, either
 			}
 			if err := k.readDoubtful(ctx, l); err != nil {

@@ -83,7 +83,6 @@ type Kafka struct {
 	group *errgroup.Group
 
 	refresh chan struct{} // a token asks for fresh metadata
-	wake    chan struct{} // a token tells the retry loop of a new due time
 
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
@@ -94,6 +93,7 @@ type Kafka struct {
 	holds      holdSet
 	quarantine quarantine
 	caller     callerWait
+	retries    retryQueue
 	producerState
 	asideState
 }
@@ -103,13 +103,12 @@ type Kafka struct {
 type producerState struct {
 	topics       topicMap
 	lookahead    lookahead
-	brokers      map[int32]*broker
-	cluster      string   // the cluster's id; empty: not known yet
-	certificate  error    // see Status.Certificate
-	namedCluster string   // the id of the cluster to which the configured addresses led last; empty: not known
-	producer     producer // new batches are written with it; not known until the cluster gave one
-	owned        producer // what the cluster has for our transactional id; its epoch may be newer
-	delayed      []*lane
+	brokers      brokerMap
+	cluster      string              // the cluster's id; empty: not known yet
+	certificate  error               // see Status.Certificate
+	namedCluster string              // the id of the cluster to which the configured addresses led last; empty: not known
+	producer     producer            // new batches are written with it; not known until the cluster gave one
+	owned        producer            // what the cluster has for our transactional id; its epoch may be newer
 	outage       *Hold               // no broker answers, or none lets us in
 	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
 
@@ -196,11 +195,10 @@ func New(opt Options) (*Kafka, error) {
 	k := &Kafka{
 		kafkaClient: kafkaClient{opt: opt, log: opt.Log, observer: opt.Observer, timing: usualTiming()},
 		refresh:     make(chan struct{}, 1),
-		wake:        make(chan struct{}, 1),
 		producerState: producerState{
 			topics:        make(topicMap),
 			lookahead:     newLookahead(),
-			brokers:       make(map[int32]*broker),
+			brokers:       make(brokerMap),
 			ackedLanes:    make(map[*lane]struct{}),
 			sessionWanted: make(chan struct{}, 1),
 			fencing:       make(chan struct{}, 1),
@@ -225,6 +223,7 @@ func New(opt Options) (*Kafka, error) {
 	}
 	k.clientRef = k.client.Ref()
 	k.dedup = newDedupReader(k)
+	k.retries.wake = make(chan struct{}, 1)
 	return k, nil
 }
 
@@ -258,15 +257,14 @@ func (k *Kafka) Run(ctx context.Context) error {
 func (k *Kafka) close() {
 	k.mu.Lock()
 	k.closed = true
-	k.wakeSenders()
+	k.brokers.wakeSenders()
 	k.mu.Unlock()
 }
 
-// wakeSenders makes all senders look for work again. The mutex is held.
-func (k *Kafka) wakeSenders() {
-	for _, b := range k.brokers {
-		b.mayTake.Broadcast()
-		b.mayTakeTroubled.Broadcast()
+// wakeSenders makes the senders of all brokers check for work.
+func (m brokerMap) wakeSenders() {
+	for _, b := range m {
+		b.wakeSenders()
 	}
 }
 

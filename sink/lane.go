@@ -90,6 +90,14 @@ type broker struct {
 // answer. The mutex is held.
 func (b *broker) open() bool { return b.underWay == 0 || b.lastLarge && b.underWay < 2 }
 
+func (b *broker) wakeSenders() {
+	b.mayTake.Broadcast()
+	b.mayTakeTroubled.Broadcast()
+}
+
+// brokerMap holds the brokers that have senders, by id. The sink's mutex guards it.
+type brokerMap map[int32]*broker
+
 // offer hands a lane to its broker's senders if it has something to send. The mutex is held.
 func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 {
@@ -104,7 +112,7 @@ func (k *Kafka) offer(l *lane) {
 		k.askMetadata() // its loop moves the record to quarantine
 	}
 	if o == leaderMissing && !k.cannotBegin(l, l.leaderless(), o.String()) {
-		k.delay(l, k.timing.Backoff(client.Passing, l.attempts))
+		k.retries.delay(l, k.timing.Backoff(client.Passing, l.attempts))
 		k.askMetadata()
 	}
 	if o != noObstacle {
@@ -135,23 +143,52 @@ func (k *Kafka) cannotBegin(l *lane, v client.Verdict, detail string) (aside boo
 	return l.aside && k.quarantinePartition(l)
 }
 
-// delay takes a lane out of service for d. The mutex is held.
-func (k *Kafka) delay(l *lane, d time.Duration) {
-	l.state = delayed
-	l.due = time.Now().Add(d)
-	k.delayed = append(k.delayed, l)
-	signal(k.wake)
+// retryQueue holds the lanes that back off after a failure. The sink's mutex guards it.
+type retryQueue struct {
+	lanes []*lane
+	wake  chan struct{} // tells retryLoop that a due time has changed
 }
 
-// retryOthers ends the pauses of a topic's lanes that wait for a reason which is gone: one partition has shown
-// that, as after a grant. The mutex is held.
-func (k *Kafka) retryOthers(t *topic, reason string) {
+// delay takes a lane out of service for d.
+func (q *retryQueue) delay(l *lane, d time.Duration) {
+	l.state = delayed
+	l.due = time.Now().Add(d)
+	q.lanes = append(q.lanes, l)
+	signal(q.wake)
+}
+
+// expedite makes a topic's lanes due at once if they wait for a reason that is resolved, as when one
+// partition has shown that an ACL was granted.
+func (q *retryQueue) expedite(t *topic, reason string) {
 	for _, l := range t.lanes {
 		if l.state == delayed && l.hold != nil && l.hold.Reason == reason {
 			l.due = time.Now()
 		}
 	}
-	signal(k.wake)
+	signal(q.wake)
+}
+
+// takeDue removes the lanes that are due, and makes them idle. next is the earliest due time of the
+// others, or latest if that is earlier.
+func (q *retryQueue) takeDue(now, latest time.Time) (due []*lane, next time.Time) {
+	next = latest
+	keep := q.lanes[:0]
+	for _, l := range q.lanes {
+		switch {
+		case l.state != delayed: // taken out meanwhile
+		case l.due.After(now):
+			keep = append(keep, l)
+			if l.due.Before(next) {
+				next = l.due
+			}
+		default:
+			l.state = idle
+			due = append(due, l)
+		}
+	}
+	clear(q.lanes[len(keep):])
+	q.lanes = keep
+	return due, next
 }
 
 // retryLoop offers delayed lanes again when they are due.
@@ -162,30 +199,13 @@ func (k *Kafka) retryLoop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.wake:
+		case <-k.retries.wake:
 		case <-timer.C:
 		}
 		now := time.Now()
-		next := now.Add(runsEvery)
 		k.freezes.noteRunning()
 		k.mu.Lock()
-		keep := k.delayed[:0]
-		var again []*lane
-		for _, l := range k.delayed {
-			switch {
-			case l.state != delayed: // taken out meanwhile
-			case l.due.After(now):
-				keep = append(keep, l)
-				if l.due.Before(next) {
-					next = l.due
-				}
-			default:
-				l.state = idle
-				again = append(again, l)
-			}
-		}
-		clear(k.delayed[len(keep):])
-		k.delayed = keep
+		again, next := k.retries.takeDue(now, now.Add(runsEvery))
 		for _, l := range again {
 			k.offer(l) // may delay it again
 		}
@@ -227,7 +247,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	l.maybeStored, l.limit, l.attempts = 0, 0, 0
 	l.headRefused, l.troubled = false, false
 	if l.hold != nil && topicAtFault(l.hold.Reason) {
-		k.retryOthers(l.topic, l.hold.Reason)
+		k.retries.expedite(l.topic, l.hold.Reason)
 	}
 	if l.hold != nil && l.hold.loggedReason != "" { // only an ack shows that: a hold also ends when its records are set aside
 		k.limiter.log("flows", zapcore.InfoLevel, "partition flows again", zap.String("topic", l.hold.Topic), zap.Int32("partition", l.hold.Partition),
@@ -316,7 +336,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string
 			v.Hint += fmt.Sprintf(". It is not set aside, because %d events in a row were refused for this reason (quarantine.in_a_row). "+
 				"If the events are at fault, and not the configuration, restart with --quarantine-in-a-row 0", k.quarantine.InARow)
 			k.holdLane(l, v, detail)
-			k.delay(l, k.timing.Backoff(client.Passing, l.attempts))
+			k.retries.delay(l, k.timing.Backoff(client.Passing, l.attempts))
 			return
 		}
 	}
@@ -325,7 +345,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string
 		l.state = idle
 		return
 	}
-	k.delay(l, k.timing.Backoff(v.Class, l.attempts))
+	k.retries.delay(l, k.timing.Backoff(v.Class, l.attempts))
 }
 
 // largest is the place of the record that has more bytes than all others of a batch together; -1: none has.

@@ -40,13 +40,13 @@ func (k *Kafka) LookAhead(topics []string) {
 }
 
 // topicsToLookUp are the topics that have records, or will soon have some. The mutex is held.
-func (k *Kafka) topicsToLookUp() []string {
-	names := make([]string, 0, len(k.topics)+len(k.lookahead.topics))
-	for name := range k.topics {
+func (a *lookahead) topicsToLookUp(known topicMap) []string {
+	names := make([]string, 0, len(known)+len(a.topics))
+	for name := range known {
 		names = append(names, name)
 	}
-	for name := range k.lookahead.topics {
-		if k.topics[name] == nil {
+	for name := range a.topics {
+		if known[name] == nil {
 			names = append(names, name)
 		}
 	}

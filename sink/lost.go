@@ -61,7 +61,7 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 		k.applyWait(t)
 	}
 	delete(k.suspects, p)
-	if l := k.laneOf(p); l != nil {
+	if l := k.topics.lane(p); l != nil {
 		l.written, l.looked = written{}, written{}
 	}
 	delete(k.atStart, p)

@@ -141,7 +141,7 @@ func TestLostAndFilledByOthers(t *testing.T) {
 				r.until(t, "a look", func() bool {
 					r.Kafka.mu.Lock()
 					defer r.Kafka.mu.Unlock()
-					l := r.laneOf(Partition{"t", 0})
+					l := r.topics.lane(Partition{"t", 0})
 					return l.shared && l.looked == l.written
 				})
 			}
@@ -243,7 +243,7 @@ func testLookGoesOnAfterRetention(t *testing.T) {
 	looked := func() bool {
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		l := r.laneOf(Partition{"t", 0})
+		l := r.topics.lane(Partition{"t", 0})
 		return l.shared && l.looked == l.written
 	}
 	for range 3 {
@@ -288,7 +288,7 @@ func testNotShownIsNotLost(t *testing.T) {
 	r.drained(t)
 	p := Partition{"t", 0}
 	r.Kafka.mu.Lock()
-	ours := r.laneOf(p).written
+	ours := r.topics.lane(p).written
 	r.Kafka.mu.Unlock()
 	showNothing(c, math.MaxInt32)
 	if there, end, err := r.dedup.HasWrite(r.ctx, p, -1, dedup.Write{Offset: ours.offset, ProducerID: ours.producer}); !there && err == nil {

@@ -58,7 +58,7 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 	}
 	k.mu.Lock()
 	r := k.withoutFence
-	busy := r != nil && k.writesUnderAnother()
+	busy := r != nil && k.topics.hasUnsettledBatchOfOther(k.producer.id)
 	var offsets map[Partition]int64
 	if r != nil {
 		offsets = maps.Clone(r.Offsets)
@@ -107,12 +107,11 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 	return false, nil
 }
 
-// writesUnderAnother says whether a batch is not settled that has an older producer id:
-// a fence could shut it out. The mutex is held.
-func (k *Kafka) writesUnderAnother() bool {
-	for _, t := range k.topics {
+// hasUnsettledBatchOfOther reports whether a batch with another producer id is unsettled. A fence could reject its retry.
+func (m topicMap) hasUnsettledBatchOfOther(producerID int64) bool {
+	for _, t := range m {
 		for _, l := range t.lanes {
-			if (l.state == sending || l.maybeStored > 0) && l.producer.id != k.producer.id {
+			if (l.state == sending || l.maybeStored > 0) && l.producer.id != producerID {
 				return true
 			}
 		}

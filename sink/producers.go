@@ -274,7 +274,7 @@ func (k *Kafka) use(session producer) {
 	k.mu.Lock()
 	k.producer, k.owned, k.wantsEpoch, k.epochDisputed, k.idForgotten = session, session, false, false, false
 	k.idTaken, k.unanswered, k.freezesProven = false, false, k.freezesAsked
-	k.wakeSenders()
+	k.brokers.wakeSenders()
 	k.mu.Unlock()
 }
 

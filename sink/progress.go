@@ -200,7 +200,7 @@ func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partitio
 	k.registerHold = nil
 	for p, end := range offsets {
 		k.registered[p] = end
-		if l := k.laneOf(p); l != nil {
+		if l := k.topics.lane(p); l != nil {
 			if l.aside {
 				l.aside, l.topic.partitionsBack = false, true
 			}
@@ -208,15 +208,15 @@ func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partitio
 		}
 	}
 	for p, why := range unknown {
-		if l := k.laneOf(p); l != nil && l.queue.count > 0 && l.leader >= 0 { // offer holds those without a leader
+		if l := k.topics.lane(p); l != nil && l.queue.count > 0 && l.leader >= 0 { // offer holds those without a leader
 			k.cannotBegin(l, client.Classify(why), "its end is not known: "+client.ErrorText(why))
 		}
 	}
 }
 
-// laneOf is nil for a partition that is not known. The mutex is held.
-func (k *Kafka) laneOf(p Partition) *lane {
-	if t := k.topics[p.Topic]; t != nil && int(p.Number) < len(t.lanes) {
+// lane returns nil for a partition that is not known.
+func (m topicMap) lane(p Partition) *lane {
+	if t := m[p.Topic]; t != nil && int(p.Number) < len(t.lanes) {
 		return t.lanes[p.Number]
 	}
 	return nil

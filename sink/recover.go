@@ -174,7 +174,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		k.waiting.add(p.Topic)
 	}
 	k.applyWaits()
-	k.wakeSenders()
+	k.brokers.wakeSenders()
 	for _, t := range k.topics {
 		for _, l := range t.lanes {
 			l.producer, l.seq, l.batchEnds = producer{}, 0, nil

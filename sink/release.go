@@ -27,7 +27,7 @@ func (k *Kafka) Release(list []*Record) error {
 	if k.quarantine.heldTopic(t.name) {
 		each = nil // the records of a partition that takes nothing are set aside for that, and the others flow
 	}
-	if err := k.refusal(t, each); err != nil {
+	if err := t.refusal(k.outage, each); err != nil {
 		return err
 	}
 	k.quarantine.releasing, k.quarantine.writer.releaseTx = t.name, list[0].Tag.Tx
@@ -178,10 +178,10 @@ func (k *Kafka) PartitionsBack(name string) bool {
 }
 
 // refusal says why records for a topic cannot be sent now. The mutex is held.
-func (k *Kafka) refusal(t *topic, list []*Record) error {
+func (t *topic) refusal(outage *Hold, list []*Record) error {
 	switch {
-	case k.outage != nil:
-		return k.outage.Err
+	case outage != nil:
+		return outage.Err
 	case t.hold != nil:
 		return t.hold.Err
 	case len(t.lanes) == 0 || t.repartitioning:

@@ -67,7 +67,7 @@ func testGrantReachesAllPartitions(t *testing.T) {
 	r.Kafka.mu.Lock()
 	r.topics["t"].lanes[0].due = time.Now()
 	r.Kafka.mu.Unlock()
-	signal(r.wake)
+	signal(r.retries.wake)
 	r.drained(t)
 	r.check(t, "t")
 }

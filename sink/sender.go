@@ -256,7 +256,7 @@ func (s *sender) produce(ctx context.Context) error {
 	} else {
 		k.reached()
 		s.broker.hasRead(size)
-		k.throttle(s.broker, time.Duration(resp.(*produce.Response).ThrottleTimeMs)*time.Millisecond)
+		s.broker.throttle(time.Duration(resp.(*produce.Response).ThrottleTimeMs) * time.Millisecond)
 		fatal = s.settle(resp.(*produce.Response))
 	}
 	k.mu.Unlock()
@@ -394,7 +394,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			k.onBatchAcked(l, b, unknownOffset)
 		default:
 			code := kafka.Error(p.ErrorCode)
-			v, text := k.classifyProduce(l, code)
+			v, text := l.classifyProduce(code, k.opt.Compression)
 			detail := p.ErrorMessage
 			bad := -1
 			for _, r := range p.RecordErrors {
@@ -416,7 +416,7 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 				k.epochDisputed = k.epochDisputed || l.producer == k.producer
 			}
 			k.idForgotten = k.idForgotten || v.Reason == client.ClassifyCode(kafka.InvalidProducerIDMapping).Reason && l.producer == k.producer
-			if v.Reason == client.ClassifyCode(kafka.InvalidTimestamp).Reason && k.retime(s.broker, l, b, detail) {
+			if v.Reason == client.ClassifyCode(kafka.InvalidTimestamp).Reason && s.broker.retime(l, b, detail, k.limiter) {
 				v = wrongClock
 			}
 			k.onBatchFailed(l, b, v, detail, bad)

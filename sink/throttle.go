@@ -9,7 +9,7 @@ import (
 
 // throttle notes that a broker answers for a quota, and reads nothing more on that
 // connection for some time. A request that is sent all the same looks lost.
-func (k *Kafka) throttle(b *broker, rest time.Duration) {
+func (b *broker) throttle(rest time.Duration) {
 	if rest <= 0 {
 		return
 	}
@@ -19,10 +19,9 @@ func (k *Kafka) throttle(b *broker, rest time.Duration) {
 	}
 	b.throttled = now.Add(rest)
 	time.AfterFunc(rest, func() {
-		k.mu.Lock()
-		b.mayTake.Broadcast()
-		b.mayTakeTroubled.Broadcast()
-		k.mu.Unlock()
+		b.mayTake.L.Lock()
+		b.wakeSenders()
+		b.mayTake.L.Unlock()
 	})
 }
 

@@ -149,7 +149,7 @@ func (k *Kafka) watchMetadata(ctx context.Context) error {
 func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error) {
 	k.mu.Lock()
 	k.beat = time.Now()
-	names, stuck := k.topicsToLookUp(), k.isStuck()
+	names, stuck := k.lookahead.topicsToLookUp(k.topics), k.isStuck()
 	k.mu.Unlock()
 	if stuck {
 		call, cancel := context.WithTimeout(ctx, k.timing.protect.Step)
@@ -212,8 +212,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	for _, b := range k.brokers {
 		if b.doubtful {
 			b.doubtful = false
-			b.mayTake.Broadcast()
-			b.mayTakeTroubled.Broadcast()
+			b.wakeSenders()
 		}
 	}
 	k.client.SetAdvertised(client.Addresses(resp.Brokers))
@@ -267,7 +266,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	if t.changed(partitions) {
 		k.suspectTopic(t)
 	}
-	if k.isOlder(t, partitions) {
+	if t.isStaleMetadata(partitions, k.timing.metadata) {
 		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
 		return true
 	}
@@ -344,10 +343,9 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 	return incomplete
 }
 
-// isOlder says whether an answer names leaders of before those that are known, as a
-// broker does that is cut off from the others. It is believed when it lasts: a topic that
-// was created again counts its leaders from the beginning.
-func (k *Kafka) isOlder(t *topic, partitions []metadata.ResponsePartition) bool {
+// isStaleMetadata reports whether a response has older leader epochs than the known ones, as from a broker
+// that is cut off. After grace they are accepted, because a recreated topic starts its epochs again.
+func (t *topic) isStaleMetadata(partitions []metadata.ResponsePartition, grace time.Duration) bool {
 	older := slices.ContainsFunc(partitions, func(p metadata.ResponsePartition) bool {
 		return p.ErrorCode == 0 && p.LeaderEpoch < t.epochs[p.PartitionIndex]
 	})
@@ -355,7 +353,7 @@ func (k *Kafka) isOlder(t *topic, partitions []metadata.ResponsePartition) bool 
 		if t.older.IsZero() {
 			t.older = time.Now()
 		}
-		if time.Since(t.older) < k.timing.metadata {
+		if time.Since(t.older) < grace {
 			return true
 		}
 	}

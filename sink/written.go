@@ -31,7 +31,7 @@ func (k *Kafka) wrote(l *lane, offset int64) {
 // lookFor gives the batch of ours that a partition has to have. Before the first one since the start it is that of a
 // predecessor, or the end of the empty transaction that has fenced it off. The mutex is held.
 func (k *Kafka) lookFor(p Partition) written {
-	if l := k.laneOf(p); l != nil && l.looked.known {
+	if l := k.topics.lane(p); l != nil && l.looked.known {
 		return l.looked
 	}
 	w, known := k.atStart[p]
@@ -83,7 +83,7 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]clien
 		}
 		shared, at := b.Last > k.registered[p], k.lookFor(p)
 		next := at
-		if l := k.laneOf(p); l != nil {
+		if l := k.topics.lane(p); l != nil {
 			l.shared = l.shared || shared
 			if shared = l.shared; l.written.known {
 				next = l.written
@@ -112,7 +112,7 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]clien
 // looked takes the result of a look for our last batch in a partition. The mutex is held.
 func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end int64) {
 	s, waits := k.suspects[p]
-	l := k.laneOf(p)
+	l := k.topics.lane(p)
 	switch {
 	case suspect && !waits, !suspect && k.lookFor(p) != was:
 		// the loss was found meanwhile
