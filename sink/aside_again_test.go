@@ -102,7 +102,7 @@ func testOldLoginIsNoOutage(t *testing.T) {
 		r.until(t, "an answer", func() bool { return r.holdOf(t, "missing", -1, h.Reason).Attempts > h.Attempts })
 		r.Kafka.mu.Lock()
 		defer r.Kafka.mu.Unlock()
-		return slices.MaxFunc([]time.Time{h.Since, r.answersSince}, time.Time.Compare) // the age that isolation.Decide uses
+		return slices.MaxFunc([]time.Time{h.Since, r.contact.answersSince}, time.Time.Compare) // the age that isolation.Decide uses
 	}
 	began := since(0)
 	if !since(1).Equal(began) {

@@ -310,7 +310,7 @@ func TestWhatFillsTheMemoryGoesAtOnce(t *testing.T) {
 				full := func() bool {
 					r.Kafka.mu.Lock()
 					defer r.Kafka.mu.Unlock()
-					return r.outage == nil && r.buffer.exhausted()
+					return r.contact.outage == nil && r.buffer.exhausted()
 				}
 				go func() {
 					for !full() && retry.Wait(r.ctx, time.Millisecond) == nil {

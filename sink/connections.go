@@ -27,7 +27,7 @@ func (k *Kafka) setCluster(id string) {
 // after 10 s, and again whenever it has lasted twice as long. The mutex is held.
 func (k *Kafka) isStuck() bool {
 	now, stuck := time.Now(), false
-	if k.outage != nil || now.Sub(k.askedOther) < k.timing.elsewhere {
+	if k.contact.outage != nil || now.Sub(k.askedOther) < k.timing.elsewhere {
 		return false // where none answers, others are asked anyway
 	}
 	look := func(h *Hold) {
@@ -96,16 +96,16 @@ const Moved = "kafka_moved"
 
 // moved says so, and is nil where that is not so, or not known. The mutex is held.
 func (k *Kafka) moved() *DeliveryError {
-	if k.cluster == "" || k.namedCluster == "" || k.namedCluster == k.cluster || k.outage != nil {
+	if k.cluster == "" || k.namedCluster == "" || k.namedCluster == k.cluster || k.contact.outage != nil {
 		return nil
 	}
 	return failure("", -1, movedAway, fmt.Sprintf("kafka.brokers leads to the cluster %s now, and walpost goes on publishing to %s, which still answers", k.namedCluster, k.cluster))
 }
 
 // withAddresses adds the advertised addresses to the hint while the cluster responds. The mutex is held.
-func (k *Kafka) withAddresses(v client.Verdict) client.Verdict {
-	if k.outage != nil {
+func (c *contact) withAddresses(v client.Verdict) client.Verdict {
+	if c.outage != nil {
 		return v
 	}
-	return v.WithAdvertised(k.client.Advertised())
+	return v.WithAdvertised(c.client.Advertised())
 }

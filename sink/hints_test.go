@@ -95,11 +95,11 @@ func testClosedConnectionHidesNoReason(t *testing.T) {
 	}{
 		{&net.DNSError{}, "dns"}, {io.EOF, "dns"}, {syscall.ECONNREFUSED, "connection_refused"}, {io.EOF, "connection_refused"}, {io.EOF, "connection"},
 	} {
-		if k.unreached(&k.sessionHold, client.Classify(step.err), step.err); k.sessionHold.Reason != step.want {
-			t.Errorf("failure %d: reason %s, want %s", i, k.sessionHold.Reason, step.want)
+		if k.contact.onFailure(&k.contact.sessionHold, client.Classify(step.err), step.err); k.contact.sessionHold.Reason != step.want {
+			t.Errorf("failure %d: reason %s, want %s", i, k.contact.sessionHold.Reason, step.want)
 		}
 	}
-	if hint := hintOf(*k.sessionHold); !strings.Contains(hint, "max.connections") {
+	if hint := hintOf(*k.contact.sessionHold); !strings.Contains(hint, "max.connections") {
 		t.Errorf("hint %q", hint)
 	}
 }
@@ -111,12 +111,12 @@ func testExpiredLogin(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.client.SetAdvertised([]string{"kafka:9092"})
 	for _, err := range []error{kafka.UnknownTopicOrPartition, io.ErrUnexpectedEOF} {
-		if k.unreached(&k.sessionHold, client.Classify(err), err); k.sessionHold.Reason != "UNKNOWN_TOPIC_OR_PARTITION" {
-			t.Errorf("after %v: reason %s", err, k.sessionHold.Reason)
+		if k.contact.onFailure(&k.contact.sessionHold, client.Classify(err), err); k.contact.sessionHold.Reason != "UNKNOWN_TOPIC_OR_PARTITION" {
+			t.Errorf("after %v: reason %s", err, k.contact.sessionHold.Reason)
 		}
 	}
-	k.unreached(&k.registerHold, client.Classify(io.EOF), io.EOF)
-	if hint := hintOf(*k.registerHold); !strings.HasPrefix(hint, "nothing if it passes") || !strings.Contains(hint, "connections.max.reauth.ms") {
+	k.contact.onFailure(&k.contact.registerHold, client.Classify(io.EOF), io.EOF)
+	if hint := hintOf(*k.contact.registerHold); !strings.HasPrefix(hint, "nothing if it passes") || !strings.Contains(hint, "connections.max.reauth.ms") {
 		t.Errorf("hint %q", hint)
 	}
 }
@@ -126,7 +126,7 @@ func TestSilentBroker(t *testing.T) { virtual(t, testSilentBroker) }
 func testSilentBroker(t *testing.T) {
 	k := newRig(t, newCluster(t, kfake.NumBrokers(1)), nil).Kafka
 	k.client.SetAdvertised([]string{"kafka:9092"})
-	if hint := k.withAddresses(client.Classify(os.ErrDeadlineExceeded)).Hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
+	if hint := k.contact.withAddresses(client.Classify(os.ErrDeadlineExceeded)).Hint; !strings.Contains(hint, "hangs") || !strings.Contains(hint, "kafka:9092") {
 		t.Errorf("hint %q", hint)
 	}
 }

@@ -25,7 +25,7 @@ type doubtful struct {
 func (k *Kafka) doubted(l *lane, r *Record, h *dedup.Hasher) {
 	if l.doubt == nil || l.doubt.read {
 		before := l.doubt
-		l.doubt = &doubtful{from: k.registered[Partition{l.topic.name, l.partition}], open: make(map[dedup.Digest]uint64)}
+		l.doubt = &doubtful{from: k.progress.registered[Partition{l.topic.name, l.partition}], open: make(map[dedup.Digest]uint64)}
 		if before != nil {
 			l.doubt.from, l.doubt.open = before.from, before.open
 		}
@@ -88,7 +88,7 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 		c, key := h.Sum(r.content()), k.quarantine.name(r.Topic, r.Key, false)
 		l := t.doubtOf(c)
 		if l != nil && !l.doubt.read {
-			if err := cmp.Or(t.refusal(k.outage, nil), l.refusal()); err != nil {
+			if err := cmp.Or(t.refusal(k.contact.outage, nil), l.refusal()); err != nil {
 				return nil, err // a partition that takes nothing cannot be read, either
 			}
 			if err := k.readDoubtful(ctx, l); err != nil {

@@ -31,8 +31,8 @@ func (k *Kafka) newFactGatherer() *factGatherer {
 	g := &factGatherer{now: now, quarantine: q, awaited: k.caller.topic, settledBytes: k.buffer.settledBytes, reasons: make(map[string]reasonFacts)}
 	g.facts.Limits = isolation.Limits{Timeout: q.TopicAfter, Election: k.timing.election, Failover: k.timing.failover, BufferBytes: k.opt.LimitBytes}
 	g.facts.Sink = isolation.Sink{
-		Outage:            k.outage != nil,
-		ClusterUpFor:      now.Sub(k.answersSince),
+		Outage:            k.contact.outage != nil,
+		ClusterUpFor:      now.Sub(k.contact.answersSince),
 		HasAcked:          k.acked > 0,
 		SinceLastAck:      now.Sub(k.lastAck),
 		BufferFullAtStart: k.buffer.exhausted(),

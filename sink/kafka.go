@@ -94,6 +94,8 @@ type Kafka struct {
 	quarantine quarantine
 	caller     callerWait
 	retries    retryQueue
+	contact    contact
+	progress   progress
 	producerState
 	asideState
 }
@@ -104,24 +106,18 @@ type producerState struct {
 	topics       topicMap
 	lookahead    lookahead
 	brokers      brokerMap
-	cluster      string              // the cluster's id; empty: not known yet
-	certificate  error               // see Status.Certificate
-	namedCluster string              // the id of the cluster to which the configured addresses led last; empty: not known
-	producer     producer            // new batches are written with it; not known until the cluster gave one
-	owned        producer            // what the cluster has for our transactional id; its epoch may be newer
-	outage       *Hold               // no broker answers, or none lets us in
-	registered   map[Partition]int64 // partitions that the next relay knows of, each with an offset after which all later records lie
+	cluster      string   // the cluster's id; empty: not known yet
+	certificate  error    // see Status.Certificate
+	namedCluster string   // the id of the cluster to which the configured addresses led last; empty: not known
+	producer     producer // new batches are written with it; not known until the cluster gave one
+	owned        producer // what the cluster has for our transactional id; its epoch may be newer
 
 	// Since Recover:
-	transactional     string                                           // the transactional id; empty: none
-	readEnds          map[Partition]int64                              // ends of the partitions when they were read
-	inherited         []Partition                                      // that another tool may have written, see Foreign
-	atStart           map[client.Partition]dedup.Write                 // our newest batches there
-	predecessorsWrote bool                                             // earlier relays have written to this cluster
-	replay            replay                                           // events in Kafka that PostgreSQL sends again
-	register          func(context.Context, map[Partition]int64) error // makes new partitions durable; nil: not needed
-	ackedLanes        map[*lane]struct{}                               // lanes with acks since the last Progress
-	alreadyThere      []Ack                                            // of waiting records that turned out to be in Kafka
+	transactional     string                           // the transactional id; empty: none
+	atStart           map[client.Partition]dedup.Write // our newest batches there
+	predecessorsWrote bool                             // earlier relays have written to this cluster
+	replay            replay                           // events in Kafka that PostgreSQL sends again
+	alreadyThere      []Ack                            // of waiting records that turned out to be in Kafka
 	producers         producers
 	protection        Protection
 	quotaSlowed       bool               // a quota has slowed us down, and will do so at the next start
@@ -139,18 +135,13 @@ type producerState struct {
 	freezesProven     int                // how many freezes there were when we asked for the session that we got last
 	unanswered        bool               // a renewal has no answer: the cluster may hold the next epoch of owned
 	sessionWanted     chan struct{}      // a token asks for a new session
-	sessionHold       *Hold              // the cluster gives no producer id, or does not tell what it has
-	registerHold      *Hold              // new partitions cannot be made durable
-	producerHold      *Hold              // the producer id cannot be made durable
 	closed            bool
 
-	acked        uint64
-	lastAck      time.Time
-	lastAnswer   time.Time // of any broker
-	answersSince time.Time // since when the cluster answers
-	beat         time.Time // when the metadata loop last ran
-	askedOther   time.Time // when another broker was last asked for metadata because something was held
-	created      int       // topics
+	acked      uint64
+	lastAck    time.Time
+	beat       time.Time // when the metadata loop last ran
+	askedOther time.Time // when another broker was last asked for metadata because something was held
+	created    int       // topics
 }
 
 // asideState tracks records that are set aside, and topics that have or may have lost records.
@@ -199,12 +190,10 @@ func New(opt Options) (*Kafka, error) {
 			topics:        make(topicMap),
 			lookahead:     newLookahead(),
 			brokers:       make(brokerMap),
-			ackedLanes:    make(map[*lane]struct{}),
 			sessionWanted: make(chan struct{}, 1),
 			fencing:       make(chan struct{}, 1),
 			unreadable:    make(map[string]bool),
 			producers:     producers{turn: make(chan struct{}, 1)},
-			registered:    make(map[Partition]int64),
 		},
 		asideState: asideState{
 			doubts:    make(chan struct{}, 1),
@@ -224,6 +213,8 @@ func New(opt Options) (*Kafka, error) {
 	k.clientRef = k.client.Ref()
 	k.dedup = newDedupReader(k)
 	k.retries.wake = make(chan struct{}, 1)
+	k.contact = contact{mu: &k.mu, client: k.client, dedup: k.dedup, log: k.log, timing: &k.timing}
+	k.progress = newProgress()
 	return k, nil
 }
 
@@ -361,7 +352,7 @@ func (k *Kafka) Status() Status {
 		InFlightPartitions: k.buffer.queues,
 		LimitBytes:         k.opt.LimitBytes,
 		LastAck:            k.lastAck,
-		LastContact:        k.lastAnswer,
+		LastContact:        k.contact.lastAnswer,
 		Beat:               k.beat,
 		Records:            k.acked,
 		Lost:               len(k.lost) > 0,
@@ -374,14 +365,8 @@ func (k *Kafka) Status() Status {
 	if err := k.moved(); err != nil {
 		s.Moved = err
 	}
-	if k.outage != nil {
-		s.Holds = append(s.Holds, *k.outage)
-	} else if k.sessionHold != nil {
-		s.Holds = append(s.Holds, *k.sessionHold)
-	} else if k.registerHold != nil {
-		s.Holds = append(s.Holds, *k.registerHold)
-	} else if k.producerHold != nil {
-		s.Holds = append(s.Holds, *k.producerHold)
+	if h := k.contact.hold(); h != nil {
+		s.Holds = append(s.Holds, *h)
 	}
 	for _, b := range k.brokers {
 		if time.Now().Before(b.throttled) {
@@ -405,8 +390,8 @@ func (k *Kafka) Status() Status {
 	}
 	for l := range k.holds.lanes {
 		h := *l.hold
-		if k.outage != nil && h.Class == Passing {
-			h.Err = k.outage.Err // its own is older, and may say that the cluster answers
+		if k.contact.outage != nil && h.Class == Passing {
+			h.Err = k.contact.outage.Err // its own is older, and may say that the cluster answers
 		}
 		s.Holds = append(s.Holds, h)
 	}
@@ -438,45 +423,68 @@ func (k *Kafka) Status() Status {
 // a word.
 const youngBroker = 12
 
-// reached notes that the cluster answers. The mutex is held.
-func (k *Kafka) reached() {
-	// A connection that the broker has closed for its age is no outage: see quietFailures.
-	away := k.outage != nil && (k.outage.loggedReason != "" || time.Since(k.lastAnswer) > 2*k.timing.metadata)
-	k.lastAnswer = time.Now()
-	if away || k.answersSince.IsZero() {
-		k.answersSince = k.lastAnswer
-	}
-	if k.outage != nil && k.outage.loggedReason != "" {
-		k.log.Info("kafka answers again", zap.Duration("after", time.Since(k.outage.Since)))
-	}
-	k.outage = nil
+// contact tracks whether the cluster responds, and the failures that stop delivery to all partitions.
+// The sink's mutex guards it.
+type contact struct {
+	mu     *sync.Mutex // the sink's
+	client *client.Client
+	dedup  *dedup.Reader // for hints
+	log    *zap.Logger
+	timing *timing
+
+	lastAnswer   time.Time // of any broker
+	answersSince time.Time // the end of the last outage
+
+	outage       *Hold // no broker responds, or none accepts the login
+	sessionHold  *Hold // the cluster gives no producer id, or the deduplication scan fails
+	registerHold *Hold // new partitions cannot be stored in the checkpoint
+	producerHold *Hold // the producer id cannot be stored in the checkpoint
 }
 
-// unreached notes that the cluster as a whole does not serve us.
-func (k *Kafka) unreached(hold **Hold, v client.Verdict, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// hold returns the most fundamental failure, or nil. The mutex is held.
+func (c *contact) hold() *Hold {
+	return cmp.Or(c.outage, c.sessionHold, c.registerHold, c.producerHold)
+}
+
+// onResponse records that a broker has responded, which ends an outage. The mutex is held.
+func (c *contact) onResponse() {
+	// A connection that the broker has closed for its age is no outage: see quietFailures.
+	away := c.outage != nil && (c.outage.loggedReason != "" || time.Since(c.lastAnswer) > 2*c.timing.metadata)
+	c.lastAnswer = time.Now()
+	if away || c.answersSince.IsZero() {
+		c.answersSince = c.lastAnswer
+	}
+	if c.outage != nil && c.outage.loggedReason != "" {
+		c.log.Info("kafka answers again", zap.Duration("after", time.Since(c.outage.Since)))
+	}
+	c.outage = nil
+}
+
+// onFailure records a failure that stops all delivery in hold, which is one of the fields of c. It takes the mutex.
+func (c *contact) onFailure(hold **Hold, v client.Verdict, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	h := *hold
 	if h == nil {
 		h = &Hold{Partition: -1, Since: time.Now()}
 		*hold = h
 	}
-	if hold != &k.outage {
-		if v = k.withAddresses(v); v.Reason == client.ReasonConnection && client.ClosedByBroker(err) {
+	if hold != &c.outage {
+		if v = c.withAddresses(v); v.Reason == client.ReasonConnection && client.ClosedByBroker(err) {
 			v = v.AsRoutineDisconnect()
 		}
 	}
-	if hold == &k.sessionHold {
-		v = k.dedup.WithWaitHint(v, err)
+	if hold == &c.sessionHold {
+		v = c.dedup.WithWaitHint(v, err)
 	}
 	h.Attempts++
 	// A broker closes an old connection now and then. That does not explain what has failed before.
-	h.closedOnce = !h.closedOnce && v.Reason == client.ReasonConnection && client.ClosedByBroker(err) && (client.IsDialFailure(h.Reason) || hold != &k.outage && Answered(h.Reason))
+	h.closedOnce = !h.closedOnce && v.Reason == client.ReasonConnection && client.ClosedByBroker(err) && (client.IsDialFailure(h.Reason) || hold != &c.outage && Answered(h.Reason))
 	if h.closedOnce {
 		return
 	}
 	if h.noteLogged(v, h.Attempts) {
-		k.log.Warn("kafka does not serve us", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.String("hint", v.Hint))
+		c.log.Warn("kafka does not serve us", zap.String("reason", v.Reason), zap.String("error", client.ErrorText(err)), zap.String("hint", v.Hint))
 	}
 	h.Class, h.Reason = Class(v.Class), v.Reason
 	h.Err = failure("", -1, v, client.ErrorText(err))

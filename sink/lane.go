@@ -221,17 +221,17 @@ const unknownOffset = -1
 func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	p := Partition{l.topic.name, l.partition}
 	// Without an offset, the checkpoint stays before the batch. A successor then reads more, and misses nothing.
-	end, known := k.registered[p]
+	end, known := k.progress.registered[p]
 	if offset >= 0 {
 		if offset < end {
 			k.noteLost(p, offset)
 		}
 		l.shared = l.shared || known && offset > end
 		end = offset + int64(b.n)
-		k.registered[p] = end
+		k.progress.registered[p] = end
 		k.wrote(l, offset)
 	}
-	k.noteAcked(l, end, b.newest)
+	k.progress.onAcked(l, end, b.newest)
 	if len(k.unfenced) > 0 {
 		delete(k.unfenced, p) // our batch has shut out older ones
 	}
@@ -397,7 +397,7 @@ func (k *Kafka) holdLane(l *lane, v client.Verdict, detail string) {
 	if l.hold == nil {
 		k.holds.beginLane(l, &Hold{Topic: l.topic.name, Partition: l.partition, Since: time.Now(), settledBytes: k.buffer.settledBytes})
 	}
-	h, v := l.hold, k.withAddresses(v)
+	h, v := l.hold, k.contact.withAddresses(v)
 	if h.noteLogged(v, l.attempts) {
 		level := zapcore.WarnLevel
 		if v.Class == client.Passing {

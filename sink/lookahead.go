@@ -83,10 +83,10 @@ func (t *topic) unused() bool {
 // a producer. The channel is closed after the attempt.
 func (k *Kafka) registerAhead(r Recovery) (tried <-chan struct{}) {
 	k.mu.Lock()
-	k.register = r.Register
-	k.registered = make(map[Partition]int64, len(r.Offsets))
-	maps.Copy(k.registered, r.Offsets)
-	maps.DeleteFunc(k.registered, func(_ Partition, at int64) bool { return at == gone })
+	k.progress.register = r.Register
+	k.progress.registered = make(map[Partition]int64, len(r.Offsets))
+	maps.Copy(k.progress.registered, r.Offsets)
+	maps.DeleteFunc(k.progress.registered, func(_ Partition, at int64) bool { return at == gone })
 	k.mu.Unlock()
 	done := make(chan struct{})
 	select {

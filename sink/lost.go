@@ -30,8 +30,8 @@ import (
 // forgetCluster forgets what counts records of a cluster that another one has taken the place of. There it would
 // look like a loss. The mutex is held.
 func (k *Kafka) forgetCluster() {
-	k.predecessorsWrote, k.lost, k.suspects, k.atStart, k.readEnds = false, nil, nil, nil, nil
-	clear(k.registered)
+	k.predecessorsWrote, k.lost, k.suspects, k.atStart, k.progress.readEnds = false, nil, nil, nil, nil
+	clear(k.progress.registered)
 	k.namedCluster = "" // until the next look
 	for _, t := range k.topics {
 		t.epochs = nil
@@ -51,7 +51,7 @@ const gone = dedup.Gone
 // The mutex is held.
 func (k *Kafka) noteLost(p Partition, offset int64) {
 	k.limiter.log("lost", zap.WarnLevel, "partition lacks records that it had acknowledged",
-		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", k.registered[p]), zap.Int64("ends_at", offset))
+		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", k.progress.registered[p]), zap.Int64("ends_at", offset))
 	if k.lost == nil {
 		k.lost = make(map[Partition]int64)
 	}
@@ -65,10 +65,10 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 		l.written, l.looked = written{}, written{}
 	}
 	delete(k.atStart, p)
-	if _, replaying := k.readEnds[p]; replaying {
-		k.readEnds[p] = offset
+	if _, replaying := k.progress.readEnds[p]; replaying {
+		k.progress.readEnds[p] = offset
 	}
-	for l := range k.ackedLanes { // lanes from before the topic was created again are among them
+	for l := range k.progress.ackedLanes { // lanes from before the topic was created again are among them
 		if l.partition == p.Number && l.topic.name == p.Topic {
 			l.batchEnds = l.batchEnds[:0]
 		}
@@ -78,8 +78,8 @@ func (k *Kafka) noteLost(p Partition, offset int64) {
 // noteShortened is noteLost for a partition whose present end is known, or that is gone. The mutex is held.
 func (k *Kafka) noteShortened(p Partition, end int64) {
 	k.noteLost(p, end)
-	if k.registered[p] = end; end == gone {
-		delete(k.registered, p)
+	if k.progress.registered[p] = end; end == gone {
+		delete(k.progress.registered, p)
 	}
 }
 
@@ -98,7 +98,7 @@ func (k *Kafka) FindLost(ctx context.Context) bool {
 	for p := range k.lost {
 		topics[p.Topic] = true
 	}
-	for p, end := range k.registered {
+	for p, end := range k.progress.registered {
 		if topics[p.Topic] {
 			had[p] = end
 		}
@@ -143,7 +143,7 @@ func (k *Kafka) LookAtEnds(ctx context.Context) {
 	defer k.disconnect()
 	had := make(map[Partition]int64)
 	k.mu.Lock()
-	for p, end := range k.registered { // in no order: of many, others each time
+	for p, end := range k.progress.registered { // in no order: of many, others each time
 		if end > 0 && len(had) < endsAtOnce {
 			had[p] = end
 		}
@@ -179,7 +179,7 @@ func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[client
 	k.noteDeleted(ends.Deleted, ends.Bounds)
 	for p, at := range ends.Lost {
 		switch {
-		case k.registered[p] != had[p]: // a new record has told
+		case k.progress.registered[p] != had[p]: // a new record has told
 		case at == gone:
 			k.noteShortened(p, gone)
 		default:

@@ -66,7 +66,7 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 		return nil, topicHeld
 	case leader == nil:
 		return nil, leaderMissing
-	case !k.mayWrite(l):
+	case !k.progress.mayWrite(l):
 		return nil, unregistered
 	case t.precheck.due && k.waiting.on:
 		return nil, endsUnchecked

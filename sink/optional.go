@@ -67,7 +67,7 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 		delete(offsets, p) // the transaction would not end
 	}
 	maps.DeleteFunc(offsets, func(p Partition, _ int64) bool {
-		_, there := k.registered[p]
+		_, there := k.progress.registered[p]
 		return !there // else it would not begin
 	})
 	k.mu.Unlock()
@@ -88,7 +88,7 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 	f := &fence{k: k, id: r.TransactionalID, of: r, budget: k.dedup.NewBudget(0).NextStep(true)}
 	session, err := f.take(ctx, offsets)
 	k.mu.Lock()
-	k.sessionHold = nil // delivery does not wait for this
+	k.contact.sessionHold = nil // delivery does not wait for this
 	k.mu.Unlock()
 	if err != nil {
 		if ctx.Err() != nil || !IsFenced(err) {

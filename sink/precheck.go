@@ -88,7 +88,7 @@ func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
 		if !t.precheck.due || t.unknown || t.hold != nil || !t.waits() {
 			continue // whatever ends that offers the lanes again
 		}
-		had := k.acknowledged(t)
+		had := k.progress.knownEnds(t)
 		if len(had) == 0 {
 			k.endPrecheck(t)
 			continue
@@ -120,17 +120,17 @@ func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
 	return again
 }
 
-// acknowledged returns the known ends of a topic's partitions that had records, including partitions that
-// the topic does not have any more. The mutex is held.
-func (k *Kafka) acknowledged(t *topic) map[Partition]int64 {
+// knownEnds returns the ends of a topic's partitions that had records, including partitions that the topic
+// no longer has.
+func (p *progress) knownEnds(t *topic) map[Partition]int64 {
 	had := make(map[Partition]int64)
-	for p := (Partition{Topic: t.name}); ; p.Number++ {
-		end, known := k.registered[p]
-		if !known && int(p.Number) >= len(t.lanes) {
+	for at := (Partition{Topic: t.name}); ; at.Number++ {
+		end, known := p.registered[at]
+		if !known && int(at.Number) >= len(t.lanes) {
 			return had
 		}
 		if end > 0 {
-			had[p] = end
+			had[at] = end
 		}
 	}
 }
@@ -142,7 +142,7 @@ func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[client.Par
 	c, intact, short := &t.precheck, false, make(map[Partition]int64)
 	for p, end := range had {
 		switch now, answered := ends[p]; {
-		case !answered || k.registered[p] != end: // a batch or another check has told meanwhile
+		case !answered || k.progress.registered[p] != end: // a batch or another check has told meanwhile
 		case now.Err == nil && now.At >= end:
 			intact = true
 		case now.Err == nil:

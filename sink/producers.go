@@ -103,14 +103,14 @@ func (k *Kafka) registerProducers(ctx context.Context) error {
 		err := register(ctx, list)
 		if err == nil {
 			k.mu.Lock()
-			k.producerHold = nil
+			k.contact.producerHold = nil
 			k.mu.Unlock()
 			return nil
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		k.unreached(&k.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
+		k.contact.onFailure(&k.contact.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
 		if retry.Wait(ctx, k.timing.Backoff(client.Passing, attempt)) != nil {
 			return context.Cause(ctx)
 		}

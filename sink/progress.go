@@ -21,12 +21,27 @@ type batchEnd struct {
 // it, two become one: less exact, never wrong.
 const maxBatchEnds = 16
 
-// noteAcked keeps the end of an acked batch for Progress. The mutex is held.
-func (k *Kafka) noteAcked(l *lane, offset int64, commit uint64) {
-	if k.register == nil {
+// progress tracks the offsets from which the next relay has to scan each partition. The sink's mutex
+// guards it.
+type progress struct {
+	register func(context.Context, map[Partition]int64) error // Recovery.Register; nil: no offsets are stored
+
+	registered map[Partition]int64 // the partitions in the checkpoint, each with its last known end
+	readEnds   map[Partition]int64 // the ends that the deduplication scan found, until the replay is settled
+	inherited  []Partition         // see Foreign
+	ackedLanes map[*lane]struct{}  // lanes that have batchEnds
+}
+
+func newProgress() progress {
+	return progress{registered: make(map[Partition]int64), ackedLanes: make(map[*lane]struct{})}
+}
+
+// onAcked remembers the end of an acknowledged batch for Progress.
+func (p *progress) onAcked(l *lane, offset int64, commit uint64) {
+	if p.register == nil {
 		return
 	}
-	k.ackedLanes[l] = struct{}{}
+	p.ackedLanes[l] = struct{}{}
 	if n := len(l.batchEnds); n > 0 && l.batchEnds[n-1].commit >= commit {
 		l.batchEnds[n-1].offset = offset
 		return
@@ -65,20 +80,20 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		// of it is to be named, our successor must still find it.
 		unknown := k.producers.unknown
 		k.pass()
-		for p, end := range k.readEnds {
+		for p, end := range k.progress.readEnds {
 			if unknown && k.topics[p.Topic] == nil {
-				k.inherited = append(k.inherited, p)
+				k.progress.inherited = append(k.progress.inherited, p)
 			} else {
 				grown[p] = end
 			}
 		}
-		k.readEnds = nil
+		k.progress.readEnds = nil
 	}
-	for l := range k.ackedLanes {
+	for l := range k.progress.ackedLanes {
 		if l.topic.name == k.quarantine.releasing || l.doubt != nil {
 			continue // if we are killed now, our successor must find what was released, or may be there
 		}
-		if _, replaying := k.readEnds[Partition{l.topic.name, l.partition}]; replaying {
+		if _, replaying := k.progress.readEnds[Partition{l.topic.name, l.partition}]; replaying {
 			// A replayed event can stand after one of a later transaction that the
 			// predecessor had written, if the topic has grown since. If we are killed
 			// now, our successor must still find both.
@@ -92,7 +107,7 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 		}
 		l.batchEnds = append(l.batchEnds[:0], l.batchEnds[passed:]...)
 		if len(l.batchEnds) == 0 {
-			delete(k.ackedLanes, l)
+			delete(k.progress.ackedLanes, l)
 		}
 	}
 	return grown
@@ -104,20 +119,20 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 func (k *Kafka) Foreign() (list []Partition) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, p := range k.inherited {
+	for _, p := range k.progress.inherited {
 		if k.topics[p.Topic] == nil {
-			delete(k.registered, p)
+			delete(k.progress.registered, p)
 			list = append(list, p)
 		}
 	}
-	k.inherited = nil
+	k.progress.inherited = nil
 	return list
 }
 
-// mayWrite says whether the successor would know that we wrote this partition. The mutex is held.
-func (k *Kafka) mayWrite(l *lane) bool {
-	_, known := k.registered[Partition{l.topic.name, l.partition}]
-	return k.register == nil || known
+// mayWrite reports whether the next relay would know that this one has written to the partition.
+func (p *progress) mayWrite(l *lane) bool {
+	_, known := p.registered[Partition{l.topic.name, l.partition}]
+	return p.register == nil || known
 }
 
 // registerLanes makes the partitions durable that are new to us, many at once,
@@ -131,20 +146,20 @@ func (k *Kafka) registerLanes(ctx context.Context) (left bool) {
 		return true
 	}
 	k.mu.Lock()
-	register := k.register
+	register := k.progress.register
 	var fresh []Partition
 	if register != nil {
 		for _, t := range k.topics {
 			for _, l := range t.lanes {
 				p := Partition{t.name, l.partition}
-				if _, known := k.registered[p]; !known {
+				if _, known := k.progress.registered[p]; !known {
 					fresh = append(fresh, p)
 				}
 			}
 		}
 	}
 	if len(fresh) == 0 {
-		k.registerHold = nil // another relay may have registered them
+		k.contact.registerHold = nil // another relay may have registered them
 		k.mu.Unlock()
 		return false
 	}
@@ -183,7 +198,7 @@ func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			k.unreached(&k.registerHold, v, fmt.Errorf("register partitions: %w", err))
+			k.contact.onFailure(&k.contact.registerHold, v, fmt.Errorf("register partitions: %w", err))
 		}
 		return 0, false
 	}
@@ -197,9 +212,9 @@ func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context
 func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partition]error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.registerHold = nil
+	k.contact.registerHold = nil
 	for p, end := range offsets {
-		k.registered[p] = end
+		k.progress.registered[p] = end
 		if l := k.topics.lane(p); l != nil {
 			if l.aside {
 				l.aside, l.topic.partitionsBack = false, true

@@ -275,10 +275,10 @@ func TestProgressFollowsWhatIsSettled(t *testing.T) {
 	t.Parallel()
 	const batches = 200 // each of one record and one transaction
 	for settled := uint64(2); settled <= batches+1; settled++ {
-		k := &Kafka{producerState: producerState{ackedLanes: make(map[*lane]struct{}), register: func(context.Context, map[Partition]int64) error { return nil }}}
+		k := &Kafka{progress: progress{ackedLanes: make(map[*lane]struct{}), register: func(context.Context, map[Partition]int64) error { return nil }}}
 		l := &lane{topic: &topic{name: "t"}}
 		for n := range batches {
-			k.noteAcked(l, int64(n+1), uint64(n+1))
+			k.progress.onAcked(l, int64(n+1), uint64(n+1))
 		}
 		exact := int64(settled - 1)
 		if got := k.Progress(settled)[Partition{"t", 0}]; got > exact || got < exact-batches/8 {

@@ -145,15 +145,15 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	}
 	awaitRegistered(ctx, tried)
 	k.mu.Lock()
-	k.producer, k.owned, k.sessionHold = session, session, nil
+	k.producer, k.owned, k.contact.sessionHold = session, session, nil
 	k.transactional = f.id
 	k.unanswered = false
 	k.replay = newReplay(&r, tail, compare, replaced.list)
 	ends, lost := rekey[Partition](tail.Ends), rekey[Partition](tail.Lost)
-	k.readEnds, k.inherited, k.predecessorsWrote, k.atStart = ends, nil, len(ends) > 0, tail.LastOwn
-	maps.Copy(k.registered, lost)
-	maps.Copy(k.registered, ends)
-	maps.DeleteFunc(k.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
+	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.atStart = ends, nil, len(ends) > 0, tail.LastOwn
+	maps.Copy(k.progress.registered, lost)
+	maps.Copy(k.progress.registered, ends)
+	maps.DeleteFunc(k.progress.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
 
 	for p, at := range k.lost { // what the relay has not fetched with Lost yet
 		if _, again := lost[p]; !again {
@@ -167,7 +167,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if f.id == "" && r.TransactionalID != "" {
 		k.withoutFence = &r
 	}
-	k.ackedLanes = make(map[*lane]struct{})
+	k.progress.ackedLanes = make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
 	k.waiting = waiting{on: quarantine.WaitOnLoss && quarantine.Keep != nil}
 	for p := range k.lost {
@@ -194,16 +194,16 @@ func newDedupReader(k *Kafka) *dedup.Reader {
 	r.Serving = func() bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		return k.outage == nil && !k.lastAnswer.IsZero()
+		return k.contact.outage == nil && !k.contact.lastAnswer.IsZero()
 	}
 	r.OnAttempt = func(err error) {
 		if err != nil {
-			k.unreached(&k.sessionHold, client.Classify(err), err)
+			k.contact.onFailure(&k.contact.sessionHold, client.Classify(err), err)
 			return
 		}
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		k.sessionHold = nil
+		k.contact.sessionHold = nil
 	}
 	return r
 }
@@ -239,8 +239,8 @@ func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.sessionHold != nil {
-		return "", k.sessionHold.Err
+	if k.contact.sessionHold != nil {
+		return "", k.contact.sessionHold.Err
 	}
 	return "", failure("", -1, client.Classify(err), client.ErrorText(err))
 }
@@ -463,8 +463,8 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if err == nil {
 			f.failed = time.Time{}
 			f.k.mu.Lock()
-			f.k.sessionHold = nil
-			f.k.reached()
+			f.k.contact.sessionHold = nil
+			f.k.contact.onResponse()
 			f.k.mu.Unlock()
 			return nil
 		}
@@ -486,7 +486,7 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect.Total)
 		}
 		if v.Class != client.Passing || attempt > youngBroker || v.MaybeStored || v.StaleMetadata {
-			f.k.unreached(&f.k.sessionHold, v, err)
+			f.k.contact.onFailure(&f.k.contact.sessionHold, v, err)
 		}
 		if v.StaleMetadata {
 			f.k.askMetadata() // the coordinator may be on a broker that is new

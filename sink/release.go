@@ -27,7 +27,7 @@ func (k *Kafka) Release(list []*Record) error {
 	if k.quarantine.heldTopic(t.name) {
 		each = nil // the records of a partition that takes nothing are set aside for that, and the others flow
 	}
-	if err := t.refusal(k.outage, each); err != nil {
+	if err := t.refusal(k.contact.outage, each); err != nil {
 		return err
 	}
 	k.quarantine.releasing, k.quarantine.writer.releaseTx = t.name, list[0].Tag.Tx
@@ -131,7 +131,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 func (k *Kafka) Settled(g Group) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if t := k.topics[g.Topic]; t != nil && t.waiting.count > 0 && t.hold == nil && k.outage == nil {
+	if t := k.topics[g.Topic]; t != nil && t.waiting.count > 0 && t.hold == nil && k.contact.outage == nil {
 		return false // its partitions are not known yet
 	}
 	return !k.quarantine.writer.flushGroup(g)
@@ -143,7 +143,7 @@ func (k *Kafka) KnowsTopic(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	t := k.topics[name]
-	return t != nil && (len(t.lanes) > 0 && !t.repartitioning || t.hold != nil) || k.outage != nil
+	return t != nil && (len(t.lanes) > 0 && !t.repartitioning || t.hold != nil) || k.contact.outage != nil
 }
 
 // TopicUsable says whether a topic that was set aside takes records again, at least in one partition, as far

@@ -22,7 +22,7 @@ func (k *Kafka) Reserve(ctx context.Context) {
 	defer k.mu.Unlock()
 	q := &k.quarantine
 	q.reserved = true
-	for began := time.Now(); k.buffer.pool.huge > 0 && !q.inVain && q.writer.hold == nil && k.outage == nil; {
+	for began := time.Now(); k.buffer.pool.huge > 0 && !q.inVain && q.writer.hold == nil && k.contact.outage == nil; {
 		k.mu.Unlock()
 		err := retry.Wait(ctx, 5*time.Millisecond)
 		k.mu.Lock()

@@ -254,7 +254,7 @@ func (s *sender) produce(ctx context.Context) error {
 			fatal = failure("", -1, v, client.ErrorText(err))
 		}
 	} else {
-		k.reached()
+		k.contact.onResponse()
 		s.broker.hasRead(size)
 		s.broker.throttle(time.Duration(resp.(*produce.Response).ThrottleTimeMs) * time.Millisecond)
 		fatal = s.settle(resp.(*produce.Response))

@@ -122,7 +122,7 @@ func (k *Kafka) watchMetadata(ctx context.Context) error {
 			return nil
 		case err != nil:
 			v := client.Classify(err)
-			k.unreached(&k.outage, v, err)
+			k.contact.onFailure(&k.contact.outage, v, err)
 			k.allowTime()
 			if v.Class == client.Passing && v.Reason != client.ReasonAnotherCluster {
 				k.client.FallBackToAdvertised()
@@ -208,7 +208,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.reached()
+	k.contact.onResponse()
 	for _, b := range k.brokers {
 		if b.doubtful {
 			b.doubtful = false

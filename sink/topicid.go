@@ -14,7 +14,7 @@ func (k *kafkaClient) TopicIDs(ctx context.Context, names []string) (map[string]
 func (k *Kafka) MadeAnew(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for p, end := range k.registered {
+	for p, end := range k.progress.registered {
 		if _, known := k.lost[p]; p.Topic == name && !known {
 			k.noteLost(p, end)
 		}

@@ -81,7 +81,7 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]clien
 		if len(list) >= writtenAtOnce {
 			break
 		}
-		shared, at := b.Last > k.registered[p], k.lookFor(p)
+		shared, at := b.Last > k.progress.registered[p], k.lookFor(p)
 		next := at
 		if l := k.topics.lane(p); l != nil {
 			l.shared = l.shared || shared
