@@ -96,6 +96,8 @@ type Kafka struct {
 	retries    retryQueue
 	contact    contact
 	progress   progress
+	readACLs   readACLProbe
+	registrar  registrar
 	producerState
 	asideState
 }
@@ -126,7 +128,6 @@ type producerState struct {
 	withoutFence      *Recovery          // the newest, if it has no fence; else nil
 	unfenced          map[Partition]bool // had no leader when the others were fenced, and were not written since
 	deleted           []string           // see Status.Deleted; it is replaced, and never changed
-	unreadable        map[string]bool    // topics that we write and may not read
 	wantsEpoch        bool               // a lane waits for a higher epoch
 	epochDisputed     bool               // a partition says that our producer has a newer epoch
 	idForgotten       bool               // a partition says that the cluster does not know our producer id
@@ -188,11 +189,10 @@ func New(opt Options) (*Kafka, error) {
 		refresh:     make(chan struct{}, 1),
 		producerState: producerState{
 			topics:        make(topicMap),
-			lookahead:     newLookahead(),
+			lookahead:     lookahead{topics: make(map[string]bool)},
 			brokers:       make(brokerMap),
 			sessionWanted: make(chan struct{}, 1),
 			fencing:       make(chan struct{}, 1),
-			unreadable:    make(map[string]bool),
 			producers:     producers{turn: make(chan struct{}, 1)},
 		},
 		asideState: asideState{
@@ -215,19 +215,24 @@ func New(opt Options) (*Kafka, error) {
 	k.retries.wake = make(chan struct{}, 1)
 	k.contact = contact{mu: &k.mu, client: k.client, dedup: k.dedup, log: k.log, timing: &k.timing}
 	k.progress = newProgress()
+	k.readACLs = readACLProbe{mu: &k.mu, client: k.client, log: k.log, topics: k.topics, unreadable: make(map[string]bool)}
+	k.registrar = registrar{
+		mu: &k.mu, client: k.client, contact: &k.contact, topics: k.topics, progress: &k.progress, readACLs: &k.readACLs,
+		onRegistered: k.noteRegistered, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
+	}
 	return k, nil
 }
 
 // Run implements Sink.
 func (k *Kafka) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	k.group = group
+	k.group, k.readACLs.group = group, group
 	stop := context.AfterFunc(ctx, k.close)
 	defer stop()
 	group.Go(func() error { return k.watchMetadata(ctx) })
 	group.Go(func() error { return k.retryLoop(ctx) })
 	group.Go(func() error { return k.sessions(ctx) })
-	group.Go(func() error { return k.runRegisterAhead(ctx) })
+	group.Go(func() error { return k.registrar.run(ctx, k.askMetadata) })
 	group.Go(func() error {
 		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.RetryMin, Max: k.timing.RetryMax})
 	})

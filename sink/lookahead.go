@@ -12,18 +12,8 @@ import (
 // The cluster's answer grows with their number, and a start must not wait for it.
 const MaxLookAhead = 100
 
-// lookahead is what the sink does at the start, before a record needs it.
-type lookahead struct {
-	topics   map[string]bool    // to be looked up; guarded by the sink's mutex
-	register chan chan struct{} // asks for new partitions to be registered, and is closed then
-	// registering has a token in it while that is done: a partition's end is asked
-	// for once, before the first record.
-	registering chan struct{}
-}
-
-func newLookahead() lookahead {
-	return lookahead{topics: make(map[string]bool), register: make(chan chan struct{}, 1), registering: make(chan struct{}, 1)}
-}
+// lookahead holds the topics to look up before a record needs them. The sink's mutex guards it.
+type lookahead struct{ topics map[string]bool }
 
 // LookAhead looks topics up before there is a record for them. So the first record does not
 // wait for that. A topic that does not exist, or that we may not describe, is no problem until
@@ -78,19 +68,19 @@ func (t *topic) unused() bool {
 	return true
 }
 
-// registerAhead lets new partitions be registered while predecessors are fenced off. Their
-// present ends lie below anything that we will write, because nothing is sent before there is
-// a producer. The channel is closed after the attempt.
-func (k *Kafka) registerAhead(r Recovery) (tried <-chan struct{}) {
-	k.mu.Lock()
-	k.progress.register = r.Register
-	k.progress.registered = make(map[Partition]int64, len(r.Offsets))
-	maps.Copy(k.progress.registered, r.Offsets)
-	maps.DeleteFunc(k.progress.registered, func(_ Partition, at int64) bool { return at == gone })
-	k.mu.Unlock()
+// begin takes over the checkpoint's partitions, and has run register the new ones while Recover fences the
+// predecessors. Their present ends are below anything that this relay will write, because nothing is sent
+// without a producer id. The channel is closed after the attempt.
+func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
+	r.mu.Lock()
+	r.progress.register = recovery.Register
+	r.progress.registered = make(map[Partition]int64, len(recovery.Offsets))
+	maps.Copy(r.progress.registered, recovery.Offsets)
+	maps.DeleteFunc(r.progress.registered, func(_ Partition, at int64) bool { return at == gone })
+	r.mu.Unlock()
 	done := make(chan struct{})
 	select {
-	case k.lookahead.register <- done:
+	case r.early <- done:
 	default:
 		close(done)
 	}
@@ -113,16 +103,15 @@ func awaitRegistered(ctx context.Context, tried <-chan struct{}) {
 	}
 }
 
-// runRegisterAhead registers the partitions that are known when Recover begins. The metadata
-// loop registers the others, and those for which it failed here.
-func (k *Kafka) runRegisterAhead(ctx context.Context) error {
+// run serves the requests of begin. The metadata loop registers later partitions, and those that fail here.
+func (r *registrar) run(ctx context.Context, refreshMetadata func()) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case done := <-k.lookahead.register:
-			if k.registerLanes(ctx) {
-				k.askMetadata()
+		case done := <-r.early:
+			if r.registerNew(ctx) {
+				refreshMetadata()
 			}
 			close(done)
 		}

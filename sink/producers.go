@@ -151,7 +151,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 			every = min(2*every, most)
 			renew.Reset(retry.Jittered(every))
 		case <-regain.C:
-			k.lookReadableAgain(ctx)
+			k.readACLs.reprobeDenied(ctx)
 			var missing bool
 			if missing, err = k.regain(ctx); missing {
 				pause = min(2*pause, k.timing.regainMost)

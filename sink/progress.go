@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/kafka/client"
@@ -135,40 +136,54 @@ func (p *progress) mayWrite(l *lane) bool {
 	return p.register == nil || known
 }
 
-// registerLanes makes the partitions durable that are new to us, many at once,
-// with their present ends, and lets their lanes go. It reports whether there is
-// something left to do.
-func (k *Kafka) registerLanes(ctx context.Context) (left bool) {
+// registrar stores each new partition and its end offset in the checkpoint before the first record is
+// sent to it. Otherwise the next relay would neither fence nor scan it. Its methods take the sink's mutex.
+type registrar struct {
+	mu       *sync.Mutex // the sink's
+	client   *client.Client
+	contact  *contact
+	topics   topicMap
+	progress *progress
+	readACLs *readACLProbe
+	// onRegistered gets the stored offsets, and the partitions whose ends are unknown.
+	onRegistered func(offsets map[Partition]int64, unknown map[Partition]error)
+
+	early chan chan struct{} // requests of begin, each closed after the attempt
+	turn  chan struct{}      // held during registerNew, so that an end is queried only once, before the first record
+}
+
+// registerNew stores all known partitions that are not in the checkpoint yet. It reports whether some
+// are left.
+func (r *registrar) registerNew(ctx context.Context) (left bool) {
 	select {
-	case k.lookahead.registering <- struct{}{}:
-		defer func() { <-k.lookahead.registering }()
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
 	case <-ctx.Done():
 		return true
 	}
-	k.mu.Lock()
-	register := k.progress.register
+	r.mu.Lock()
+	register := r.progress.register
 	var fresh []Partition
 	if register != nil {
-		for _, t := range k.topics {
+		for _, t := range r.topics {
 			for _, l := range t.lanes {
 				p := Partition{t.name, l.partition}
-				if _, known := k.progress.registered[p]; !known {
+				if _, known := r.progress.registered[p]; !known {
 					fresh = append(fresh, p)
 				}
 			}
 		}
 	}
 	if len(fresh) == 0 {
-		k.contact.registerHold = nil // another relay may have registered them
-		k.mu.Unlock()
+		r.contact.registerHold = nil // another relay may have registered them
+		r.mu.Unlock()
 		return false
 	}
-	k.mu.Unlock()
-	// In pieces, because the client library makes an answer many times as large as
-	// it came.
+	r.mu.Unlock()
+	// kafka-go decodes a response into many times its size, so keep each one small.
 	done := 0
 	for piece := range slices.Chunk(fresh, client.PartitionsPerRequest) {
-		n, ok := k.registerPiece(ctx, register, piece)
+		n, ok := r.registerChunk(ctx, register, piece)
 		if !ok {
 			return true
 		}
@@ -177,12 +192,11 @@ func (k *Kafka) registerLanes(ctx context.Context) (left bool) {
 	return done < len(fresh)
 }
 
-// registerPiece returns how many partitions were registered, and whether the
-// others are worth a try at once.
-func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context, map[Partition]int64) error, fresh []Partition) (done int, ok bool) {
-	offsets, unknown, err := k.endOffsets(ctx, fresh)
+// registerChunk returns how many partitions it has stored, and whether the next chunk is worth trying.
+func (r *registrar) registerChunk(ctx context.Context, register func(context.Context, map[Partition]int64) error, fresh []Partition) (done int, ok bool) {
+	offsets, unknown, err := endOffsets(ctx, r.client, fresh)
 	if err == nil && len(offsets) == 0 {
-		k.noteRegistered(nil, unknown)
+		r.onRegistered(nil, unknown)
 		return 0, true
 	}
 	var v client.Verdict
@@ -198,12 +212,12 @@ func (k *Kafka) registerPiece(ctx context.Context, register func(context.Context
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			k.contact.onFailure(&k.contact.registerHold, v, fmt.Errorf("register partitions: %w", err))
+			r.contact.onFailure(&r.contact.registerHold, v, fmt.Errorf("register partitions: %w", err))
 		}
 		return 0, false
 	}
-	k.lookReadable(ctx, offsets)
-	k.noteRegistered(offsets, unknown)
+	r.readACLs.probe(ctx, offsets)
+	r.onRegistered(offsets, unknown)
 	return len(offsets), true
 }
 
@@ -237,11 +251,11 @@ func (m topicMap) lane(p Partition) *lane {
 	return nil
 }
 
-// endOffsets are those of the partitions whose leaders tell; of the others it says why not.
-func (k *Kafka) endOffsets(ctx context.Context, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
+// endOffsets returns the ends that the leaders report, and an error for each other partition.
+func endOffsets(ctx context.Context, c *client.Client, partitions []Partition) (ends map[Partition]int64, unknown map[Partition]error, err error) {
 	var answers map[client.Partition]client.Offset
-	err = k.client.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
-		answers, err = k.client.ListOffsets(call, client.Partitions(partitions), client.Latest)
+	err = c.Timeout.AskSeveral(ctx, func(call context.Context) (err error) {
+		answers, err = c.ListOffsets(call, client.Partitions(partitions), client.Latest)
 		return err
 	})
 	ends, unknown = make(map[Partition]int64), make(map[Partition]error)

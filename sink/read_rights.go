@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/segmentio/kafka-go"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
@@ -19,8 +21,8 @@ func (k *Kafka) protected() Protection {
 	p := k.protection
 	p.NoLeader = len(k.unfenced) > 0
 	if p.Tail == "" {
-		for topic := range k.unreadable {
-			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.unreadable), topic, dedup.NoReadACL)
+		for topic := range k.readACLs.unreadable {
+			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.readACLs.unreadable), topic, dedup.NoReadACL)
 			break
 		}
 	}
@@ -33,97 +35,108 @@ func (k *Kafka) protected() Protection {
 	return p
 }
 
-// lookReadable finds out, for topics that are new to us, whether our successor will
-// be able to read what we write there. Nothing waits for the answer.
-func (k *Kafka) lookReadable(ctx context.Context, ends map[Partition]int64) {
+// readACLProbe finds out whether the principal may read the topics that it writes. Without READ the next
+// relay's deduplication scan fails, and nothing else would show that earlier. Its methods take the sink's mutex.
+type readACLProbe struct {
+	mu     *sync.Mutex // the sink's
+	client *client.Client
+	log    *zap.Logger
+	topics topicMap
+	group  *errgroup.Group // runs the requests; set by Run
+
+	unreadable map[string]bool
+}
+
+// probe starts a background fetch at these offsets for the topics that were not probed yet.
+func (p *readACLProbe) probe(ctx context.Context, ends map[Partition]int64) {
 	probes, topics := make(map[int32]map[client.Partition]int64), make(map[int32][]*topic)
-	k.mu.Lock()
-	for p, end := range ends {
-		t := k.topics[p.Topic]
-		if t == nil || t.looked || int(p.Number) >= len(t.lanes) || t.lanes[p.Number].leader < 0 {
+	p.mu.Lock()
+	for at, end := range ends {
+		t := p.topics[at.Topic]
+		if t == nil || t.looked || int(at.Number) >= len(t.lanes) || t.lanes[at.Number].leader < 0 {
 			continue
 		}
-		t.looked = true // the right is the topic's: one partition is enough
-		id := t.lanes[p.Number].leader
+		t.looked = true // ACLs apply to topics, so one partition is enough
+		id := t.lanes[at.Number].leader
 		if probes[id] == nil {
 			probes[id] = make(map[client.Partition]int64)
 		}
-		probes[id][p] = end
+		probes[id][at] = end
 		topics[id] = append(topics[id], t)
 	}
-	k.mu.Unlock()
+	p.mu.Unlock()
 	for id, ends := range probes {
-		k.group.Go(func() error {
-			k.askReadable(ctx, id, ends, topics[id])
+		p.group.Go(func() error {
+			p.probeBroker(ctx, id, ends, topics[id])
 			return nil
 		})
 	}
 }
 
-func (k *Kafka) askReadable(ctx context.Context, broker int32, ends map[client.Partition]int64, topics []*topic) {
-	readable, err := k.client.ProbeReadACL(ctx, broker, ends)
+func (p *readACLProbe) probeBroker(ctx context.Context, broker int32, ends map[client.Partition]int64, topics []*topic) {
+	readable, err := p.client.ProbeReadACL(ctx, broker, ends)
 	if err != nil {
-		k.log.Debug("rights to read not known", zap.Error(err))
-		k.mu.Lock()
-		defer k.mu.Unlock()
+		p.log.Debug("rights to read not known", zap.Error(err))
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		for _, t := range topics {
-			t.looked = false // watchRights asks again
+			t.looked = false // watchRights probes it again
 		}
 		return
 	}
 	for topic, allowed := range readable {
 		if allowed {
-			k.canRead(topic)
+			p.onAllowed(topic)
 		} else {
-			k.cannotRead(topic)
+			p.onDenied(topic)
 		}
 	}
 }
 
-func (k *Kafka) cannotRead(topic string) {
-	k.mu.Lock()
-	first := len(k.unreadable) == 0
-	k.unreadable[topic] = true
-	k.mu.Unlock()
+func (p *readACLProbe) onDenied(topic string) {
+	p.mu.Lock()
+	first := len(p.unreadable) == 0
+	p.unreadable[topic] = true
+	p.mu.Unlock()
 	if first {
-		k.log.Warn("what is written cannot be read: what is in flight when this process is killed comes again",
+		p.log.Warn("what is written cannot be read: what is in flight when this process is killed comes again",
 			zap.String("topic", topic), zap.Error(kafka.TopicAuthorizationFailed), zap.String("hint", "grant READ on the topics to walpost's principal"))
 	}
 }
 
-func (k *Kafka) canRead(topic string) {
-	k.mu.Lock()
-	last := k.unreadable[topic] && len(k.unreadable) == 1
-	delete(k.unreadable, topic)
-	k.mu.Unlock()
+func (p *readACLProbe) onAllowed(topic string) {
+	p.mu.Lock()
+	last := p.unreadable[topic] && len(p.unreadable) == 1
+	delete(p.unreadable, topic)
+	p.mu.Unlock()
 	if last {
-		k.log.Info("what is written can be read")
+		p.log.Info("what is written can be read")
 	}
 }
 
-// lookReadableAgain asks for topics that we could not read: the right may be there now.
-func (k *Kafka) lookReadableAgain(ctx context.Context) {
-	k.mu.Lock()
-	names := slices.Collect(maps.Keys(k.unreadable))
-	k.mu.Unlock()
-	k.lookAt(ctx, names)
+// reprobeDenied checks whether the missing ACLs have been granted.
+func (p *readACLProbe) reprobeDenied(ctx context.Context) {
+	p.mu.Lock()
+	names := slices.Collect(maps.Keys(p.unreadable))
+	p.mu.Unlock()
+	p.reprobe(ctx, names)
 }
 
-// lookAt asks for topics that were looked at before, and not for more than one answer has.
-func (k *Kafka) lookAt(ctx context.Context, names []string) {
-	k.mu.Lock()
+// reprobe probes topics again, at most as many as fit one request.
+func (p *readACLProbe) reprobe(ctx context.Context, names []string) {
+	p.mu.Lock()
 	var partitions []Partition
 	for _, name := range names {
-		if t := k.topics[name]; t != nil && len(partitions) < client.TopicsPerRequest {
+		if t := p.topics[name]; t != nil && len(partitions) < client.TopicsPerRequest {
 			t.looked = false
 			partitions = append(partitions, Partition{name, 0})
 		}
 	}
-	k.mu.Unlock()
+	p.mu.Unlock()
 	if len(partitions) == 0 {
 		return
 	}
-	if ends, _, err := k.endOffsets(ctx, partitions); err == nil {
-		k.lookReadable(ctx, ends)
+	if ends, _, err := endOffsets(ctx, p.client, partitions); err == nil {
+		p.probe(ctx, ends)
 	}
 }

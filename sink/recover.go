@@ -103,7 +103,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		return context.Cause(ctx)
 	}
 	started := time.Now()
-	tried := k.registerAhead(r)
+	tried := k.registrar.begin(&r)
 	budget := k.dedup.StartupBudget()
 	k.mu.Lock()
 	own := producerIDs(r.Producers, k.producers.own)
@@ -190,7 +190,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 // newDedupReader returns a reader that reports its failures in the sink's status.
 func newDedupReader(k *Kafka) *dedup.Reader {
 	r := dedup.NewReader(k.client)
-	r.Log, r.Limits, r.OnRetry, r.OnUnreadable = k.log, &k.timing.protect, k.askMetadata, k.cannotRead
+	r.Log, r.Limits, r.OnRetry, r.OnUnreadable = k.log, &k.timing.protect, k.askMetadata, k.readACLs.onDenied
 	r.Serving = func() bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -24,7 +24,7 @@ func (k *Kafka) watchRights(ctx context.Context) error {
 			certificate = k.followCertificate(ctx, certificate)
 			k.lookFence(ctx)
 		}
-		k.lookAt(ctx, k.written(all))
+		k.readACLs.reprobe(ctx, k.readACLs.sample(all))
 	}
 	return nil
 }
@@ -61,12 +61,12 @@ func (k *Kafka) lookFence(ctx context.Context) {
 	}
 }
 
-// written gives some topics that we have written, others each time. Without all, they are those whose right is not known.
-func (k *Kafka) written(all bool) []string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// sample returns a random request's worth of the topics in use. Unless all is set, only unprobed ones count.
+func (p *readACLProbe) sample(all bool) []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	var names []string
-	for name, t := range k.topics { // in no order
+	for name, t := range p.topics { // in random order
 		if len(names) == client.TopicsPerRequest {
 			break
 		}

@@ -178,7 +178,7 @@ func (k *Kafka) updateMetadata(ctx context.Context) (incomplete bool, err error)
 	k.mu.Lock()
 	k.quarantineBlocked()
 	k.mu.Unlock()
-	return k.registerLanes(ctx) || s.incomplete, err
+	return k.registrar.registerNew(ctx) || s.incomplete, err
 }
 
 // survey is what came of asking for all topics, piece by piece.
