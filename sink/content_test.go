@@ -34,7 +34,7 @@ func ran(t *testing.T, c *kfake.Cluster, records ...*Record) Producer {
 	r.submit(t, records...)
 	r.until(t, "everything acked", func() bool { return r.ackedTotal() == len(records) })
 	must.OK(t, r.stop())
-	return Producer{r.producer.id, r.producer.epoch}
+	return Producer{r.session.current.id, r.session.current.epoch}
 }
 
 // again submits records to a sink that has recovered, and returns what it sent.

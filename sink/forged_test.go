@@ -23,7 +23,7 @@ func testForgedEpoch(t *testing.T) {
 	r.sendAll(t, 10)
 	r.drained(t)
 	r.Kafka.mu.Lock()
-	ours := r.producer.id
+	ours := r.session.current.id
 	r.Kafka.mu.Unlock()
 	var refused atomic.Int32
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Err: kerr.InvalidProducerEpoch, Count: -1, When: func(req kmsg.Request) bool {

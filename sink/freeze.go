@@ -43,9 +43,9 @@ func (s *freezes) noteRunning() int {
 func (k *Kafka) checkFreeze(b *broker) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for (k.idTaken || k.freezes.noteRunning() != k.freezesProven) && !k.closed {
-		k.wantsEpoch = true
-		k.askSession()
+	for (k.session.idTaken || k.freezes.noteRunning() != k.session.freezesProven) && !k.closed {
+		k.session.wantsEpoch = true
+		k.session.requestUpdate()
 		b.mayTake.Wait() // use and close wake all
 	}
 	return !k.closed

@@ -73,7 +73,7 @@ func testSuccessorSeenByRenewal(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	initProducer(t, c, producer{id: -1, epoch: -1})
-	if _, err := r.renew(r.ctx); err != nil {
+	if _, err := r.session.renew(r.ctx); err != nil {
 		t.Fatal(err)
 	}
 	arrived := neverAnswered(c)
@@ -91,14 +91,14 @@ func testRenewalWithoutAnswer(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "t"))
 	r := owner(t, c)
 	r.Kafka.mu.Lock()
-	own := r.owned
+	own := r.session.owned
 	r.Kafka.mu.Unlock()
 	var lost atomic.Bool
 	c.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		lost.Store(true)
 		return nil, io.ErrUnexpectedEOF, true
 	})
-	if _, err := r.renew(r.ctx); err != nil || !lost.Load() {
+	if _, err := r.session.renew(r.ctx); err != nil || !lost.Load() {
 		t.Fatalf("renewal: %v, asked %t", err, lost.Load())
 	}
 	initProducer(t, c, own) // what the cluster has done with the request

@@ -98,6 +98,7 @@ type Kafka struct {
 	progress   progress
 	readACLs   readACLProbe
 	registrar  registrar
+	session    session
 	producerState
 	asideState
 }
@@ -108,34 +109,18 @@ type producerState struct {
 	topics       topicMap
 	lookahead    lookahead
 	brokers      brokerMap
-	cluster      string   // the cluster's id; empty: not known yet
-	certificate  error    // see Status.Certificate
-	namedCluster string   // the id of the cluster to which the configured addresses led last; empty: not known
-	producer     producer // new batches are written with it; not known until the cluster gave one
-	owned        producer // what the cluster has for our transactional id; its epoch may be newer
+	cluster      string // the cluster's id; empty: not known yet
+	certificate  error  // see Status.Certificate
+	namedCluster string // the id of the cluster to which the configured addresses led last; empty: not known
 
 	// Since Recover:
-	transactional     string                           // the transactional id; empty: none
 	atStart           map[client.Partition]dedup.Write // our newest batches there
 	predecessorsWrote bool                             // earlier relays have written to this cluster
 	replay            replay                           // events in Kafka that PostgreSQL sends again
 	alreadyThere      []Ack                            // of waiting records that turned out to be in Kafka
-	producers         producers
-	protection        Protection
-	quotaSlowed       bool               // a quota has slowed us down, and will do so at the next start
-	fencing           chan struct{}      // has a token in it while the transactional id is taken
-	recovery          *Recovery          // the newest
-	withoutFence      *Recovery          // the newest, if it has no fence; else nil
-	unfenced          map[Partition]bool // had no leader when the others were fenced, and were not written since
-	deleted           []string           // see Status.Deleted; it is replaced, and never changed
-	wantsEpoch        bool               // a lane waits for a higher epoch
-	epochDisputed     bool               // a partition says that our producer has a newer epoch
-	idForgotten       bool               // a partition says that the cluster does not know our producer id
-	idTaken           bool               // another relay has the transactional id
-	freezesAsked      int                // how many freezes there were when we last asked for a session
-	freezesProven     int                // how many freezes there were when we asked for the session that we got last
-	unanswered        bool               // a renewal has no answer: the cluster may hold the next epoch of owned
-	sessionWanted     chan struct{}      // a token asks for a new session
+	scanOff           string                           // see Protection.Tail
+	quotaSlowed       bool                             // a quota has slowed us down, and will do so at the next start
+	deleted           []string                         // see Status.Deleted; it is replaced, and never changed
 	closed            bool
 
 	acked      uint64
@@ -188,12 +173,9 @@ func New(opt Options) (*Kafka, error) {
 		kafkaClient: kafkaClient{opt: opt, log: opt.Log, observer: opt.Observer, timing: usualTiming()},
 		refresh:     make(chan struct{}, 1),
 		producerState: producerState{
-			topics:        make(topicMap),
-			lookahead:     lookahead{topics: make(map[string]bool)},
-			brokers:       make(brokerMap),
-			sessionWanted: make(chan struct{}, 1),
-			fencing:       make(chan struct{}, 1),
-			producers:     producers{turn: make(chan struct{}, 1)},
+			topics:    make(topicMap),
+			lookahead: lookahead{topics: make(map[string]bool)},
+			brokers:   make(brokerMap),
 		},
 		asideState: asideState{
 			doubts:    make(chan struct{}, 1),
@@ -219,6 +201,11 @@ func New(opt Options) (*Kafka, error) {
 	k.registrar = registrar{
 		mu: &k.mu, client: k.client, contact: &k.contact, topics: k.topics, progress: &k.progress, readACLs: &k.readACLs,
 		onRegistered: k.noteRegistered, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
+	}
+	k.session = session{
+		mu: &k.mu, coordinator: coordinator{k.client}, contact: &k.contact, log: k.log, timing: &k.timing,
+		freezes: &k.freezes, newBudget: k.dedup.NewBudget, brokers: k.brokers, refresh: k.refresh,
+		producers: producers{turn: make(chan struct{}, 1)}, wanted: make(chan struct{}, 1), fencing: make(chan struct{}, 1),
 	}
 	return k, nil
 }

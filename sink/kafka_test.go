@@ -329,7 +329,7 @@ func testForgottenProducerID(t *testing.T) {
 	r.sendAll(t, 10)
 	r.drained(t)
 	r.Kafka.mu.Lock()
-	forgotten := r.producer.id
+	forgotten := r.session.current.id
 	r.Kafka.mu.Unlock()
 	c.Fault(kfake.Fault{Keys: produceKey, Topic: "t", Err: kerr.InvalidProducerIDMapping, Count: -1, When: func(req kmsg.Request) bool {
 		return batches(req)[0].ProducerID == forgotten

@@ -232,8 +232,8 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 		k.wrote(l, offset)
 	}
 	k.progress.onAcked(l, end, b.newest)
-	if len(k.unfenced) > 0 {
-		delete(k.unfenced, p) // our batch has shut out older ones
+	if len(k.session.unfenced) > 0 {
+		delete(k.session.unfenced, p) // our batch has shut out older ones
 	}
 	l.endOffset = max(end, int64(b.n))
 	if l.aside {
@@ -369,10 +369,10 @@ var renewedEpoch = client.Verdict{Class: client.Passing, Reason: "renewed_epoch"
 // relay has the id.
 var disputed = client.Verdict{Class: client.Passing, Reason: "disputed_epoch", Hint: "nothing: the cluster is asked whether another relay has taken over"}
 
-// renewed says whether we have taken a newer epoch than the lane writes with. Another relay
-// may have one that is newer still; the next session finds that out. The mutex is held.
-func (k *Kafka) renewed(l *lane) bool {
-	return k.owned.known && k.owned.id == l.producer.id && k.owned.epoch > l.producer.epoch
+// renewed reports whether this relay has taken a newer epoch than the lane writes with. Whether another relay
+// has a still newer one shows at the next update. The mutex is held.
+func (s *session) renewed(l *lane) bool {
+	return s.owned.known && s.owned.id == l.producer.id && s.owned.epoch > l.producer.epoch
 }
 
 // begun says whether the broker may know sequences of the lane's epoch. Then no lane may begin at 0 in that
@@ -385,9 +385,9 @@ func (l *lane) begun() bool { return l.producer.known }
 func (k *Kafka) bumpEpoch(l *lane) {
 	k.suspect(l)
 	l.seq, l.maybeStored = 0, 0
-	if l.producer == k.producer {
-		k.wantsEpoch = true
-		k.askSession()
+	if l.producer == k.session.current {
+		k.session.wantsEpoch = true
+		k.session.requestUpdate()
 	}
 	l.producer.known = false // takes the newest when it is sent again
 }

@@ -77,9 +77,9 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 // brokerObstacle is the half of obstacle that is the same for all healthy, or all troubled, lanes of a broker. The mutex is held.
 func (k *Kafka) brokerObstacle(b *broker, troubled bool) obstacle {
 	switch {
-	case !k.producer.known:
+	case !k.session.current.known:
 		return sessionMissing
-	case k.wantsEpoch:
+	case k.session.wantsEpoch:
 		return epochWanted
 	case b.doubtful:
 		return addressUnsure

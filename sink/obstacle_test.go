@@ -14,15 +14,15 @@ func TestStatusNamesTheObstacle(t *testing.T) {
 		countUnsure:      func(_ *Kafka, l *lane, _ *broker) { l.topic.countDoubted = true },
 		topicHeld:        func(_ *Kafka, l *lane, _ *broker) { l.topic.hold = &Hold{} },
 		leaderMissing:    func(_ *Kafka, l *lane, _ *broker) { l.leader = -1 },
-		sessionMissing:   func(k *Kafka, _ *lane, _ *broker) { k.producer.known = false },
-		epochWanted:      func(k *Kafka, _ *lane, _ *broker) { k.wantsEpoch = true },
+		sessionMissing:   func(k *Kafka, _ *lane, _ *broker) { k.session.current.known = false },
+		epochWanted:      func(k *Kafka, _ *lane, _ *broker) { k.session.wantsEpoch = true },
 		addressUnsure:    func(_ *Kafka, _ *lane, b *broker) { b.doubtful = true },
 		overQuota:        func(_ *Kafka, _ *lane, b *broker) { b.throttled = time.Now().Add(time.Hour) },
 		brokerBusy:       func(_ *Kafka, _ *lane, b *broker) { b.underWay = 1 },
 	} {
 		b, l := &broker{id: 1}, &lane{topic: &topic{name: "t"}, partition: 3, leader: 1}
 		l.topic.lanes, l.queue.count = []*lane{l}, 1
-		k := &Kafka{producerState: producerState{brokers: map[int32]*broker{1: b}, topics: map[string]*topic{"t": l.topic}, producer: producer{known: true}}}
+		k := &Kafka{producerState: producerState{brokers: map[int32]*broker{1: b}, topics: map[string]*topic{"t": l.topic}}, session: session{current: producer{known: true}}}
 		cause(k, l, b)
 		text := ""
 		if want != noObstacle {

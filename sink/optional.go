@@ -46,31 +46,31 @@ func (e *noFenceError) explain() (cause, hint string) {
 // Unwrap gives the cause.
 func (e *noFenceError) Unwrap() error { return e.err }
 
-// regain tries to get the fence that Recover had to do without. Until it has it, lanes
+// regainFence tries to get the fence that Recover had to do without. Until it has it, lanes
 // write under another producer id, which nothing here touches. It reports whether it is
 // worth another try.
-func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
+func (s *session) regainFence(ctx context.Context, topics topicMap, progress *progress) (again bool, err error) {
 	select {
-	case k.fencing <- struct{}{}:
-		defer func() { <-k.fencing }()
+	case s.fencing <- struct{}{}:
+		defer func() { <-s.fencing }()
 	default:
 		return true, nil // Recover is at it
 	}
-	k.mu.Lock()
-	r := k.withoutFence
-	busy := r != nil && k.topics.hasUnsettledBatchOfOther(k.producer.id)
+	s.mu.Lock()
+	r := s.withoutFence
+	busy := r != nil && topics.hasUnsettledBatchOfOther(s.current.id)
 	var offsets map[Partition]int64
 	if r != nil {
 		offsets = maps.Clone(r.Offsets)
 	}
-	for p := range k.unfenced {
+	for p := range s.unfenced {
 		delete(offsets, p) // the transaction would not end
 	}
 	maps.DeleteFunc(offsets, func(p Partition, _ int64) bool {
-		_, there := k.progress.registered[p]
+		_, there := progress.registered[p]
 		return !there // else it would not begin
 	})
-	k.mu.Unlock()
+	s.mu.Unlock()
 	if r == nil || busy {
 		return busy, nil
 	}
@@ -78,32 +78,32 @@ func (k *Kafka) regain(ctx context.Context) (again bool, err error) {
 		return true, nil // the id may be another relay's by now
 	}
 	// This asks without changing anything: no transaction has such a producer.
-	if err := k.stillOurs(ctx, r.TransactionalID, producer{id: -1, epoch: -1}); err != nil {
+	if err := s.coordinator.stillOurs(ctx, r.TransactionalID, producer{id: -1, epoch: -1}); err != nil {
 		return true, nil
 	}
 	// An instance that was frozen learns here that it has a successor.
-	if err := k.registerProducers(ctx); err != nil {
+	if err := s.registerProducers(ctx); err != nil {
 		return true, nil
 	}
-	f := &fence{k: k, id: r.TransactionalID, of: r, budget: k.dedup.NewBudget(0).NextStep(true)}
-	session, err := f.take(ctx, offsets)
-	k.mu.Lock()
-	k.contact.sessionHold = nil // delivery does not wait for this
-	k.mu.Unlock()
+	f := &fence{session: s, id: r.TransactionalID, of: r, budget: s.newBudget(0).NextStep(true)}
+	next, err := f.take(ctx, offsets)
+	s.mu.Lock()
+	s.contact.sessionHold = nil // delivery does not wait for this
+	s.mu.Unlock()
 	if err != nil {
 		if ctx.Err() != nil || !IsFenced(err) {
-			k.log.Debug("still no fence", zap.Error(err))
+			s.log.Debug("still no fence", zap.Error(err))
 			return true, nil
 		}
 		return false, err
 	}
-	if err := k.adopt(ctx, session); err != nil {
+	if err := s.adopt(ctx, next); err != nil {
 		return true, nil
 	}
-	k.mu.Lock()
-	k.transactional, k.withoutFence, k.protection.Fence, k.protection.NoCoordinator = r.TransactionalID, nil, "", false
-	k.mu.Unlock()
-	k.log.Info("the fence is back: no older instance can write any more", zap.String("transactional_id", r.TransactionalID), zap.Int64("producer_id", session.id))
+	s.mu.Lock()
+	s.transactionalID, s.withoutFence, s.fenceOff, s.noCoordinator = r.TransactionalID, nil, "", false
+	s.mu.Unlock()
+	s.log.Info("the fence is back: no older instance can write any more", zap.String("transactional_id", r.TransactionalID), zap.Int64("producer_id", next.id))
 	return false, nil
 }
 
@@ -119,10 +119,10 @@ func (m topicMap) hasUnsettledBatchOfOther(producerID int64) bool {
 	return false
 }
 
-// coordinates says whether the cluster ever had a transaction coordinator.
-func (k *Kafka) coordinates(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
+// everExisted reports whether the cluster ever had a transaction coordinator. In doubt it says yes.
+func (c coordinator) everExisted(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed())
 	defer cancel()
-	cluster, err := k.client.Metadata(ctx, []string{client.TransactionTopic})
+	cluster, err := c.client.Metadata(ctx, []string{client.TransactionTopic})
 	return err != nil || len(cluster.Topics) == 0 || kafka.Error(cluster.Topics[0].ErrorCode) != kafka.UnknownTopicOrPartition
 }

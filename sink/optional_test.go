@@ -301,7 +301,7 @@ func testRenewedEpoch(t *testing.T) {
 		r.until(t, "a renewal", func() bool {
 			r.Kafka.mu.Lock()
 			defer r.Kafka.mu.Unlock()
-			return r.owned.epoch > r.producer.epoch
+			return r.session.owned.epoch > r.session.current.epoch
 		})
 		r.sendAll(t, 10)
 		r.drained(t)
@@ -325,7 +325,7 @@ func testNoRenewalDuringTheFence(t *testing.T) {
 		return nil, nil, false
 	})
 	must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "id", RegisterProducers: func(ctx context.Context, _ []Producer) error {
-		_, err := r.renew(ctx)
+		_, err := r.session.renew(ctx)
 		return err
 	}}))
 	if asked.Load() > 0 {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
 // Producer is who wrote a record, as the broker names it: every batch carries it.
@@ -73,45 +74,81 @@ func (p *producers) begin(r *Recovery, own producer) {
 	p.passed, p.outdated = false, false
 }
 
-// pass is called when Progress gives out the ends that were read, and whenever it is
-// called after that. The second call shows that the caller has taken them over: what
-// lies after them is ours. The mutex is held.
-func (k *Kafka) pass() {
-	p := &k.producers
+// session owns the producer id and epoch under which batches are written, and the transactional id that
+// fences other relays. The sink's mutex guards its state, and its methods take that unless they say otherwise.
+type session struct {
+	mu          *sync.Mutex // the sink's
+	coordinator coordinator
+	contact     *contact
+	log         *zap.Logger
+	timing      *timing
+	freezes     *freezes
+	newBudget   func(time.Duration) *dedup.Budget // how long a fence may fail
+	brokers     brokerMap                         // their senders wait for a producer
+	refresh     chan struct{}                     // requests fresh metadata
+
+	current   producer // for new batches; not known until the cluster has given one
+	owned     producer // what the coordinator has for the transactional id; its epoch may be newer
+	producers producers
+
+	// Why the producer has to change.
+	wanted        chan struct{} // see requestUpdate
+	wantsEpoch    bool          // a lane waits for a higher epoch
+	epochDisputed bool          // a partition has seen a newer epoch of this producer
+	idForgotten   bool          // a partition says that the cluster does not know the producer id
+	idTaken       bool          // another relay has the transactional id
+	unanswered    bool          // a renewal got no response, so the coordinator may have the epoch after owned
+	freezesAsked  int           // the number of freezes at the last update
+	freezesProven int           // the same for the last update that gave a producer
+
+	// The fence.
+	transactionalID string             // empty while there is no fence
+	fencing         chan struct{}      // held while the transactional id is being taken
+	fenceOff        string             // see Protection.Fence
+	noCoordinator   bool               // see Protection.NoCoordinator
+	recovery        *Recovery          // the latest
+	withoutFence    *Recovery          // the latest, if regainFence should try to get its fence
+	unfenced        map[Partition]bool // had no leader during the fence, and were not written since
+}
+
+// onEndsReported is called each time Progress runs once the scanned ends have been reported. The second call
+// shows that the caller has stored them, so everything after them is this relay's. The mutex is held.
+func (s *session) onEndsReported() {
+	p := &s.producers
 	if p.passed && p.unknown {
 		p.before, p.unknown, p.outdated = []Producer{others}, false, true
-		k.askSession()
+		s.requestUpdate()
 	}
 	p.passed = true
 }
 
-// registerProducers makes the list durable. It tries until it can, or ctx ends.
-func (k *Kafka) registerProducers(ctx context.Context) error {
+// registerProducers stores the list of producers in the checkpoint. It retries until it succeeds or ctx ends.
+func (s *session) registerProducers(ctx context.Context) error {
 	select {
-	case k.producers.turn <- struct{}{}:
-		defer func() { <-k.producers.turn }()
+	case s.producers.turn <- struct{}{}:
+		defer func() { <-s.producers.turn }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	for attempt := 1; ; attempt++ {
-		k.mu.Lock()
-		register, list := k.producers.register, k.producers.list()
-		k.mu.Unlock()
+		s.mu.Lock()
+		register, list := s.producers.register, s.producers.list()
+		s.mu.Unlock()
 		if register == nil {
 			return nil
 		}
 		err := register(ctx, list)
 		if err == nil {
-			k.mu.Lock()
-			k.contact.producerHold = nil
-			k.mu.Unlock()
+			s.mu.Lock()
+			s.contact.producerHold = nil
+			s.mu.Unlock()
 			return nil
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		k.contact.onFailure(&k.contact.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
-		if retry.Wait(ctx, k.timing.Backoff(client.Passing, attempt)) != nil {
+		s.contact.onFailure(&s.contact.producerHold, notRegisteredFor(err), fmt.Errorf("register the producer id: %w", err))
+		if retry.Wait(ctx, s.timing.Backoff(client.Passing, attempt)) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -122,14 +159,14 @@ func (k *Kafka) registerProducers(ctx context.Context) error {
 // id alive.
 func (k *Kafka) sessions(ctx context.Context) error {
 	if !k.opt.AwaitRecovery {
-		session, err := (&fence{k: k}).plain(ctx)
+		session, err := (&fence{session: &k.session}).plain(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		k.use(session)
+		k.session.use(session)
 		k.log.Info("producer ready", zap.Int64("producer_id", session.id))
 	}
 	every, most := k.timing.renewFirst, k.timing.renewMost
@@ -145,7 +182,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 			return nil
 		case <-renew.C:
 			var expired bool
-			if expired, err = k.renew(ctx); expired {
+			if expired, err = k.session.renew(ctx); expired {
 				most = max(every/2, time.Second) // this cluster forgets sooner than others
 			}
 			every = min(2*every, most)
@@ -153,14 +190,14 @@ func (k *Kafka) sessions(ctx context.Context) error {
 		case <-regain.C:
 			k.readACLs.reprobeDenied(ctx)
 			var missing bool
-			if missing, err = k.regain(ctx); missing {
+			if missing, err = k.session.regainFence(ctx, k.topics, &k.progress); missing {
 				pause = min(2*pause, k.timing.regainMost)
 			} else {
 				pause = k.timing.regainFirst
 			}
 			regain.Reset(pause)
-		case <-k.sessionWanted:
-			err = k.newSession(ctx)
+		case <-k.session.wanted:
+			err = k.session.update(ctx)
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -171,40 +208,41 @@ func (k *Kafka) sessions(ctx context.Context) error {
 	}
 }
 
-func (k *Kafka) askSession() {
-	signal(k.sessionWanted)
+// requestUpdate makes the session loop call update.
+func (s *session) requestUpdate() {
+	signal(s.wanted)
 }
 
 // forged says why there is no fence once a partition refuses our producer, which no other relay has.
 const forged = "somebody else has written to a topic under the relay's producer id; find out who may write the topics"
 
-// newSession does what it was asked for: a higher epoch, another producer id, or a shorter list.
-func (k *Kafka) newSession(ctx context.Context) error {
-	asked := k.freezes.noteRunning()
-	k.mu.Lock()
-	bump, outdated := k.wantsEpoch, k.producers.outdated
-	slept := asked != k.freezesAsked
-	k.freezesAsked = asked
-	own, writing, id := k.owned, k.producer, k.transactional
-	dispute, forgotten := bump && k.epochDisputed, k.idForgotten
-	k.producers.outdated = false
-	recovery, unanswered := k.recovery, k.unanswered
-	k.mu.Unlock()
+// update gets what was requested: a higher epoch, another producer id, or a shorter list of producers.
+func (s *session) update(ctx context.Context) error {
+	asked := s.freezes.noteRunning()
+	s.mu.Lock()
+	bump, outdated := s.wantsEpoch, s.producers.outdated
+	slept := asked != s.freezesAsked
+	s.freezesAsked = asked
+	own, writing, id := s.owned, s.current, s.transactionalID
+	dispute, forgotten := bump && s.epochDisputed, s.idForgotten
+	s.producers.outdated = false
+	recovery, unanswered := s.recovery, s.unanswered
+	s.mu.Unlock()
 	if !bump {
 		if outdated {
-			return k.registerProducers(ctx)
+			return s.registerProducers(ctx)
 		}
 		return nil
 	}
 	if slept {
-		k.client.CloseIdle() // connections are of no use after a freeze
+		s.coordinator.client.CloseIdle() // connections are of no use after a freeze
 	}
-	f := &fence{k: k, id: id, budget: k.dedup.NewBudget(k.timing.protect.Total), unanswered: unanswered}
+	f := &fence{session: s, id: id, budget: s.newBudget(s.timing.protect.Total), unanswered: unanswered}
 	var next producer
 	var err error
 	switch {
 	case id != "" && dispute:
-		if err = f.try(ctx, func(call context.Context) error { return k.stillOurs(call, id, own) }); err != nil {
+		if err = f.try(ctx, func(call context.Context) error { return s.coordinator.stillOurs(call, id, own) }); err != nil {
 			if ctx.Err() == nil && !IsFenced(err) {
 				err = &FencedError{id, err} // it may be true
 			}
@@ -212,21 +250,21 @@ func (k *Kafka) newSession(ctx context.Context) error {
 		}
 		// No other relay has it. The cluster would give the same producer again for this id.
 		f.off, f.id = forged, ""
-		k.log.Error("no fence: "+forged, zap.String("transactional_id", id), zap.Int64("producer_id", own.id))
+		s.log.Error("no fence: "+forged, zap.String("transactional_id", id), zap.Int64("producer_id", own.id))
 		next, err = f.plain(ctx)
 	case id != "":
 		// First whether the id is ours: see stillOurs.
-		if err = f.try(ctx, func(call context.Context) error { return k.maybeOurs(call, id, own) }); err == nil {
+		if err = f.try(ctx, func(call context.Context) error { return s.maybeOurs(call, id, own) }); err == nil {
 			next, err = f.init(ctx, own)
 		}
 		if f.unanswered && IsFenced(err) && recovery != nil && recovery.stillClaimed(ctx) {
 			// The cluster had raised the epoch for us, and its answer was lost. Then another broker became the coordinator:
 			// that one knows the epoch, and not who asked for it.
-			k.log.Info("the transactional id is taken again", zap.String("transactional_id", id), zap.Error(err))
+			s.log.Info("the transactional id is taken again", zap.String("transactional_id", id), zap.Error(err))
 			next, err = f.init(ctx, producer{id: -1, epoch: -1})
 		}
-		if IsFenced(err) && recovery != nil && k.coordinatorWentBack(ctx, id, own) && recovery.stillClaimed(ctx) {
-			k.log.Warn("the transaction coordinator has lost its newest state, as on a disk that was set back: the transactional id is taken again", zap.String("transactional_id", id))
+		if IsFenced(err) && recovery != nil && s.coordinator.wentBack(ctx, id, own) && recovery.stillClaimed(ctx) {
+			s.log.Warn("the transaction coordinator has lost its newest state, as on a disk that was set back: the transactional id is taken again", zap.String("transactional_id", id))
 			// Partitions that have lost nothing refuse a lower epoch than they have seen.
 			for next, err = f.init(ctx, producer{id: -1, epoch: -1}); err == nil && next.id == own.id && next.epoch <= own.epoch; {
 				next, err = f.init(ctx, next)
@@ -244,38 +282,39 @@ func (k *Kafka) newSession(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = k.adopt(ctx, next); err == nil && f.id != id {
-		k.mu.Lock()
-		k.transactional, k.withoutFence, k.protection.Fence, k.protection.NoCoordinator = "", k.recovery, f.off, f.inVain
+	if err = s.adopt(ctx, next); err == nil && f.id != id {
+		s.mu.Lock()
+		s.transactionalID, s.withoutFence, s.fenceOff, s.noCoordinator = "", s.recovery, f.off, f.inVain
 		if dispute {
-			k.withoutFence = nil // the next start tries it
+			s.withoutFence = nil // the next start tries it
 		}
-		k.mu.Unlock()
+		s.mu.Unlock()
 	}
 	return err
 }
 
-// adopt makes a producer durable, and only then lets lanes write with it.
-func (k *Kafka) adopt(ctx context.Context, next producer) error {
-	k.mu.Lock()
-	k.producers.own = append(k.producers.own, Producer{next.id, next.epoch})
-	if n := len(k.producers.own); n > maxProducers {
-		k.producers.own = slices.Delete(k.producers.own, 0, n-maxProducers)
+// adopt stores a producer in the checkpoint, and only then lets lanes write with it.
+func (s *session) adopt(ctx context.Context, next producer) error {
+	s.mu.Lock()
+	s.producers.own = append(s.producers.own, Producer{next.id, next.epoch})
+	if n := len(s.producers.own); n > maxProducers {
+		s.producers.own = slices.Delete(s.producers.own, 0, n-maxProducers)
 	}
-	k.mu.Unlock()
-	if err := k.registerProducers(ctx); err != nil {
+	s.mu.Unlock()
+	if err := s.registerProducers(ctx); err != nil {
 		return err
 	}
-	k.use(next)
+	s.use(next)
 	return nil
 }
 
-func (k *Kafka) use(session producer) {
-	k.mu.Lock()
-	k.producer, k.owned, k.wantsEpoch, k.epochDisputed, k.idForgotten = session, session, false, false, false
-	k.idTaken, k.unanswered, k.freezesProven = false, false, k.freezesAsked
-	k.brokers.wakeSenders()
-	k.mu.Unlock()
+// use lets new batches be written with next.
+func (s *session) use(next producer) {
+	s.mu.Lock()
+	s.current, s.owned, s.wantsEpoch, s.epochDisputed, s.idForgotten = next, next, false, false, false
+	s.idTaken, s.unanswered, s.freezesProven = false, false, s.freezesAsked
+	s.brokers.wakeSenders()
+	s.mu.Unlock()
 }
 
 // renew keeps the cluster from forgetting the transactional id, which it does when
@@ -287,61 +326,64 @@ func (k *Kafka) use(session producer) {
 // valid as long as the new one has not written. Nothing waits for the answer, and an
 // error is no harm: the next call comes soon, and may repeat itself. It reports
 // whether the id had expired all the same, or had no epoch left.
-func (k *Kafka) renew(ctx context.Context) (expired bool, err error) {
+func (s *session) renew(ctx context.Context) (expired bool, err error) {
 	select {
-	case k.fencing <- struct{}{}:
+	case s.fencing <- struct{}{}:
 	default:
 		return false, nil // Recover takes the id, and a request with our older epoch would break its fence off
 	}
-	letRecover := sync.OnceFunc(func() { <-k.fencing })
+	letRecover := sync.OnceFunc(func() { <-s.fencing })
 	defer letRecover()
-	k.mu.Lock()
-	own, id := k.owned, k.transactional
-	k.mu.Unlock()
+	s.mu.Lock()
+	own, id := s.owned, s.transactionalID
+	s.mu.Unlock()
 	if id == "" || !own.known {
 		return false, nil
 	}
 	next, asked := own, false
-	if err = k.maybeOurs(ctx, id, own); err == nil {
-		next, err = k.askProducer(ctx, id, own)
+	if err = s.maybeOurs(ctx, id, own); err == nil {
+		next, err = s.coordinator.askProducer(ctx, id, own)
 		asked = true
 	}
 	if err != nil {
-		k.log.Debug("transactional id not renewed", zap.String("transactional_id", id), zap.Error(err))
+		s.log.Debug("transactional id not renewed", zap.String("transactional_id", id), zap.Error(err))
 	}
-	k.mu.Lock()
-	if k.owned != own {
-		k.mu.Unlock()
+	s.mu.Lock()
+	if s.owned != own {
+		s.mu.Unlock()
 		return false, nil // Recover took the id again meanwhile
 	}
 	if errors.Is(err, kafka.ProducerFenced) || errors.Is(err, kafka.InvalidProducerEpoch) {
 		// Another relay has the id. What that means is seen when we write, or when we
 		// take the id again; as long as we do neither, that one is not disturbed.
-		k.owned.known, k.idTaken = false, true
+		s.owned.known, s.idTaken = false, true
 	} else if asked {
-		k.unanswered = err != nil
+		s.unanswered = err != nil
 	}
 	if err == nil {
-		k.owned = next
+		s.owned = next
 	}
-	k.mu.Unlock()
+	s.mu.Unlock()
 	if err != nil || next.id == own.id {
 		return false, nil
 	}
 	// From now on a successor shuts out this one only.
-	k.log.Info("the cluster gave another producer id", zap.String("transactional_id", id),
+	s.log.Info("the cluster gave another producer id", zap.String("transactional_id", id),
 		zap.Int64("before", own.id), zap.Int64("producer_id", next.id))
 	letRecover() // adopt may wait long for the checkpoint
-	return true, k.adopt(ctx, next)
+	return true, s.adopt(ctx, next)
 }
+
+// coordinator sends the requests for producer ids and epochs. It has no state of its own.
+type coordinator struct{ client *client.Client }
 
 // stillOurs asks without changing anything: an older pair that takes the id while a
 // successor fences us off would break that off, and end the successor. The answer is
 // that there is no transaction to end.
-func (k *kafkaClient) stillOurs(ctx context.Context, id string, own producer) error {
-	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
+func (c coordinator) stillOurs(ctx context.Context, id string, own producer) error {
+	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed())
 	defer cancel()
-	response, err := k.client.API.EndTxn(ctx, &kafka.EndTxnRequest{
+	response, err := c.client.API.EndTxn(ctx, &kafka.EndTxnRequest{
 		TransactionalID: id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
 	})
 	if err == nil {
@@ -353,15 +395,15 @@ func (k *kafkaClient) stillOurs(ctx context.Context, id string, own producer) er
 	return err
 }
 
-// epochsBack is how many older epochs coordinatorWentBack tries. A start takes two, and a relay that runs one each hour.
+// epochsBack is how many older epochs wentBack tries. A start takes two, and a relay that runs one each hour.
 const epochsBack = 200
 
-// coordinatorWentBack tells why the coordinator refuses our epoch. Another relay would have raised it, so an older epoch that
+// wentBack tells why the coordinator refuses our epoch. Another relay would have raised it, so an older epoch that
 // is accepted shows that the coordinator has lost the newer ones. This changes nothing, see stillOurs.
-func (k *kafkaClient) coordinatorWentBack(ctx context.Context, id string, own producer) bool {
+func (c coordinator) wentBack(ctx context.Context, id string, own producer) bool {
 	for older := own; older.epoch > max(own.epoch-epochsBack, 0); {
 		older.epoch--
-		if err := k.stillOurs(ctx, id, older); err == nil || client.Classify(err).Class != client.Fenced {
+		if err := c.stillOurs(ctx, id, older); err == nil || client.Classify(err).Class != client.Fenced {
 			return err == nil
 		}
 	}
@@ -371,18 +413,18 @@ func (k *kafkaClient) coordinatorWentBack(ctx context.Context, id string, own pr
 // maybeOurs is stillOurs before askProducer with the same pair. Where the answer to such
 // a call was lost, the cluster holds the next epoch and refuses ours here. There it tells
 // a repeat from another relay.
-func (k *Kafka) maybeOurs(ctx context.Context, id string, own producer) error {
-	err := k.stillOurs(ctx, id, own)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.unanswered && (errors.Is(err, kafka.ProducerFenced) || errors.Is(err, kafka.InvalidProducerEpoch)) {
+func (s *session) maybeOurs(ctx context.Context, id string, own producer) error {
+	err := s.coordinator.stillOurs(ctx, id, own)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unanswered && (errors.Is(err, kafka.ProducerFenced) || errors.Is(err, kafka.InvalidProducerEpoch)) {
 		return nil
 	}
 	return err
 }
 
-func (k *kafkaClient) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
-	response, err := k.client.API.InitProducerID(ctx, request)
+func (c coordinator) initProducer(ctx context.Context, request *kafka.InitProducerIDRequest) (*kafka.InitProducerIDResponse, error) {
+	response, err := c.client.API.InitProducerID(ctx, request)
 	if err == nil {
 		err = response.Error
 	}
@@ -390,21 +432,21 @@ func (k *kafkaClient) initProducer(ctx context.Context, request *kafka.InitProdu
 }
 
 // askProducer asks once, and again only where the broker allows less time.
-func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) (producer, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed())
+func (c coordinator) askProducer(ctx context.Context, id string, own producer) (producer, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed())
 	defer cancel()
 	request := &kafka.InitProducerIDRequest{ProducerID: int(own.id), ProducerEpoch: int(own.epoch)}
 	if id != "" {
 		request.TransactionalID = id
 		request.TransactionTimeoutMs = int(transactionTimeout.Milliseconds())
 	}
-	response, err := k.initProducer(ctx, request)
+	response, err := c.initProducer(ctx, request)
 	for errors.Is(err, kafka.InvalidTransactionTimeout) && request.TransactionTimeoutMs > 1 {
 		request.TransactionTimeoutMs /= 2 // the broker's transaction.max.timeout.ms is lower
-		response, err = k.initProducer(ctx, request)
+		response, err = c.initProducer(ctx, request)
 	}
 	if err != nil {
-		if v := client.Classify(err); (v.Reason == client.ReasonConnection || v.Reason == client.ClassifyCode(kafka.UnsupportedVersion).Reason) && k.lacksProducers(ctx) {
+		if v := client.Classify(err); (v.Reason == client.ReasonConnection || v.Reason == client.ClassifyCode(kafka.UnsupportedVersion).Reason) && c.lacksProducers(ctx) {
 			err = client.ErrNoProducers
 		}
 		return producer{}, err
@@ -419,8 +461,8 @@ func (k *kafkaClient) askProducer(ctx context.Context, id string, own producer) 
 
 // lacksProducers says whether the cluster knows no producer ids. Then it closes the connection on which it is asked
 // for one, as a broker does that stops.
-func (k *kafkaClient) lacksProducers(ctx context.Context) bool {
-	known, err := k.client.API.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
+func (c coordinator) lacksProducers(ctx context.Context) bool {
+	known, err := c.client.API.ApiVersions(ctx, &kafka.ApiVersionsRequest{})
 	return err == nil && known.Error == nil && !slices.ContainsFunc(known.ApiKeys, func(key kafka.ApiVersionsResponseApiKey) bool {
 		return key.ApiKey == int(protocol.InitProducerId)
 	})

@@ -79,8 +79,8 @@ func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 	if k.replay.end > 0 && settled >= k.replay.end && k.replay.comparison == nil {
 		// What was there when we began belongs to transactions before that point. Where some
 		// of it is to be named, our successor must still find it.
-		unknown := k.producers.unknown
-		k.pass()
+		unknown := k.session.producers.unknown
+		k.session.onEndsReported()
 		for p, end := range k.progress.readEnds {
 			if unknown && k.topics[p.Topic] == nil {
 				k.progress.inherited = append(k.progress.inherited, p)

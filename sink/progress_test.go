@@ -194,7 +194,7 @@ func testProducersOfPredecessors(t *testing.T) {
 			plan.Producers = nil
 		}
 		must.OK(t, r.Recover(r.ctx, plan))
-		own := Producer{r.producer.id, r.producer.epoch}
+		own := Producer{r.session.current.id, r.session.current.epoch}
 		r.ReplayOver(10)
 		for range 4 {
 			r.Progress(10)

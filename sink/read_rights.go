@@ -18,8 +18,7 @@ import (
 // protected is what Status says of the protection. What cannot be read is known
 // when a partition is written for the first time: there was nothing to read before. The mutex is held.
 func (k *Kafka) protected() Protection {
-	p := k.protection
-	p.NoLeader = len(k.unfenced) > 0
+	p := Protection{Fence: k.session.fenceOff, Tail: k.scanOff, NoCoordinator: k.session.noCoordinator, NoLeader: len(k.session.unfenced) > 0}
 	if p.Tail == "" {
 		for topic := range k.readACLs.unreadable {
 			p.Tail = fmt.Sprintf("%d topics, such as %s: %s", len(k.readACLs.unreadable), topic, dedup.NoReadACL)
@@ -27,8 +26,8 @@ func (k *Kafka) protected() Protection {
 		}
 	}
 	if p.Fence == "" {
-		for at := range k.unfenced {
-			p.Fence = fmt.Sprintf("%d partitions, such as %s/%d, had no leader: an older instance can write there until this one has", len(k.unfenced), at.Topic, at.Number)
+		for at := range k.session.unfenced {
+			p.Fence = fmt.Sprintf("%d partitions, such as %s/%d, had no leader: an older instance can write there until this one has", len(k.session.unfenced), at.Topic, at.Number)
 			break
 		}
 	}

@@ -97,8 +97,8 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		r.MaxIDs = dedup.DefaultMaxEvents
 	}
 	select {
-	case k.fencing <- struct{}{}:
-		defer func() { <-k.fencing }()
+	case k.session.fencing <- struct{}{}:
+		defer func() { <-k.session.fencing }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -106,14 +106,14 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	tried := k.registrar.begin(&r)
 	budget := k.dedup.StartupBudget()
 	k.mu.Lock()
-	own := producerIDs(r.Producers, k.producers.own)
+	own := producerIDs(r.Producers, k.session.producers.own)
 	k.mu.Unlock()
 	survey := k.dedup.Survey(budget.NextStep(r.InVain.Leader))
 	led, err := survey.AwaitLeaders(ctx, rekey[client.Partition](r.Offsets), r.InVain.Topics, shortly)
 	if err != nil {
 		return err
 	}
-	f := &fence{k: k, id: r.TransactionalID, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
+	f := &fence{session: &k.session, id: r.TransactionalID, of: &r, budget: budget.NextStep(r.InVain.Coordinator)}
 	session, err := f.raise(ctx, rekey[Partition](led))
 	if err != nil {
 		return err
@@ -138,16 +138,16 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	events := tail.Index.Len()
 	compare := r.Compare != nil && !tail.NewestOwn.IsZero() && r.Compare(ctx, tail.NewestOwn)
 	k.mu.Lock()
-	k.producers.begin(&r, session)
+	k.session.producers.begin(&r, session)
 	k.mu.Unlock()
-	if err := k.registerProducers(ctx); err != nil {
+	if err := k.session.registerProducers(ctx); err != nil {
 		return err
 	}
 	awaitRegistered(ctx, tried)
 	k.mu.Lock()
-	k.producer, k.owned, k.contact.sessionHold = session, session, nil
-	k.transactional = f.id
-	k.unanswered = false
+	k.session.current, k.session.owned, k.contact.sessionHold = session, session, nil
+	k.session.transactionalID = f.id
+	k.session.unanswered = false
 	k.replay = newReplay(&r, tail, compare, replaced.list)
 	ends, lost := rekey[Partition](tail.Ends), rekey[Partition](tail.Lost)
 	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.atStart = ends, nil, len(ends) > 0, tail.LastOwn
@@ -161,11 +161,12 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		}
 	}
 	k.lost = lost
-	k.protection, k.quotaSlowed = Protection{Fence: f.off, Tail: tail.Incomplete(), NoCoordinator: f.inVain}, tail.Skipped.Throttled()
+	k.session.fenceOff, k.session.noCoordinator = f.off, f.inVain
+	k.scanOff, k.quotaSlowed = tail.Incomplete(), tail.Skipped.Throttled()
 	k.deleted = tail.Skipped.DeletedTopics(tail.Ends)
-	k.unfenced, k.withoutFence, k.recovery = rekey[Partition](tail.Skipped.Offline()), nil, &r
+	k.session.unfenced, k.session.withoutFence, k.session.recovery = rekey[Partition](tail.Skipped.Offline()), nil, &r
 	if f.id == "" && r.TransactionalID != "" {
-		k.withoutFence = &r
+		k.session.withoutFence = &r
 	}
 	k.progress.ackedLanes = make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
@@ -252,14 +253,14 @@ func (k *Kafka) Reach(ctx context.Context, within time.Duration) (cluster string
 // transaction writes its marker to every partition; when it is complete, nothing
 // of an older epoch is accepted anywhere.
 type fence struct {
-	k      *Kafka
-	id     string // empty: there is none
-	of     *Recovery
-	off    string          // why there is none
-	first  *codec.Producer // of the first empty transaction; nil: there was none
-	inVain bool            // the fence was waited for in vain
-	budget *dedup.Budget
-	failed time.Time // when the fence last failed; zero: it does not
+	session *session
+	id      string // empty: there is none
+	of      *Recovery
+	off     string          // why there is none
+	first   *codec.Producer // of the first empty transaction; nil: there was none
+	inVain  bool            // the fence was waited for in vain
+	budget  *dedup.Budget
+	failed  time.Time // when the fence last failed; zero: it does not
 	// unanswered says that a request for an epoch failed: the cluster may have done what it asked for.
 	unanswered bool
 }
@@ -284,7 +285,7 @@ func (f *fence) giveUp(err error) bool {
 		return false
 	}
 	why, hint := given.explain()
-	f.k.log.Warn("no fence against predecessors: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", hint))
+	f.session.log.Warn("no fence against predecessors: delivery is at-least-once", zap.String("transactional_id", f.id), zap.String("reason", why), zap.String("hint", hint))
 	f.off, f.id, f.inVain = given.Error(), "", !errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
 	return true
 }
@@ -297,7 +298,7 @@ func (f *fence) giveUp(err error) bool {
 func (f *fence) take(ctx context.Context, offsets map[Partition]int64) (producer, error) {
 	session, err := f.takeOnce(ctx, offsets)
 	if IsFenced(err) && f.of.stillClaimed(ctx) {
-		f.k.log.Info("the cluster has ended the fence's transaction: it begins again", zap.String("transactional_id", f.id), zap.Error(err))
+		f.session.log.Info("the cluster has ended the fence's transaction: it begins again", zap.String("transactional_id", f.id), zap.Error(err))
 		session, err = f.takeOnce(ctx, offsets)
 	}
 	return session, err
@@ -336,7 +337,7 @@ func (f *fence) plain(ctx context.Context) (producer, error) {
 func (f *fence) init(ctx context.Context, own producer) (producer, error) {
 	var session producer
 	err := f.try(ctx, func(call context.Context) error {
-		given, err := f.k.askProducer(call, f.id, own)
+		given, err := f.session.coordinator.askProducer(call, f.id, own)
 		f.unanswered = f.unanswered || err != nil && client.Classify(err).Class != client.Fenced
 		if err == nil {
 			err = failpoint.Fail("sink.fence-begun")
@@ -374,7 +375,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 		return err
 	}
 	return f.try(ctx, func(call context.Context) error {
-		response, err := f.k.client.API.EndTxn(call, &kafka.EndTxnRequest{
+		response, err := f.session.coordinator.client.API.EndTxn(call, &kafka.EndTxnRequest{
 			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Committed: true,
 		})
 		if err == nil {
@@ -393,7 +394,7 @@ func (f *fence) emptyTransaction(ctx context.Context, own producer, offsets map[
 func (f *fence) add(ctx context.Context, own producer, topics map[string][]kafka.AddPartitionToTxn) (added bool, err error) {
 	var unknown dedup.Grace
 	err = f.try(ctx, func(call context.Context) error {
-		response, err := f.k.client.API.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
+		response, err := f.session.coordinator.client.API.AddPartitionsToTxn(call, &kafka.AddPartitionsToTxnRequest{
 			TransactionalID: f.id, ProducerID: int(own.id), ProducerEpoch: int(own.epoch), Topics: topics,
 		})
 		if err != nil {
@@ -450,7 +451,7 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed), exceeded:
 		return true
 	case errors.Is(err, kafka.GroupCoordinatorNotAvailable), errors.Is(err, kafka.NotCoordinatorForGroup):
-		return f.budget.Spent() > f.k.timing.protectNew && !f.k.coordinates(ctx)
+		return f.budget.Spent() > f.session.timing.protectNew && !f.session.coordinator.everExisted(ctx)
 	}
 	return false
 }
@@ -459,13 +460,13 @@ func (f *fence) givesUp(ctx context.Context, err error) bool {
 // the transactional id is refused, or the budget is exceeded; being fenced is fatal.
 func (f *fence) try(ctx context.Context, call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := f.k.client.Timeout.Ask(ctx, call)
+		err := f.session.coordinator.client.Timeout.Ask(ctx, call)
 		if err == nil {
 			f.failed = time.Time{}
-			f.k.mu.Lock()
-			f.k.contact.sessionHold = nil
-			f.k.contact.onResponse()
-			f.k.mu.Unlock()
+			f.session.mu.Lock()
+			f.session.contact.sessionHold = nil
+			f.session.contact.onResponse()
+			f.session.mu.Unlock()
 			return nil
 		}
 		if ctx.Err() != nil {
@@ -478,22 +479,22 @@ func (f *fence) try(ctx context.Context, call func(context.Context) error) error
 		if f.id != "" && f.givesUp(ctx, err) {
 			given := &noFenceError{err: err, id: f.id}
 			if client.NoCoordinator(err) {
-				given.hint = f.k.client.CoordinatorHint(ctx, client.TransactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
+				given.hint = f.session.coordinator.client.CoordinatorHint(ctx, client.TransactionTopic, "transaction.state.log.replication.factor and transaction.state.log.min.isr")
 			}
 			return given
 		}
 		if _, answered := errors.AsType[kafka.Error](err); answered && f.id != "" {
-			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.k.timing.protect.Total)
+			v.Hint += fmt.Sprintf(". If this lasts for %s, walpost publishes without its fence against older instances", f.session.timing.protect.Total)
 		}
 		if v.Class != client.Passing || attempt > youngBroker || v.MaybeStored || v.StaleMetadata {
-			f.k.contact.onFailure(&f.k.contact.sessionHold, v, err)
+			f.session.contact.onFailure(&f.session.contact.sessionHold, v, err)
 		}
 		if v.StaleMetadata {
-			f.k.askMetadata() // the coordinator may be on a broker that is new
+			signal(f.session.refresh) // the coordinator may be on a broker that is new
 		}
-		wait := f.k.timing.Backoff(v.Class, attempt)
+		wait := f.session.timing.Backoff(v.Class, attempt)
 		if f.id != "" { // the pause after an unknown error can be longer than all the time for the fence
-			wait = min(wait, max(f.budget.Left(), f.k.timing.RetryMin))
+			wait = min(wait, max(f.budget.Left(), f.session.timing.RetryMin))
 		}
 		if errors.Is(err, kafka.ConcurrentTransactions) {
 			wait = min(wait, 20*time.Millisecond)

@@ -134,7 +134,7 @@ func (k *Kafka) ReplayOver(commit uint64) {
 	defer k.mu.Unlock()
 	k.replay.end = commit
 	if !k.quotaSlowed {
-		k.protection.Tail = "" // whatever was not read does not come again
+		k.scanOff = "" // whatever was not read does not come again
 	}
 	k.replay.release(k.topics)
 }

@@ -22,22 +22,23 @@ func (k *Kafka) watchRights(ctx context.Context) error {
 		all := turn%looksBetween == 0
 		if all {
 			certificate = k.followCertificate(ctx, certificate)
-			k.lookFence(ctx)
+			k.session.checkFenceACL(ctx)
 		}
 		k.readACLs.reprobe(ctx, k.readACLs.sample(all))
 	}
 	return nil
 }
 
-// lookFence asks whether our successor can have the transactional id. Without a fence regain asks.
-func (k *Kafka) lookFence(ctx context.Context) {
-	k.mu.Lock()
-	id := k.transactional
-	k.mu.Unlock()
+// checkFenceACL checks whether the next relay will be allowed to take the transactional id. Without a fence,
+// regainFence does that.
+func (s *session) checkFenceACL(ctx context.Context) {
+	s.mu.Lock()
+	id := s.transactionalID
+	s.mu.Unlock()
 	if id == "" {
 		return
 	}
-	err := k.stillOurs(ctx, id, producer{id: -1, epoch: -1}) // asks without changing anything
+	err := s.coordinator.stillOurs(ctx, id, producer{id: -1, epoch: -1}) // asks without changing anything
 	refused := errors.Is(err, kafka.TransactionalIDAuthorizationFailed)
 	if err != nil && !refused {
 		return // it does not tell
@@ -46,18 +47,18 @@ func (k *Kafka) lookFence(ctx context.Context) {
 	if refused {
 		off = (&noFenceError{err: err, id: id}).Error()
 	}
-	k.mu.Lock()
-	changed := k.transactional == id && k.protection.Fence != off
+	s.mu.Lock()
+	changed := s.transactionalID == id && s.fenceOff != off
 	if changed {
-		k.protection.Fence = off
+		s.fenceOff = off
 	}
-	k.mu.Unlock()
+	s.mu.Unlock()
 	switch {
 	case changed && refused:
-		k.log.Warn("the next start has no fence against this instance", zap.String("transactional_id", id), zap.Error(err),
+		s.log.Warn("the next start has no fence against this instance", zap.String("transactional_id", id), zap.Error(err),
 			zap.String("hint", "grant WRITE on the TransactionalId "+id+" to walpost's principal"))
 	case changed:
-		k.log.Info("the right to the transactional id is back", zap.String("transactional_id", id))
+		s.log.Info("the right to the transactional id is back", zap.String("transactional_id", id))
 	}
 }
 

@@ -159,12 +159,12 @@ func (s *sender) accept(b *broker, l *lane, troubled bool) bool {
 		return false
 	}
 	l.state = sending
-	if l.maybeStored == 0 && l.producer.id != k.producer.id {
+	if l.maybeStored == 0 && l.producer.id != k.session.current.id {
 		// Our producer id has changed. Only a batch that may have been stored keeps the old id.
 		l.producer, l.seq = producer{}, 0
 	}
 	if !l.producer.known {
-		l.producer = k.producer
+		l.producer = k.session.current
 	}
 	s.lanes = append(s.lanes, l)
 	s.counts = append(s.counts, l.queue.count)
@@ -408,14 +408,14 @@ func (s *sender) settle(resp *produce.Response) (fatal error) {
 			if detail == "" {
 				detail = text
 			}
-			if v.Class == client.Fenced && k.renewed(l) {
+			if v.Class == client.Fenced && k.session.renewed(l) {
 				v = renewedEpoch
 			}
-			if v.Class == client.Fenced && k.transactional != "" {
+			if v.Class == client.Fenced && k.session.transactionalID != "" {
 				v = disputed
-				k.epochDisputed = k.epochDisputed || l.producer == k.producer
+				k.session.epochDisputed = k.session.epochDisputed || l.producer == k.session.current
 			}
-			k.idForgotten = k.idForgotten || v.Reason == client.ClassifyCode(kafka.InvalidProducerIDMapping).Reason && l.producer == k.producer
+			k.session.idForgotten = k.session.idForgotten || v.Reason == client.ClassifyCode(kafka.InvalidProducerIDMapping).Reason && l.producer == k.session.current
 			if v.Reason == client.ClassifyCode(kafka.InvalidTimestamp).Reason && s.broker.retime(l, b, detail, k.limiter) {
 				v = wrongClock
 			}
