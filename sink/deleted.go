@@ -18,30 +18,30 @@ func (k *Kafka) UnknownTopics(ctx context.Context, names []string) (unknown []st
 	return k.client.UnknownTopics(ctx, names)
 }
 
-// noteDeleted notes what a look of the running sink has found: topics that are deleted, and the ends of others. The mutex is held.
-func (k *Kafka) noteDeleted(topics []string, ends map[client.Partition]client.Bounds) {
+// updateDeleted adds the topics that a check found deleted, and removes those with ends. The mutex is held.
+func (d *lossDetector) updateDeleted(topics []string, ends map[client.Partition]client.Bounds) {
 	for p := range ends {
-		k.notDeleted(p.Topic)
+		d.onTopicFound(p.Topic)
 	}
 	for _, name := range topics {
-		if i, was := slices.BinarySearch(k.deleted, name); !was {
-			k.limiter.log("deleted", zap.WarnLevel, "a topic that had records is deleted, or walpost's principal has no right to it any more", zap.String("topic", name))
-			k.deleted = slices.Insert(slices.Clone(k.deleted), i, name)
+		if i, was := slices.BinarySearch(d.deleted, name); !was {
+			d.limiter.log("deleted", zap.WarnLevel, "a topic that had records is deleted, or walpost's principal has no right to it any more", zap.String("topic", name))
+			d.deleted = slices.Insert(slices.Clone(d.deleted), i, name)
 		}
 	}
 }
 
-// notDeleted notes that a topic is there: it may get records, which the next start has to wait for. The mutex is held.
-func (k *Kafka) notDeleted(name string) {
-	if i, was := slices.BinarySearch(k.deleted, name); was {
-		k.deleted = slices.Concat(k.deleted[:i], k.deleted[i+1:])
+// onTopicFound records that a topic exists. It may get records, so the next start has to wait for it. The mutex is held.
+func (d *lossDetector) onTopicFound(name string) {
+	if i, was := slices.BinarySearch(d.deleted, name); was {
+		d.deleted = slices.Concat(d.deleted[:i], d.deleted[i+1:])
 	}
 }
 
-// missing is Status.Missing. The mutex is held.
-func (k *Kafka) missing() []string {
-	names := slices.Clone(k.deleted)
-	for _, t := range k.topics {
+// missingTopics returns Status.Missing. The mutex is held.
+func (d *lossDetector) missingTopics() []string {
+	names := slices.Clone(d.deleted)
+	for _, t := range d.topics {
 		if t.unknown && len(t.lanes) > 0 { // an invented topic has no lanes
 			names = append(names, t.name)
 		}

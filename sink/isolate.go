@@ -13,7 +13,7 @@ import (
 // quarantineBlocked asks isolation.Decide about every blocked topic and partition, and carries out
 // its decisions. The mutex is held.
 func (k *Kafka) quarantineBlocked() {
-	k.setWaitingAside()
+	k.quarantineLostTopics()
 	q := &k.quarantine
 	if q.Keep == nil || q.TopicAfter == 0 || k.holds.topics == 0 && len(k.holds.lanes) == 0 {
 		return
@@ -31,7 +31,7 @@ func (k *Kafka) quarantineBlocked() {
 		}
 	}
 	for _, t := range k.topics {
-		if t.hold == nil || t.heldForLoss() && !q.heldTopic(t.name) { // setWaitingAside handles a loss
+		if t.hold == nil || t.heldForLoss() && !q.heldTopic(t.name) { // quarantineLostTopics handles a loss
 			continue
 		}
 		hadRecords := t.waits()

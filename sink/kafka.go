@@ -99,8 +99,10 @@ type Kafka struct {
 	readACLs   readACLProbe
 	registrar  registrar
 	session    session
+	losses     lossDetector
+	lossHolds  lossHolds
+	prechecker prechecker
 	producerState
-	asideState
 }
 
 // producerState is what delivery needs: queues, lanes, brokers, the producer id and what
@@ -114,13 +116,11 @@ type producerState struct {
 	namedCluster string // the id of the cluster to which the configured addresses led last; empty: not known
 
 	// Since Recover:
-	atStart           map[client.Partition]dedup.Write // our newest batches there
-	predecessorsWrote bool                             // earlier relays have written to this cluster
-	replay            replay                           // events in Kafka that PostgreSQL sends again
-	alreadyThere      []Ack                            // of waiting records that turned out to be in Kafka
-	scanOff           string                           // see Protection.Tail
-	quotaSlowed       bool                             // a quota has slowed us down, and will do so at the next start
-	deleted           []string                         // see Status.Deleted; it is replaced, and never changed
+	predecessorsWrote bool   // earlier relays have written to this cluster
+	replay            replay // events in Kafka that PostgreSQL sends again
+	alreadyThere      []Ack  // of waiting records that turned out to be in Kafka
+	scanOff           string // see Protection.Tail
+	quotaSlowed       bool   // a quota has slowed us down, and will do so at the next start
 	closed            bool
 
 	acked      uint64
@@ -128,16 +128,6 @@ type producerState struct {
 	beat       time.Time // when the metadata loop last ran
 	askedOther time.Time // when another broker was last asked for metadata because something was held
 	created    int       // topics
-}
-
-// asideState tracks records that are set aside, and topics that have or may have lost records.
-// Kafka.mu guards it.
-type asideState struct {
-	suspects  map[Partition]suspected
-	doubts    chan struct{}       // has a token in it while there are new ones
-	lost      map[Partition]int64 // partitions that lack records which they had, see Lost
-	waiting   waiting             // topics that are held for a loss
-	prechecks chan struct{}       // has a token in it while records wait for a check of their topic
 }
 
 // New checks the options and connects to nothing yet.
@@ -177,10 +167,6 @@ func New(opt Options) (*Kafka, error) {
 			lookahead: lookahead{topics: make(map[string]bool)},
 			brokers:   make(brokerMap),
 		},
-		asideState: asideState{
-			doubts:    make(chan struct{}, 1),
-			prechecks: make(chan struct{}, 1),
-		},
 	}
 	k.limiter = newLogLimiter(opt.Log)
 	k.buffer = newBuffer(opt.LimitBytes)
@@ -207,6 +193,15 @@ func New(opt Options) (*Kafka, error) {
 		freezes: &k.freezes, newBudget: k.dedup.NewBudget, brokers: k.brokers, refresh: k.refresh,
 		producers: producers{turn: make(chan struct{}, 1)}, wanted: make(chan struct{}, 1), fencing: make(chan struct{}, 1),
 	}
+	k.lossHolds = lossHolds{topics: k.topics, holds: &k.holds, limiter: k.limiter, refresh: k.refresh, resume: k.offerAll}
+	k.losses = lossDetector{
+		mu: &k.mu, client: k.client, reader: k.dedup, limiter: k.limiter, topics: k.topics, progress: &k.progress,
+		holds: &k.lossHolds, doubts: make(chan struct{}, 1),
+	}
+	k.prechecker = prechecker{
+		mu: &k.mu, client: k.client, topics: k.topics, progress: &k.progress, losses: &k.losses,
+		resume: k.offerAll, work: make(chan struct{}, 1),
+	}
 	return k, nil
 }
 
@@ -224,8 +219,8 @@ func (k *Kafka) Run(ctx context.Context) error {
 		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.RetryMin, Max: k.timing.RetryMax})
 	})
 	group.Go(func() error { return k.watchRights(ctx) })
-	group.Go(func() error { return k.watchEnds(ctx) })
-	group.Go(func() error { return k.runPrechecks(ctx) })
+	group.Go(func() error { return k.losses.run(ctx, k.timing.ends) })
+	group.Go(func() error { return k.prechecker.run(ctx) })
 	group.Go(func() error { return k.watchAddresses(ctx) })
 	err := group.Wait()
 	k.runEnded.Store(true)
@@ -347,12 +342,12 @@ func (k *Kafka) Status() Status {
 		LastContact:        k.contact.lastAnswer,
 		Beat:               k.beat,
 		Records:            k.acked,
-		Lost:               len(k.lost) > 0,
+		Lost:               len(k.losses.lost) > 0,
 		Cluster:            k.cluster,
 		Protection:         k.protected(),
-		Deleted:            k.deleted,
+		Deleted:            k.losses.deleted,
 		Certificate:        k.certificate,
-		Missing:            k.missing(),
+		Missing:            k.losses.missingTopics(),
 	}
 	if err := k.moved(); err != nil {
 		s.Moved = err

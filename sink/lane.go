@@ -41,7 +41,7 @@ type lane struct {
 	needsNewEpoch bool    // a batch that may have been stored was set aside: the next one needs a new epoch
 	endOffset     int64   // the offset after our last batch, or a lower one above zero
 	written       written // the newest batch
-	looked        written // the newest that was there at the last look, or the first since; see lookFor
+	looked        written // the newest that was there at the last look, or the first since; see expectedBatch
 	shared        bool    // others write here, too
 	doubt         *doubtful
 	leaderChanged time.Time // when the leader changed, or there was none any more
@@ -103,11 +103,11 @@ func (k *Kafka) offer(l *lane) {
 	if l.state != idle || l.queue.count == 0 {
 		return
 	}
-	k.suspectIfIdle(l.topic)
+	k.prechecker.requireIfIdle(l.topic)
 	b, o := k.laneObstacle(l)
 	switch {
 	case o == endsUnchecked:
-		signal(k.prechecks)
+		signal(k.prechecker.work)
 	case o == topicHeld && l.topic.heldForLoss():
 		k.askMetadata() // its loop moves the record to quarantine
 	}
@@ -131,6 +131,13 @@ func (k *Kafka) offer(l *lane) {
 	b.healthy = append(b.healthy, l)
 	if b.open() {
 		b.mayTake.Signal()
+	}
+}
+
+// offerAll offers each lane of a topic. The mutex is held.
+func (k *Kafka) offerAll(t *topic) {
+	for _, l := range t.lanes {
+		k.offer(l)
 	}
 }
 
@@ -224,12 +231,12 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	end, known := k.progress.registered[p]
 	if offset >= 0 {
 		if offset < end {
-			k.noteLost(p, offset)
+			k.losses.onLost(p, offset)
 		}
 		l.shared = l.shared || known && offset > end
 		end = offset + int64(b.n)
 		k.progress.registered[p] = end
-		k.wrote(l, offset)
+		k.losses.onAcked(l, offset)
 	}
 	k.progress.onAcked(l, end, b.newest)
 	if len(k.session.unfenced) > 0 {
@@ -278,7 +285,7 @@ func (k *Kafka) onBatchFailed(l *lane, b *batch, v client.Verdict, detail string
 		k.askMetadata()
 	}
 	if v.SequenceLost || v.Reason == TopicMissing {
-		k.suspectTopic(l.topic)
+		k.prechecker.require(l.topic)
 	}
 	l.attempts++
 	l.troubled = l.troubled || v.ReplicaTrouble
@@ -383,7 +390,7 @@ func (l *lane) begun() bool { return l.producer.known }
 // bumpEpoch starts a new epoch for a lane, at sequence 0. The other lanes go on with
 // the old one, which stays valid where the new one has not written. The mutex is held.
 func (k *Kafka) bumpEpoch(l *lane) {
-	k.suspect(l)
+	k.losses.suspect(l)
 	l.seq, l.maybeStored = 0, 0
 	if l.producer == k.session.current {
 		k.session.wantsEpoch = true

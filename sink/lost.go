@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"maps"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,10 +28,28 @@ import (
 //   - The relay is killed, or loses PostgreSQL, before it has recorded the loss or the backfill that wrote the records.
 //   - Retention deletes records at once, because the broker's clock is ahead by more than retention.ms.
 
+// lossDetector finds partitions that no longer have records which they acknowledged. The sink's mutex guards
+// its state, and its methods take that unless they say otherwise.
+type lossDetector struct {
+	mu       *sync.Mutex // the sink's
+	client   *client.Client
+	reader   *dedup.Reader
+	limiter  *logLimiter
+	topics   topicMap
+	progress *progress
+	holds    *lossHolds
+
+	lost     map[Partition]int64              // see Lost
+	deleted  []string                         // see Status.Deleted; it is replaced, never modified
+	atStart  map[client.Partition]dedup.Write // the predecessors' last batches, from the deduplication scan
+	suspects map[Partition]suspected
+	doubts   chan struct{} // tells run of new suspects
+}
+
 // forgetCluster forgets what counts records of a cluster that another one has taken the place of. There it would
 // look like a loss. The mutex is held.
 func (k *Kafka) forgetCluster() {
-	k.predecessorsWrote, k.lost, k.suspects, k.atStart, k.progress.readEnds = false, nil, nil, nil, nil
+	k.predecessorsWrote, k.losses.lost, k.losses.suspects, k.losses.atStart, k.progress.readEnds = false, nil, nil, nil, nil
 	clear(k.progress.registered)
 	k.namedCluster = "" // until the next look
 	for _, t := range k.topics {
@@ -39,47 +58,47 @@ func (k *Kafka) forgetCluster() {
 			l.written, l.looked, l.shared, l.batchEnds = written{}, written{}, false, nil
 		}
 	}
-	k.waiting.moved = true
-	k.applyWaits()
+	k.lossHolds.moved = true
+	k.lossHolds.applyAll()
 }
 
 // gone stands for the offset of a partition that does not exist any more: the topic was created again with
 // fewer partitions. Nothing waits for such a partition.
 const gone = dedup.Gone
 
-// noteLost notes that a partition lacks records, with the offset from which the next relay has to read it.
+// onLost records that a partition has lost records, and the offset from which the next relay has to scan it.
 // The mutex is held.
-func (k *Kafka) noteLost(p Partition, offset int64) {
-	k.limiter.log("lost", zap.WarnLevel, "partition lacks records that it had acknowledged",
-		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", k.progress.registered[p]), zap.Int64("ends_at", offset))
-	if k.lost == nil {
-		k.lost = make(map[Partition]int64)
+func (d *lossDetector) onLost(p Partition, offset int64) {
+	d.limiter.log("lost", zap.WarnLevel, "partition lacks records that it had acknowledged",
+		zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("had_up_to", d.progress.registered[p]), zap.Int64("ends_at", offset))
+	if d.lost == nil {
+		d.lost = make(map[Partition]int64)
 	}
-	k.lost[p] = offset
-	k.waiting.add(p.Topic)
-	if t := k.topics[p.Topic]; t != nil && len(t.lanes) > 0 {
-		k.applyWait(t)
+	d.lost[p] = offset
+	d.holds.add(p.Topic)
+	if t := d.topics[p.Topic]; t != nil && len(t.lanes) > 0 {
+		d.holds.apply(t)
 	}
-	delete(k.suspects, p)
-	if l := k.topics.lane(p); l != nil {
+	delete(d.suspects, p)
+	if l := d.topics.lane(p); l != nil {
 		l.written, l.looked = written{}, written{}
 	}
-	delete(k.atStart, p)
-	if _, replaying := k.progress.readEnds[p]; replaying {
-		k.progress.readEnds[p] = offset
+	delete(d.atStart, p)
+	if _, replaying := d.progress.readEnds[p]; replaying {
+		d.progress.readEnds[p] = offset
 	}
-	for l := range k.progress.ackedLanes { // lanes from before the topic was created again are among them
+	for l := range d.progress.ackedLanes { // lanes from before the topic was created again are among them
 		if l.partition == p.Number && l.topic.name == p.Topic {
 			l.batchEnds = l.batchEnds[:0]
 		}
 	}
 }
 
-// noteShortened is noteLost for a partition whose present end is known, or that is gone. The mutex is held.
-func (k *Kafka) noteShortened(p Partition, end int64) {
-	k.noteLost(p, end)
-	if k.progress.registered[p] = end; end == gone {
-		delete(k.progress.registered, p)
+// onTruncated is onLost for a partition whose present end is known, or that is gone. The mutex is held.
+func (d *lossDetector) onTruncated(p Partition, end int64) {
+	d.onLost(p, end)
+	if d.progress.registered[p] = end; end == gone {
+		delete(d.progress.registered, p)
 	}
 }
 
@@ -90,12 +109,12 @@ const lostWithin = 3 * dedup.MetadataGrace
 // get no record for long. It reports whether there is anything for Lost.
 func (k *Kafka) FindLost(ctx context.Context) bool {
 	k.mu.Lock()
-	if len(k.lost) == 0 {
+	if len(k.losses.lost) == 0 {
 		k.mu.Unlock()
 		return false
 	}
 	topics, had := make(map[string]bool), make(map[Partition]int64)
-	for p := range k.lost {
+	for p := range k.losses.lost {
 		topics[p.Topic] = true
 	}
 	for p, end := range k.progress.registered {
@@ -104,7 +123,8 @@ func (k *Kafka) FindLost(ctx context.Context) bool {
 		}
 	}
 	k.mu.Unlock()
-	k.compare(ctx, had)
+	defer k.disconnect()
+	k.losses.compareEnds(ctx, had)
 	return true
 }
 
@@ -114,26 +134,26 @@ func (k *Kafka) FindLost(ctx context.Context) bool {
 func (k *Kafka) Lost() map[Partition]int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	lost := k.lost
-	k.lost = nil
+	lost := k.losses.lost
+	k.losses.lost = nil
 	return lost
 }
 
-// watchEnds finds what Kafka has lost where no new record tells: a partition gets none now, or others
-// write there, too, and its end has grown beyond ours again.
-func (k *Kafka) watchEnds(ctx context.Context) error {
+// run finds the losses that no acknowledgement shows: the partition is idle, or other producers have filled it
+// beyond its old end.
+func (d *lossDetector) run(ctx context.Context, interval time.Duration) error {
 	for {
-		regular := time.NewTimer(retry.Jittered(k.timing.ends))
+		regular := time.NewTimer(retry.Jittered(interval))
 		select {
 		case <-ctx.Done():
 			regular.Stop()
 			return nil
-		case <-k.doubts:
+		case <-d.doubts:
 			regular.Stop()
-			k.client.CloseIdle() // one may lead to where the record was written, and should not have been
-			k.lookWritten(ctx, nil)
+			d.client.CloseIdle() // one may lead to where the record was written, and should not have been
+			d.verifyBatches(ctx, nil)
 		case <-regular.C:
-			k.LookAtEnds(ctx)
+			d.checkEnds(ctx)
 		}
 	}
 }
@@ -141,15 +161,20 @@ func (k *Kafka) watchEnds(ctx context.Context) error {
 // LookAtEnds looks once whether the partitions still have what they have acknowledged. Lost gives what it finds.
 func (k *Kafka) LookAtEnds(ctx context.Context) {
 	defer k.disconnect()
+	k.losses.checkEnds(ctx)
+}
+
+// checkEnds checks the end offsets and the last batches of up to endsAtOnce partitions.
+func (d *lossDetector) checkEnds(ctx context.Context) {
 	had := make(map[Partition]int64)
-	k.mu.Lock()
-	for p, end := range k.progress.registered { // in no order: of many, others each time
+	d.mu.Lock()
+	for p, end := range d.progress.registered { // in random order, so each check samples others
 		if end > 0 && len(had) < endsAtOnce {
 			had[p] = end
 		}
 	}
-	k.mu.Unlock()
-	k.lookWritten(ctx, k.compare(ctx, withFirst(had)))
+	d.mu.Unlock()
+	d.verifyBatches(ctx, d.compareEnds(ctx, withFirst(had)))
 }
 
 // withFirst adds the first partition of each topic. It tells a topic that was made again with fewer partitions from a deleted one.
@@ -165,25 +190,25 @@ func withFirst(had map[Partition]int64) map[Partition]int64 {
 // endsAtOnce bounds the partitions of one look.
 const endsAtOnce = 10_000
 
-// compare notes which partitions lack records that they had, and gives the ends of those that answer.
-func (k *Kafka) compare(ctx context.Context, had map[Partition]int64) map[client.Partition]client.Bounds {
-	defer k.disconnect()
+// compareEnds records the partitions that end before their offsets in had. It returns the bounds of all
+// partitions that respond.
+func (d *lossDetector) compareEnds(ctx context.Context, had map[Partition]int64) map[client.Partition]client.Bounds {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
-	ends, err := k.dedup.CheckEnds(ctx, rekey[client.Partition](had))
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	ends, err := d.reader.CheckEnds(ctx, rekey[client.Partition](had))
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if err != nil {
 		return nil
 	}
-	k.noteDeleted(ends.Deleted, ends.Bounds)
+	d.updateDeleted(ends.Deleted, ends.Bounds)
 	for p, at := range ends.Lost {
 		switch {
-		case k.progress.registered[p] != had[p]: // a new record has told
+		case d.progress.registered[p] != had[p]: // an acknowledgement is newer than this result
 		case at == gone:
-			k.noteShortened(p, gone)
+			d.onTruncated(p, gone)
 		default:
-			k.noteShortened(p, ends.Bounds[p].Last)
+			d.onTruncated(p, ends.Bounds[p].Last)
 		}
 	}
 	return ends.Bounds

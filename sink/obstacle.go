@@ -18,7 +18,7 @@ const (
 	topicHeld   // one unknown topic would fail the whole request; ended by updateTopic
 	leaderMissing
 	unregistered  // the successor would not know that we wrote this partition; ended by noteRegistered
-	endsUnchecked // the topic may have lost records; ended by endPrecheck
+	endsUnchecked // the topic may have lost records; ended by prechecker.finish
 
 	// Of the broker. The lane stays in its list. What ends the obstacle wakes the senders.
 	sessionMissing
@@ -68,7 +68,7 @@ func (k *Kafka) laneObstacle(l *lane) (*broker, obstacle) {
 		return nil, leaderMissing
 	case !k.progress.mayWrite(l):
 		return nil, unregistered
-	case t.precheck.due && k.waiting.on:
+	case t.precheck.due && k.lossHolds.on:
 		return nil, endsUnchecked
 	}
 	return leader, noObstacle

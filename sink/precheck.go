@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -36,18 +37,29 @@ type precheck struct {
 	short    time.Time // since when a partition ends too early; zero: none does
 }
 
-// suspectTopic makes a check due. The mutex is held.
-func (k *Kafka) suspectTopic(t *topic) {
-	if k.waiting.on {
+// prechecker runs those checks. Its methods take the sink's mutex unless they say otherwise.
+type prechecker struct {
+	mu       *sync.Mutex // the sink's
+	client   *client.Client
+	topics   topicMap
+	progress *progress
+	losses   *lossDetector
+	resume   func(*topic)  // lets a topic's lanes send again
+	work     chan struct{} // records wait for a check
+}
+
+// require blocks a topic's lanes until a check has passed. The mutex is held.
+func (c *prechecker) require(t *topic) {
+	if c.losses.holds.on {
 		t.precheck.due, t.precheck.asked = true, time.Time{}
 		t.precheck.round++
 	}
 }
 
-// suspectIfIdle is called before a lane is offered. The mutex is held.
-func (k *Kafka) suspectIfIdle(t *topic) {
-	if k.waiting.on && !t.precheck.due && time.Since(t.precheck.intactAt) > precheckIdle {
-		k.suspectTopic(t)
+// requireIfIdle is called before a lane is offered. The mutex is held.
+func (c *prechecker) requireIfIdle(t *topic) {
+	if c.losses.holds.on && !t.precheck.due && time.Since(t.precheck.intactAt) > precheckIdle {
+		c.require(t)
 	}
 }
 
@@ -59,38 +71,38 @@ func (t *topic) changed(partitions []metadata.ResponsePartition) bool {
 	})
 }
 
-// runPrechecks checks the topics whose records wait for that.
-func (k *Kafka) runPrechecks(ctx context.Context) error {
+// run checks the topics whose records wait for that.
+func (c *prechecker) run(ctx context.Context) error {
 	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.prechecks:
+		case <-c.work:
 		case <-again:
 		}
-		if again = nil; k.precheckOnce(ctx) {
+		if again = nil; c.attempt(ctx) {
 			again = time.After(retry.Jittered(precheckRetry))
 		}
 	}
 }
 
-// precheckOnce makes one attempt, and reports whether another is needed.
-func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
+// attempt queries the ends of the waiting topics once, and reports whether another attempt is needed.
+func (c *prechecker) attempt(ctx context.Context) (again bool) {
 	type attempt struct {
 		round int
 		had   map[Partition]int64
 	}
 	attempts := make(map[*topic]attempt)
 	var partitions []Partition
-	k.mu.Lock()
-	for _, t := range k.topics {
+	c.mu.Lock()
+	for _, t := range c.topics {
 		if !t.precheck.due || t.unknown || t.hold != nil || !t.waits() {
 			continue // whatever ends that offers the lanes again
 		}
-		had := k.progress.knownEnds(t)
+		had := c.progress.knownEnds(t)
 		if len(had) == 0 {
-			k.endPrecheck(t)
+			c.finish(t)
 			continue
 		}
 		if t.precheck.asked.IsZero() {
@@ -101,19 +113,19 @@ func (k *Kafka) precheckOnce(ctx context.Context) (again bool) {
 			partitions = append(partitions, p)
 		}
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 	if len(attempts) == 0 {
 		return false
 	}
 	// A broker that hangs must not delay the partitions of the others for long.
-	call, cancel := context.WithTimeout(ctx, k.client.Timeout.Allowed()/10)
+	call, cancel := context.WithTimeout(ctx, c.client.Timeout.Allowed()/10)
 	defer cancel()
-	ends, _ := k.client.ListOffsets(call, client.Partitions(partitions), client.Latest) // after an error no partition has answered
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	ends, _ := c.client.ListOffsets(call, client.Partitions(partitions), client.Latest) // after an error no partition has answered
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for t, a := range attempts {
 		if t.precheck.round == a.round {
-			k.judgeEnds(t, a.had, ends)
+			c.evaluate(t, a.had, ends)
 		}
 		again = again || t.precheck.due
 	}
@@ -135,14 +147,14 @@ func (p *progress) knownEnds(t *topic) map[Partition]int64 {
 	}
 }
 
-// judgeEnds ends a check if it can. One partition that has its records shows that the topic is the same one.
+// evaluate ends a check if it can. One partition that has its records shows that the topic is the same one.
 // A partition that ends too early is doubted for a while, because its leader may be new. If no partition
 // answers for as long, the records are sent unchecked (I10). The mutex is held.
-func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[client.Partition]client.Offset) {
-	c, intact, short := &t.precheck, false, make(map[Partition]int64)
+func (c *prechecker) evaluate(t *topic, had map[Partition]int64, ends map[client.Partition]client.Offset) {
+	state, intact, short := &t.precheck, false, make(map[Partition]int64)
 	for p, end := range had {
 		switch now, answered := ends[p]; {
-		case !answered || k.progress.registered[p] != end: // a batch or another check has told meanwhile
+		case !answered || c.progress.registered[p] != end: // a batch or another check has told meanwhile
 		case now.Err == nil && now.At >= end:
 			intact = true
 		case now.Err == nil:
@@ -153,23 +165,21 @@ func (k *Kafka) judgeEnds(t *topic, had map[Partition]int64, ends map[client.Par
 	}
 	switch {
 	case len(short) == 0:
-		if intact || time.Since(c.asked) > dedup.MetadataGrace && (c.short.IsZero() || time.Since(c.short) > lostWithin) {
-			k.endPrecheck(t)
+		if intact || time.Since(state.asked) > dedup.MetadataGrace && (state.short.IsZero() || time.Since(state.short) > lostWithin) {
+			c.finish(t)
 		}
-	case c.short.IsZero():
-		c.short = time.Now()
-	case time.Since(c.short) > dedup.MetadataGrace:
+	case state.short.IsZero():
+		state.short = time.Now()
+	case time.Since(state.short) > dedup.MetadataGrace:
 		for p, end := range short {
-			k.noteShortened(p, end)
+			c.losses.onTruncated(p, end)
 		}
-		k.endPrecheck(t)
+		c.finish(t)
 	}
 }
 
-// endPrecheck lets a topic's lanes go, unless a loss holds them. The mutex is held.
-func (k *Kafka) endPrecheck(t *topic) {
+// finish lets a topic's lanes send again, unless a loss blocks them. The mutex is held.
+func (c *prechecker) finish(t *topic) {
 	t.precheck = precheck{round: t.precheck.round, intactAt: time.Now()}
-	for _, l := range t.lanes {
-		k.offer(l)
-	}
+	c.resume(t)
 }

@@ -72,7 +72,7 @@ func withoutNearest(ends []batchEnd) []batchEnd {
 func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.lost) > 0 {
+	if len(k.losses.lost) > 0 {
 		return nil // see Lost
 	}
 	grown := make(map[Partition]int64)

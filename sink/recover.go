@@ -150,31 +150,27 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.session.unanswered = false
 	k.replay = newReplay(&r, tail, compare, replaced.list)
 	ends, lost := rekey[Partition](tail.Ends), rekey[Partition](tail.Lost)
-	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.atStart = ends, nil, len(ends) > 0, tail.LastOwn
+	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.LastOwn
 	maps.Copy(k.progress.registered, lost)
 	maps.Copy(k.progress.registered, ends)
 	maps.DeleteFunc(k.progress.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
 
-	for p, at := range k.lost { // what the relay has not fetched with Lost yet
+	for p, at := range k.losses.lost { // what the relay has not fetched with Lost yet
 		if _, again := lost[p]; !again {
 			lost[p] = at
 		}
 	}
-	k.lost = lost
+	k.losses.lost = lost
 	k.session.fenceOff, k.session.noCoordinator = f.off, f.inVain
 	k.scanOff, k.quotaSlowed = tail.Incomplete(), tail.Skipped.Throttled()
-	k.deleted = tail.Skipped.DeletedTopics(tail.Ends)
+	k.losses.deleted = tail.Skipped.DeletedTopics(tail.Ends)
 	k.session.unfenced, k.session.withoutFence, k.session.recovery = rekey[Partition](tail.Skipped.Offline()), nil, &r
 	if f.id == "" && r.TransactionalID != "" {
 		k.session.withoutFence = &r
 	}
 	k.progress.ackedLanes = make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
-	k.waiting = waiting{on: quarantine.WaitOnLoss && quarantine.Keep != nil}
-	for p := range k.lost {
-		k.waiting.add(p.Topic)
-	}
-	k.applyWaits()
+	k.lossHolds.begin(quarantine.WaitOnLoss && quarantine.Keep != nil, k.losses.lost)
 	k.brokers.wakeSenders()
 	for _, t := range k.topics {
 		for _, l := range t.lanes {

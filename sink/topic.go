@@ -232,7 +232,7 @@ func (k *Kafka) survey(ctx context.Context, names []string, s *survey) error {
 			delete(k.topics, t.name)
 		case code != 0:
 			s.incomplete, t.epochs = true, nil // it may be created again
-			k.suspectTopic(t)
+			k.prechecker.require(t)
 			t.unknown = code == kafka.UnknownTopicOrPartition || code == kafka.TopicAuthorizationFailed
 			if code == kafka.UnknownTopicOrPartition && k.mayCreate() {
 				if t.needed() && time.Now().After(t.next) {
@@ -259,12 +259,12 @@ const askEvery = time.Second
 
 // updateTopic takes over what the cluster says of a topic's partitions. The mutex is held.
 func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, brokers []metadata.ResponseBroker) (incomplete bool) {
-	k.notDeleted(t.name)
+	k.losses.onTopicFound(t.name)
 	if time.Since(t.shrunk) > t.shrunkFor {
 		t.maxBatch = 0
 	}
 	if t.changed(partitions) {
-		k.suspectTopic(t)
+		k.prechecker.require(t)
 	}
 	if t.isStaleMetadata(partitions, k.timing.metadata) {
 		t.countDoubted = t.countDoubted || len(partitions) != len(t.lanes)
@@ -275,7 +275,7 @@ func (k *Kafka) updateTopic(t *topic, partitions []metadata.ResponsePartition, b
 		k.holds.endTopic(t)
 	}
 	t.tries, t.next, t.unknown, t.uncreatable = 0, time.Time{}, false, false
-	k.applyWait(t)
+	k.lossHolds.apply(t)
 	leaders := make([]int32, len(partitions))
 	for i := range leaders {
 		leaders[i] = -1

@@ -15,8 +15,8 @@ func (k *Kafka) MadeAnew(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for p, end := range k.progress.registered {
-		if _, known := k.lost[p]; p.Topic == name && !known {
-			k.noteLost(p, end)
+		if _, known := k.losses.lost[p]; p.Topic == name && !known {
+			k.losses.onLost(p, end)
 		}
 	}
 }

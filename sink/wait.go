@@ -31,20 +31,37 @@ type Waiting struct {
 	Topics map[string]bool
 }
 
-// waiting is guarded by the sink's mutex.
-type waiting struct {
-	Waiting
-	on    bool // see Quarantine.WaitOnLoss
-	moved bool // another cluster answers, so all topics wait until the next Recover
+// lossHolds blocks the topics that have lost records. The sink's mutex guards it.
+type lossHolds struct {
+	topics  topicMap
+	holds   *holdSet
+	limiter *logLimiter
+	refresh chan struct{} // wakes the metadata loop, which quarantines the records of a blocked topic
+	resume  func(*topic)  // lets a topic's lanes send again
+
+	selected Waiting
+	on       bool // see Quarantine.WaitOnLoss
+	moved    bool // another cluster responds, so all topics wait until the next Recover
 }
 
-func (w *waiting) has(topic string) bool { return w.on && (w.moved || w.All || w.Topics[topic]) }
-
-func (w *waiting) add(topic string) {
-	if w.Topics == nil {
-		w.Topics = make(map[string]bool)
+// begin starts over after Recover, with the topics of the lost partitions.
+func (w *lossHolds) begin(on bool, lost map[Partition]int64) {
+	w.selected, w.on, w.moved = Waiting{}, on, false
+	for p := range lost {
+		w.add(p.Topic)
 	}
-	w.Topics[topic] = true
+	w.applyAll()
+}
+
+func (w *lossHolds) has(topic string) bool {
+	return w.on && (w.moved || w.selected.All || w.selected.Topics[topic])
+}
+
+func (w *lossHolds) add(topic string) {
+	if w.selected.Topics == nil {
+		w.selected.Topics = make(map[string]bool)
+	}
+	w.selected.Topics[topic] = true
 }
 
 // Wait replaces the topics that wait. A topic with a loss that Lost has not returned yet waits too. It has
@@ -52,13 +69,13 @@ func (w *waiting) add(topic string) {
 func (k *Kafka) Wait(topics Waiting) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	before := k.waiting.Waiting
-	k.waiting.Waiting = Waiting{topics.All, maps.Clone(topics.Topics)}
-	for p := range k.lost {
-		k.waiting.add(p.Topic)
+	before := k.lossHolds.selected
+	k.lossHolds.selected = Waiting{topics.All, maps.Clone(topics.Topics)}
+	for p := range k.losses.lost {
+		k.lossHolds.add(p.Topic)
 	}
-	if k.waiting.All != before.All || !maps.Equal(k.waiting.Topics, before.Topics) {
-		k.applyWaits()
+	if k.lossHolds.selected.All != before.All || !maps.Equal(k.lossHolds.selected.Topics, before.Topics) {
+		k.lossHolds.applyAll()
 	}
 }
 
@@ -72,39 +89,37 @@ func (k *Kafka) TopicWaits(name string) bool {
 
 func (t *topic) heldForLoss() bool { return t.hold != nil && t.hold.Reason == RecordsLost }
 
-// applyWaits is applyWait for the topics whose partitions are known. updateTopic covers the others. The mutex is held.
-func (k *Kafka) applyWaits() {
-	for _, t := range k.topics {
+// applyAll calls apply for the topics whose partitions are known. updateTopic covers the others.
+func (w *lossHolds) applyAll() {
+	for _, t := range w.topics {
 		if len(t.lanes) > 0 {
-			k.applyWait(t)
+			w.apply(t)
 		}
 	}
 }
 
-// applyWait begins or ends a topic's hold. A hold for another reason comes first. The mutex is held.
-func (k *Kafka) applyWait(t *topic) {
-	switch waits := k.waiting.has(t.name); {
+// apply begins or ends a topic's hold. A hold for another reason takes precedence.
+func (w *lossHolds) apply(t *topic) {
+	switch waits := w.has(t.name); {
 	case waits && t.hold == nil:
 		v := client.Verdict{Class: client.Permanent, Reason: RecordsLost, Hint: recordsLostHint}
-		k.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
-		k.limiter.log("waits", zap.WarnLevel, "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.Hint))
-		k.askMetadata() // its loop moves the queued records to quarantine
+		w.holds.beginTopic(t, &Hold{Topic: t.name, Partition: -1, Class: Class(v.Class), Reason: v.Reason, Since: time.Now(), Err: failure(t.name, -1, v, recordsLostText)})
+		w.limiter.log("waits", zap.WarnLevel, "topic waits: "+recordsLostText, zap.String("topic", t.name), zap.String("hint", v.Hint))
+		signal(w.refresh)
 	case !waits && t.heldForLoss():
-		k.holds.endTopic(t)
+		w.holds.endTopic(t)
 		t.partitionsBack = true
-		for _, l := range t.lanes {
-			k.offer(l)
-		}
+		w.resume(t)
 	}
 }
 
-// setWaitingAside moves the records of the topics that wait to quarantine. The mutex is held.
-func (k *Kafka) setWaitingAside() {
-	if !k.waiting.on || k.holds.topics == 0 {
+// quarantineLostTopics moves the records of the topics that wait to quarantine. The mutex is held.
+func (k *Kafka) quarantineLostTopics() {
+	if !k.lossHolds.on || k.holds.topics == 0 {
 		return
 	}
 	for _, t := range k.topics {
-		if t.hold != nil && k.waiting.has(t.name) && t.waits() {
+		if t.hold != nil && k.lossHolds.has(t.name) && t.waits() {
 			if k.quarantineTopic(t, t.hold); t.waits() {
 				k.askMetadata() // a batch is under way
 			}

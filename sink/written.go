@@ -20,21 +20,21 @@ type written struct {
 	known    bool
 }
 
-// wrote notes a batch that was acknowledged. The mutex is held.
-func (k *Kafka) wrote(l *lane, offset int64) {
+// onAcked remembers an acknowledged batch. The mutex is held.
+func (d *lossDetector) onAcked(l *lane, offset int64) {
 	l.written = written{offset, l.producer.id, l.producer.id >= 0}
-	if l.looked = k.lookFor(Partition{l.topic.name, l.partition}); !l.looked.known {
+	if l.looked = d.expectedBatch(Partition{l.topic.name, l.partition}); !l.looked.known {
 		l.looked = l.written
 	}
 }
 
-// lookFor gives the batch of ours that a partition has to have. Before the first one since the start it is that of a
-// predecessor, or the end of the empty transaction that has fenced it off. The mutex is held.
-func (k *Kafka) lookFor(p Partition) written {
-	if l := k.topics.lane(p); l != nil && l.looked.known {
+// expectedBatch returns a batch that the partition must still have. Until this relay has written there, that is
+// a predecessor's batch or the marker of the fence. The mutex is held.
+func (d *lossDetector) expectedBatch(p Partition) written {
+	if l := d.topics.lane(p); l != nil && l.looked.known {
 		return l.looked
 	}
-	w, known := k.atStart[p]
+	w, known := d.atStart[p]
 	return written{w.Offset, w.ProducerID, known}
 }
 
@@ -47,22 +47,22 @@ type suspected struct {
 // writtenAtOnce bounds how many partitions of others' topics are read in one look.
 const writtenAtOnce = 200
 
-// suspect makes the watcher look for the last batch of a lane. The mutex is held.
-func (k *Kafka) suspect(l *lane) {
+// suspect makes run verify a lane's last batch. The mutex is held.
+func (d *lossDetector) suspect(l *lane) {
 	p := Partition{l.topic.name, l.partition}
-	if _, waits := k.suspects[p]; waits || !l.written.known {
+	if _, waits := d.suspects[p]; waits || !l.written.known {
 		return
 	}
-	if k.suspects == nil {
-		k.suspects = make(map[Partition]suspected)
+	if d.suspects == nil {
+		d.suspects = make(map[Partition]suspected)
 	}
-	k.suspects[p] = suspected{written: l.written}
-	signal(k.doubts)
+	d.suspects[p] = suspected{written: l.written}
+	signal(d.doubts)
 }
 
-// lookWritten looks for batches of ours in the partitions with these ends, where others write, too, and for
-// those that are suspected to be missing.
-func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]client.Bounds) {
+// verifyBatches fetches the suspected batches, and the expected ones of those partitions in ends that other
+// producers write too.
+func (d *lossDetector) verifyBatches(ctx context.Context, ends map[client.Partition]client.Bounds) {
 	ctx, cancel := context.WithTimeout(ctx, lostWithin)
 	defer cancel()
 	type look struct {
@@ -73,17 +73,17 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]clien
 		suspect bool
 	}
 	var list []look
-	k.mu.Lock()
-	for p, s := range k.suspects {
+	d.mu.Lock()
+	for p, s := range d.suspects {
 		list = append(list, look{Partition: p, written: s.written, leader: -1, suspect: true})
 	}
 	for p, b := range ends {
 		if len(list) >= writtenAtOnce {
 			break
 		}
-		shared, at := b.Last > k.progress.registered[p], k.lookFor(p)
+		shared, at := b.Last > d.progress.registered[p], d.expectedBatch(p)
 		next := at
-		if l := k.topics.lane(p); l != nil {
+		if l := d.topics.lane(p); l != nil {
 			l.shared = l.shared || shared
 			if shared = l.shared; l.written.known {
 				next = l.written
@@ -96,38 +96,38 @@ func (k *Kafka) lookWritten(ctx context.Context, ends map[client.Partition]clien
 			list = append(list, look{Partition: p, written: at, leader: b.Leader, next: next})
 		}
 	}
-	k.mu.Unlock()
+	d.mu.Unlock()
 	for _, at := range list {
-		there, end, err := k.dedup.HasWrite(ctx, at.Partition, at.leader, dedup.Write{Offset: at.offset, ProducerID: at.producer})
+		there, end, err := d.reader.HasWrite(ctx, at.Partition, at.leader, dedup.Write{Offset: at.offset, ProducerID: at.producer})
 		if err != nil {
-			k.log.Debug("not known whether our last batch is there", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
+			d.limiter.logger.Debug("not known whether our last batch is there", zap.String("topic", at.Topic), zap.Int32("partition", at.Number), zap.Error(err))
 			continue // a later look tells
 		}
-		k.mu.Lock()
-		k.looked(at.Partition, at.written, at.next, at.suspect, there, end)
-		k.mu.Unlock()
+		d.mu.Lock()
+		d.onVerified(at.Partition, at.written, at.next, at.suspect, there, end)
+		d.mu.Unlock()
 	}
 }
 
-// looked takes the result of a look for our last batch in a partition. The mutex is held.
-func (k *Kafka) looked(p Partition, was, next written, suspect, there bool, end int64) {
-	s, waits := k.suspects[p]
-	l := k.topics.lane(p)
+// onVerified takes the result of fetching one batch. The mutex is held.
+func (d *lossDetector) onVerified(p Partition, was, next written, suspect, there bool, end int64) {
+	s, waits := d.suspects[p]
+	l := d.topics.lane(p)
 	switch {
-	case suspect && !waits, !suspect && k.lookFor(p) != was:
+	case suspect && !waits, !suspect && d.expectedBatch(p) != was:
 		// the loss was found meanwhile
 	case !there:
-		k.log.Error("a batch that a partition has acknowledged is not there", zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("offset", was.offset))
-		k.noteLost(p, end)
+		d.limiter.logger.Error("a batch that a partition has acknowledged is not there", zap.String("topic", p.Topic), zap.Int32("partition", p.Number), zap.Int64("offset", was.offset))
+		d.onLost(p, end)
 	case !suspect:
 		if l != nil {
 			l.looked = next
 		}
 	default:
 		if s.found++; s.found > 1 { // another connection has answered
-			delete(k.suspects, p)
+			delete(d.suspects, p)
 		} else {
-			k.suspects[p] = s
+			d.suspects[p] = s
 		}
 	}
 }
