@@ -10,24 +10,10 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
-
-// outlivedError says that records are older than what their topic keeps.
-type outlivedError struct {
-	topic     string
-	keeps, is time.Duration
-}
-
-func (e *outlivedError) Error() string {
-	return fmt.Sprintf("topic %s keeps records for %s, and the oldest of these events is from %s ago: Kafka would delete them at once", e.topic, e.keeps, e.is.Round(time.Second))
-}
-
-// Hint says what to do.
-func (e *outlivedError) Hint() string {
-	return fmt.Sprintf("set retention.ms=%d of topic %s, until they are read; or message.timestamp.type=LogAppendTime", RetentionFor(e.is), e.topic)
-}
 
 // RetentionFor is a retention.ms with which events of an age stay in their topic for another day.
 func RetentionFor(age time.Duration) int64 {
@@ -68,7 +54,9 @@ func (k *kafkaClient) Outlived(ctx context.Context, list []*Record) error {
 	}
 	// A duration ends after 292 years.
 	if keeps, is := time.Duration(min(ms, 1<<43))*time.Millisecond, time.Since(oldest); is > keeps {
-		return &outlivedError{name, keeps, is}
+		return problem.New(
+			fmt.Sprintf("topic %s keeps records for %s, and the oldest of these events is from %s ago: Kafka would delete them at once", name, keeps, is.Round(time.Second)),
+			fmt.Sprintf("set retention.ms=%d of topic %s, until they are read; or message.timestamp.type=LogAppendTime", RetentionFor(is), name))
 	}
 	return nil
 }
