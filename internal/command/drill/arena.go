@@ -87,7 +87,7 @@ func (a *arena) denied(doing string, err error) error {
 		hint = fmt.Sprintf("the role needs CREATE on the database: grant create on database %s to %s; and the attribute REPLICATION",
 			pg.QuoteIdent(a.opt.Conn.Database), pg.QuoteIdent(a.opt.Conn.User))
 	}
-	return &Error{Text: doing, HintText: hint, Err: err}
+	return failure(doing, err, hint)
 }
 
 // close removes everything, in whatever state it is.
@@ -110,7 +110,7 @@ func (a *arena) close(ctx context.Context) error {
 		errs = append(errs, dropDatabase(ctx, a.opt.Conn, a.name))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return &Error{Text: "clean up after the drill", HintText: fmt.Sprintf(`drop slot, publication and schema %s and topic %s, or run "walpost drill clean"`, a.name, a.topic), Err: err}
+		return failure("clean up after the drill", err, fmt.Sprintf(`drop slot, publication and schema %s and topic %s, or run "walpost drill clean"`, a.name, a.topic))
 	}
 	return nil
 }
@@ -242,7 +242,7 @@ func (a *arena) await(ctx context.Context, limit time.Duration, so func() (bool,
 		if a.child != nil {
 			select {
 			case <-a.child.done:
-				return false, &Error{Text: "the relay child ended: " + lastLine(a.child.log.String()), HintText: "check rights on slot and topic", Err: a.child.err}
+				return false, failure("the relay child ended: "+lastLine(a.child.log.String()), a.child.err, "check rights on slot and topic")
 			default:
 			}
 		}

@@ -45,7 +45,7 @@ func (b *broker) create(ctx context.Context) error {
 	}
 	if err != nil {
 		b.made = false
-		return &Error{Text: "create topic " + b.topic, HintText: "check --brokers; the principal needs Create, Write, Read, Describe and Delete on topics " + topicPrefix + "* and Read and Delete on groups of that name", Err: err}
+		return failure("create topic "+b.topic, err, "check --brokers; the principal needs Create, Write, Read, Describe and Delete on topics "+topicPrefix+"* and Read and Delete on groups of that name")
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (b *broker) limit(ctx context.Context, bytes int) error {
 		return err
 	})
 	if err != nil {
-		return &Error{Text: "set max.message.bytes of " + b.topic, HintText: "the principal needs AlterConfigs on topics " + topicPrefix + "* for this drill", Err: err}
+		return failure("set max.message.bytes of "+b.topic, err, "the principal needs AlterConfigs on topics "+topicPrefix+"* for this drill")
 	}
 	return nil
 }

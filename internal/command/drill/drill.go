@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/segmentio/kafka-go/sasl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -105,25 +106,13 @@ const (
 	topicPrefix = "walpost.drill."
 )
 
-// Error is one that says what to do.
-type Error struct {
-	Text     string
-	HintText string
-	Err      error
-}
-
-func (e *Error) Error() string {
-	if e.Err == nil {
-		return e.Text
+// failure returns the error "what: cause" with a hint. The cause may be nil.
+func failure(what string, cause error, hint string) error {
+	if cause != nil {
+		what += ": " + cause.Error()
 	}
-	return e.Text + ": " + e.Err.Error()
+	return &problem.Error{Text: what, HintText: hint, Err: cause}
 }
-
-// Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.HintText }
-
-// Unwrap gives the cause.
-func (e *Error) Unwrap() error { return e.Err }
 
 // index of a drill, -1 if there is none of that name.
 func index(name string) int {
@@ -133,10 +122,10 @@ func index(name string) int {
 // Validate says what is wrong with a name or a number of events.
 func Validate(name string, events int) error {
 	if index(name) < 0 {
-		return &Error{Text: fmt.Sprintf("unknown drill %q", name), HintText: `see "walpost drill list" for the names`}
+		return problem.New(fmt.Sprintf("unknown drill %q", name), `see "walpost drill list" for the names`)
 	}
 	if events < 4 {
-		return &Error{Text: "a drill needs at least 4 events", HintText: "raise --events"}
+		return problem.New("a drill needs at least 4 events", "raise --events")
 	}
 	return nil
 }

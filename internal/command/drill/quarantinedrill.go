@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -23,7 +24,7 @@ func replayFromQuarantine(ctx context.Context, a *arena, r *Report) error {
 		return err
 	}
 	if !there {
-		return &Error{Text: "the database has no table walpost.quarantine, and this drill needs one", HintText: `"walpost init" makes it`}
+		return problem.New("the database has no table walpost.quarantine, and this drill needs one", `"walpost init" makes it`)
 	}
 	if err := a.broker.limit(ctx, smallLimit); err != nil {
 		return err
@@ -118,7 +119,7 @@ func (a *arena) replay(ctx context.Context) error {
 	}
 	_ = c.stdin.Close()
 	if c.err != nil {
-		return &Error{Text: "the events were not published again: " + lastLine(c.log.String()), HintText: "the role needs SELECT on the outbox table", Err: c.err}
+		return failure("the events were not published again: "+lastLine(c.log.String()), c.err, "the role needs SELECT on the outbox table")
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func stopService(ctx context.Context, a *arena, r *Report) error {
 		undone[parsed] = true
 	}
 	if len(undone) < a.opt.Events {
-		return &Error{Text: "the service did not get to its end: " + lastLine(service.log.String()), HintText: "check the role's rights", Err: service.err}
+		return failure("the service did not get to its end: "+lastLine(service.log.String()), service.err, "check the role's rights")
 	}
 	committed, err := a.committed(ctx)
 	if err != nil {

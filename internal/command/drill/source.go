@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -35,7 +36,7 @@ func (a *arena) makeSource(ctx context.Context) error {
 		return err
 	}
 	if !usable { // the drill could not remove what it makes
-		return &Error{
+		return &problem.Error{
 			Text:     "a drill that polls needs the table walpost.poll_cursor, and the right to delete its row there",
 			HintText: `"walpost init --source poll" makes it; run the drill with the role that has run init`,
 		}
