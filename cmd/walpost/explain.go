@@ -119,10 +119,9 @@ func writeEntries(b *strings.Builder, folder string, list []connectorconfig.Entr
 	var variables []string
 	for i, e := range list {
 		names[i] = e.Key
-		variable, isVariable := strings.CutSuffix(e.HintText, " where walpost runs")
 		switch {
-		case isVariable && strings.HasPrefix(variable, "set ") && strings.Count(variable, " ") == 1:
-			variables = append(variables, variable[len("set "):])
+		case e.Variable != "":
+			variables = append(variables, e.Variable)
 		case e.HintText != "" && !slices.Contains(ways, sentence(e.HintText)):
 			ways = append(ways, sentence(e.HintText))
 		}

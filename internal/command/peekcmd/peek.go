@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -201,10 +201,17 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 			return "its topic, which takes nothing: " + h.Reason + hinted(h.Hint), nil
 		}
 	}
-	if r := p.live.Reason; r != nil && !strings.HasPrefix(command.OrEmpty(p.live.Detail), "topic ") { // else that topic alone waits
+	if r := p.live.Reason; r != nil && !stalledByOneTopic(p.live) {
 		return "the relay, which does not publish: " + *r + hinted(p.live.Hint), nil
 	}
 	return "its turn: the relay publishes", nil
+}
+
+// stalledByOneTopic reports whether the relay's reason comes from a blocked topic. Other topics are still published then.
+func stalledByOneTopic(relay *admin.Status) bool {
+	return relay.Detail != nil && slices.ContainsFunc(relay.Holds, func(h admin.Hold) bool {
+		return h.Topic != nil && command.OrEmpty(h.Detail) == *relay.Detail
+	})
 }
 
 func hinted(hint *string) string {

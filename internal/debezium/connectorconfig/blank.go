@@ -35,7 +35,7 @@ func (r *reading) fill(s *setting) (text string, err error) {
 			return strings.TrimPrefix(m[3], ":")[1:]
 		case err != nil:
 		case name != "":
-			err = &Error{Text: "${" + name + "} is not filled in", HintText: "set " + name + " where walpost runs"}
+			err = unsetVariable("${"+name+"} is not filled in", name)
 		default:
 			masked, what := "{{ … }}", " is a template's, which nobody has filled in"
 			if found[0] == '$' {

@@ -77,7 +77,7 @@ func (r *reading) noteStorage(s *setting) {
 func (r *reading) enter(s *setting, rule *rule, v verdict) {
 	r.report.Entries = append(r.report.Entries, Entry{
 		Key: s.written, Value: s.show(), Origin: s.origin, Set: s.set,
-		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, HintText: v.hint, near: v.near,
+		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, HintText: v.hint, Variable: v.variable, near: v.near,
 	})
 	if s.unresolved != nil && (s.worker || rule != nil && rule.own) {
 		r.spec.unread = append(r.spec.unread, keptKey{s.written, s.raw, s.origin, s.secret})
@@ -95,7 +95,7 @@ func (r *reading) enter(s *setting, rule *rule, v verdict) {
 func (r *reading) revise(s *setting, v verdict) {
 	for i := range r.report.Entries {
 		if e := &r.report.Entries[i]; e.Key == s.written && e.Origin == s.origin {
-			e.Decision, e.Severity, e.Does, e.Difference, e.HintText, e.near = v.decision, v.severity, v.does, v.difference, v.hint, v.near
+			e.Decision, e.Severity, e.Does, e.Difference, e.HintText, e.Variable, e.near = v.decision, v.severity, v.does, v.difference, v.hint, v.variable, v.near
 		}
 	}
 }

@@ -9,3 +9,17 @@ type (
 	// Errors are all faults that were found, in the order of the file.
 	Errors = config.Errors
 )
+
+// unsetVariableError is a reference that setting one environment variable would resolve.
+type unsetVariableError struct {
+	cause    *Error
+	variable string
+}
+
+func unsetVariable(text, variable string) error {
+	return &unsetVariableError{&Error{Text: text, HintText: "set " + variable + " where walpost runs"}, variable}
+}
+
+func (e *unsetVariableError) Error() string { return e.cause.Error() }
+
+func (e *unsetVariableError) Unwrap() error { return e.cause }

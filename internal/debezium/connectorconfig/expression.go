@@ -3,6 +3,8 @@ package connectorconfig
 import (
 	"fmt"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // maxExpansion bounds expressions that name each other, as Quarkus does.
@@ -103,11 +105,11 @@ func (x *expander) reference(s string, depth int) (value, rest string, err error
 		return value, rest, err
 	}
 	if !hasDefault {
-		hint := "set " + environmentName(name) + " where walpost runs"
+		unset := unsetVariable(fmt.Sprintf("${%s}: neither a variable nor a key of that name is set", name), environmentName(name))
 		if x.named {
-			hint += "; if the transform has this name, write $${" + name + "}"
+			return "", "", &Error{Text: unset.Error(), HintText: problem.Hint(unset) + "; if the transform has this name, write $${" + name + "}"}
 		}
-		return "", "", &Error{Text: fmt.Sprintf("${%s}: neither a variable nor a key of that name is set", name), HintText: hint}
+		return "", "", unset
 	}
 	return otherwise, rest, nil
 }

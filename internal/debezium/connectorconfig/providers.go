@@ -78,7 +78,7 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 		}
 		v, ok := r.env[key]
 		if !ok {
-			return "", &Error{Text: fmt.Sprintf("environment variable %s is not set", key), HintText: "set " + key + " where walpost runs"}
+			return "", unsetVariable(fmt.Sprintf("environment variable %s is not set", key), key)
 		}
 		return v, nil
 	case providerFile:
@@ -100,7 +100,7 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 	if class != "" {
 		what = fmt.Sprintf("config provider %q is of class %s, which walpost does not have", provider, class)
 	}
-	return "", &Error{Text: what, HintText: "set " + name + " where walpost runs"}
+	return "", unsetVariable(what, name)
 }
 
 // variableName makes the name of a variable of any text.

@@ -41,6 +41,8 @@ type Entry struct {
 	Does       string   `json:"does"`                 // what walpost does with it, or why it refuses
 	Difference string   `json:"difference,omitempty"` // from Debezium
 	HintText   string   `json:"hint,omitempty"`       // what to do about it
+	// Variable is the environment variable that HintText says to set, if that is all it says.
+	Variable string `json:"-"`
 
 	near bool // it looks like a misspelt key
 }

@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ type verdict struct {
 	does       string
 	difference string
 	hint       string
+	variable   string // see Entry.Variable
 	// near says that the key looks like a misspelt one, so that it is read first.
 	near bool
 }
@@ -62,7 +64,11 @@ func later(err error) verdict {
 	if hint == hintOfTemplate {
 		return advised("not known here, and not where walpost runs", err.Error(), hint)
 	}
-	return advised("read when walpost runs", err.Error(), hint)
+	v := advised("read when walpost runs", err.Error(), hint)
+	if unset, ok := errors.AsType[*unsetVariableError](err); ok {
+		v.variable = unset.variable
+	}
+	return v
 }
 
 // ignored is a verdict on what does not matter.
