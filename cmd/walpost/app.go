@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/source"
 )
 
 // app adds the command line and the relay's process to what the commands share.
@@ -43,10 +44,8 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		return nil, err
 	}
 	a.CompleteHint, a.Arguments = givenTo(cmd, cfg).withFlags, arguments(cmd)
-	if cfg.Source == config.SourcePoll {
-		if err := onlySlots(cmd, cfg); err != nil {
-			return nil, err
-		}
+	if err := checkSupported(cmd, cfg); err != nil {
+		return nil, err
 	}
 	for _, w := range cfg.Warnings {
 		if !a.warned {
@@ -61,6 +60,16 @@ func (a *app) load(cmd *cobra.Command, need config.Need) (*config.Config, error)
 		cfg = cfg.ForShare(a.Share)
 	}
 	return cfg, nil
+}
+
+// checkSupported refuses a command that the configured source does not support.
+func checkSupported(cmd *cobra.Command, cfg *config.Config) error {
+	name := cmd.Name()
+	for at := cmd; at.HasParent(); at = at.Parent() {
+		name = at.Name()
+	}
+	reason, _ := cmd.Flags().GetString("give-up") // only recover has the flag
+	return source.Of(cfg).CheckSupported(name, reason != "")
 }
 
 // loadResolved is load for a command that works on the published tables of this moment.

@@ -12,15 +12,15 @@ import (
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/source"
 )
 
 // given are the flags that tell which relay is meant. The commands that walpost names in a hint get them, so that they do what the
 // hint says when they are typed as printed.
 type given struct {
-	root  *cobra.Command
-	flags []givenFlag
-	slot  string // as it is configured, also where that is the name of a cursor
-	polls bool
+	root   *cobra.Command
+	flags  []givenFlag
+	source source.Source
 
 	finding sync.Mutex // cobra changes a command when it looks for another one
 }
@@ -28,12 +28,12 @@ type given struct {
 type givenFlag struct{ name, value string }
 
 func givenTo(cmd *cobra.Command, cfg *config.Config) *given {
-	g := &given{root: cmd.Root(), slot: strings.TrimSuffix(cfg.Postgres.Slot, config.PollSuffix), polls: cfg.Source == config.SourcePoll}
+	g := &given{root: cmd.Root(), source: source.Of(cfg)}
 	for _, name := range []string{config.FileFlag, "debezium", "worker", "source", "slot", "publication", "mark-column", "shares"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
 			g.flags = append(g.flags, givenFlag{name, flag.Value.String()})
-		} else if name == "source" && g.polls && cmd.Flags().Changed("slot") { // the name alone could be that of a slot
-			g.flags = append(g.flags, givenFlag{name, config.SourcePoll})
+		} else if implied := g.source.ImpliedSource(); name == "source" && implied != "" && cmd.Flags().Changed("slot") {
+			g.flags = append(g.flags, givenFlag{name, implied})
 		}
 	}
 	if cmd.Flags().Changed("table") {
@@ -52,16 +52,15 @@ func (g *given) missing(command string) string {
 	for _, flag := range namedFlag.FindAllStringSubmatch(command, -1) {
 		named[flag[1]] = flag[2]
 	}
-	_, sourced := named["source"]
-	other := named["slot"] != "" && (named["slot"] != g.slot || g.polls && !sourced)
-	makes := makesSlot.MatchString(command) && g.polls == (named["source"] == config.SourcePoll)
+	target := g.source.CompareNamed(named["slot"], named["source"])
+	makes := makesSlot.MatchString(command) && target.SameKind
 	for _, flag := range g.flags {
-		if _, there := named[flag.name]; !there && (!other || makes || flag.name == config.FileFlag) {
+		if _, there := named[flag.name]; !there && (!target.Other || makes || flag.name == config.FileFlag) {
 			b.WriteString(" --" + flag.name + " " + shell.Quote(flag.value))
 		}
 	}
-	if other && g.polls && !sourced {
-		b.WriteString(" --source " + config.SourceSlot)
+	if target.Source != "" {
+		b.WriteString(" --source " + target.Source)
 	}
 	return b.String()
 }

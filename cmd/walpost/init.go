@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
+	"github.com/walpost/walpost/internal/source"
 )
 
 // initFlags are those that only init has.
@@ -115,14 +116,13 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if err := a.fitsConnector(cfg, f); err != nil {
 		return err
 	}
-	opt := setup.Options{
+	src := source.Of(cfg)
+	opt := src.SetupOptions(setup.Options{
 		Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication, Tables: rows.SlotTables(cfg.Postgres.Tables),
 		CreateTables: f.createTable, Payload: f.payload, Failover: f.failover, Wait: f.wait, CheckTable: check, Checkpoint: f.checkpoint,
 		CheckIDs:  tablecheck.CheckIDs(cfg),
 		Topic:     cfg.Topic,
 		Messages:  cfg.Messages(),
-		Marks:     cfg.Postgres.MarkColumn,
-		Shares:    cfg.Postgres.Shares,
 		Consumer:  f.consumer,
 		Copy:      f.copy,
 		Original:  f.original,
@@ -130,14 +130,10 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 		NoteOlder: a.Connector == nil && cfg.Origin("postgres.snapshot") == "default",
 		Relays:    f.relays,
 		Writers:   f.writers,
-		Polls:     cfg.Source == config.SourcePoll,
 		Deletes:   cfg.Retention.Published > 0,
-	}
-	if f.print && opt.Polls {
-		return a.printSQL(opt, setup.PollSQL)
-	}
+	})
 	if f.print {
-		return a.printSQL(opt, setup.SQL)
+		return a.printSQL(opt, src.InitSQL)
 	}
 	result, granted, err := initcmd.Init(cmd.Context(), &a.App, cfg, opt, f.reason)
 	if err != nil {

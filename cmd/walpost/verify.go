@@ -92,45 +92,27 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.VerifyOptions) error {
 		return err
 	}
 	if f.Daily != "" {
-		return verifycmd.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error) {
-			return verified(r, len(gaps) > 0), a.printVerified(r, gaps, pending)
+		return verifycmd.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verifycmd.Result) (string, error) {
+			return verified(r.Report, len(r.Gaps) > 0), a.printVerified(r)
 		})
 	}
-	report, gaps, err := verifycmd.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
+	result, err := verifycmd.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
 	if err != nil {
 		return err
 	}
-	if len(report.Deleting) == 0 {
+	if len(result.Deleting) == 0 {
 		a.noteSettle(cmd, f)
 	}
-	if err := a.printVerified(report, gaps, verifycmd.MendPending(cmd.Context(), &a.App, cfg, report)); err != nil || verifycmd.IsProven(report, gaps) {
+	if err := a.printVerified(result); err != nil || result.Proven() {
 		return err
 	}
-	if verifycmd.IsUncomparable(report, gaps) {
+	if result.Uncomparable() {
 		return cli.SilentExit(cli.Usage)
 	}
 	return cli.SilentExit(cli.Findings)
 }
 
-// refilled says that "walpost recover" publishes what is missing, before anything else does.
-func refilled(gaps []checkpoint.Gap) bool {
-	return slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Polled && g.Reason != checkpoint.OldPrimary && !g.NeedsReplay() })
-}
-
-func mendGap(g checkpoint.Gap) string {
-	switch {
-	case g.Reason == checkpoint.OldPrimary, g.Unseen() != "", g.NeedsReplay():
-		return g.Hint()
-	case g.Polled:
-		return fmt.Sprintf("verify cannot tell whether rows that are older than what their topics keep were ever published: publish those of the gap with walpost replay --from TIME; "+
-			"once nothing is missing, also of rows that the outbox does not have any more: walpost recover --source poll --give-up REASON --gap %d", g.ID)
-	case g.Apart:
-		return fmt.Sprintf("walpost recover --gap %d", g.ID)
-	}
-	return "walpost recover"
-}
-
-// mendFinding says what to do about one. refill: see refilled. pending: see MendPending.
+// mendFinding says what to do about one. refill and pending are RecoverFirst and PendingHint of the result.
 func mendFinding(f *verify.Finding, refill bool, pending string) string {
 	const stays = "nothing: it stays where it is; consumers put it in order only if they look at versions, and know its aggregate or begin with version 1"
 	again := "walpost replay --event " + shell.Quote(f.ID)
@@ -385,8 +367,9 @@ type reportFinding struct {
 	Mend      string     `json:"mend"`
 }
 
-func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending string) error {
-	gap, refill := len(gaps) > 0, refilled(gaps)
+func (a *app) printVerified(result *verifycmd.Result) error {
+	r, gaps, pending := result.Report, result.Gaps, result.PendingHint
+	gap, refill := len(gaps) > 0, result.RecoverFirst()
 	text := verified(r, gap)
 	var err error
 	if a.JSON() {
@@ -403,7 +386,7 @@ func (a *app) printVerified(r *verify.Report, gaps []checkpoint.Gap, pending str
 		t := cli.NewTable(cli.Verbatim(a.Stdout))
 		t.Row("FINDING", "TOPIC", "PARTITION", "OFFSET", "KEY", "EVENT", "WHAT MENDS IT")
 		for _, g := range gaps {
-			t.Row("gap", "", "", "", "", g.String(), a.WithFlags(mendGap(g)))
+			t.Row("gap", "", "", "", "", g.String(), a.WithFlags(result.GapRemedy(g)))
 		}
 		for i := range r.Findings {
 			f := &r.Findings[i]

@@ -92,7 +92,7 @@ func (a *app) printConsumer(r *verify.Report, opt *verify.ConsumerOptions) error
 	text := fmt.Sprintf("%s Kafka has %s records of events; consumer %s has processed %s", windowText(r), thousands(r.Events), opt.Name, thousands(processed))
 	text = strings.Join(append([]string{text}, others...), "; ") + "."
 	if a.JSON() {
-		out := verifiedJSON(r, false, verifycmd.PendingMend(false, nil), text)
+		out := verifiedJSON(r, false, "", text)
 		for i := range out.Findings {
 			out.Findings[i].Mend = mends[r.Findings[i].Kind]
 		}

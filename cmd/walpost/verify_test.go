@@ -6,8 +6,9 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/command/verifycmd"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/internal/source"
 )
 
 // TestVerifyBesideAGap: where the relay polls, "walpost recover" publishes nothing. So verify names the command that does.
@@ -15,32 +16,13 @@ func TestVerifyBesideAGap(t *testing.T) {
 	t.Parallel()
 	report := &verify.Report{Replay: []string{"a"}}
 	missing := &verify.Finding{Kind: verify.Missing, ID: "a"}
-	for _, polled := range []bool{false, true} {
+	for name, polled := range map[string]bool{config.SourceSlot: false, config.SourcePoll: true} {
 		gap := checkpoint.Gap{ID: 7, Polled: polled}
-		refill := refilled([]checkpoint.Gap{gap})
+		result := &verifycmd.Result{Gaps: []checkpoint.Gap{gap}, Source: source.Of(&config.Config{Source: name})}
+		refill := result.RecoverFirst()
 		replays := strings.HasPrefix(mendFinding(missing, refill, ""), "walpost replay --event") && strings.HasPrefix(replayFound(report, refill), "walpost replay --event")
-		if closes := strings.Contains(mendGap(gap), "--give-up REASON --gap 7"); replays != polled || closes != polled {
-			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, ""), replayFound(report, refill), mendGap(gap))
-		}
-	}
-}
-
-// TestMendOfABrokenSlot: drain refuses each of these slots.
-func TestMendOfABrokenSlot(t *testing.T) {
-	t.Parallel()
-	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
-		if hint := verifycmd.PendingMend(false, &slot.Error{Kind: kind}); !strings.HasPrefix(hint, want) {
-			t.Errorf("%v: %s", kind, hint)
-		}
-	}
-}
-
-// TestMendWithoutSlot: a relay that polls has no slot that could be drained.
-func TestMendWithoutSlot(t *testing.T) {
-	t.Parallel()
-	for _, polls := range []bool{false, true} {
-		if hint := mendFinding(&verify.Finding{Kind: verify.Pending}, false, verifycmd.PendingMend(polls, nil)); strings.Contains(hint, "drain") == polls {
-			t.Errorf("polls %t: %s", polls, hint)
+		if closes := strings.Contains(result.GapRemedy(gap), "--give-up REASON --gap 7"); replays != polled || closes != polled {
+			t.Errorf("polled %t: missing: %s; all: %q; gap: %s", polled, mendFinding(missing, refill, ""), replayFound(report, refill), result.GapRemedy(gap))
 		}
 	}
 }
@@ -69,19 +51,16 @@ func TestSentenceCountsRowsOnce(t *testing.T) {
 	}
 }
 
-// TestUncomparable: deleted rows prove nothing, and are no finding.
-func TestUncomparable(t *testing.T) {
+// TestSentenceOfDeletedRows: the sentence says that nothing could be compared, and still reports findings.
+func TestSentenceOfDeletedRows(t *testing.T) {
 	t.Parallel()
 	r := &verify.Report{Deleting: []string{"public.box"}, Rowless: 1200}
 	const want = "UTC verify cannot compare the outbox with Kafka, because the application deletes the rows of public.box (records without a row: 1,200)."
-	if text := verified(r, false); !strings.HasSuffix(text, want) || verifycmd.IsProven(r, nil) || !verifycmd.IsUncomparable(r, nil) {
-		t.Errorf("proven %t, uncomparable %t: %s", verifycmd.IsProven(r, nil), verifycmd.IsUncomparable(r, nil), text)
-	}
-	if verifycmd.IsUncomparable(r, []checkpoint.Gap{{}}) {
-		t.Error("an open gap is a finding")
+	if text := verified(r, false); !strings.HasSuffix(text, want) {
+		t.Error(text)
 	}
 	r.Counts = map[verify.Kind]int64{verify.Doubled: 1}
-	if text := verified(r, false); verifycmd.IsUncomparable(r, nil) || !strings.Contains(text, "1 in Kafka more than once") || strings.Contains(text, "committed") {
-		t.Errorf("with a finding: uncomparable %t: %s", verifycmd.IsUncomparable(r, nil), text)
+	if text := verified(r, false); !strings.Contains(text, "1 in Kafka more than once") || strings.Contains(text, "committed") {
+		t.Errorf("with a finding: %s", text)
 	}
 }

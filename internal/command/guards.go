@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -21,11 +19,7 @@ import (
 // WarnOfUnknownSlot tells an operator whose shell lacks the name of the slot. The command would answer for a slot that
 // never existed, as if all were well.
 func (s *Session) WarnOfUnknownSlot(ctx context.Context) {
-	name := SharesOf(s.Config)[0]
-	if s.Config.Source == config.SourcePoll && s.warnOfOtherShares(ctx, name) {
-		return
-	}
-	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, s.Conn, name, s.NamedTables(s.Config))); ok && unknown.Kind == slot.ErrNotFound {
+	if unknown := s.Source.CheckKnown(ctx, s.Conn, s.NamedTables(s.Config)); unknown != nil {
 		s.Warn(unknown.Text, unknown.HintText)
 	}
 }
@@ -64,19 +58,6 @@ func (s *Session) ForgottenSource(ctx context.Context) error {
 		return nil
 	}
 	return source.ForgottenSource(ctx, s.Conn, s.Config)
-}
-
-// warnOfOtherShares tells an operator whose shell has another number of shares than the relay.
-func (s *Session) warnOfOtherShares(ctx context.Context, name string) (warned bool) {
-	cursor, _, of := checkpoint.ShareOf(name)
-	all, _ := checkpoint.Cursors(ctx, s.Conn) // the command itself tells of a server that does not answer
-	for _, other := range all {
-		if same, _, was := checkpoint.ShareOf(other); same == cursor && was != of && !slices.Contains(all, name) {
-			s.Warn(fmt.Sprintf("cursor %q was made with --shares %d, and not %d", cursor, was, of), fmt.Sprintf("give --shares %d", was))
-			return true
-		}
-	}
-	return false
 }
 
 // RequireOutboxTable refuses what cannot be where events are logical messages. why is one sentence.

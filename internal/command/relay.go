@@ -60,7 +60,7 @@ func (s *Session) RelayStall(ctx context.Context) error {
 // OwnRelayConfig returns the configuration for a relay in this process, or nil if another relay is running. It is an
 // error if that relay would publish events twice, or to other topics or another cluster than the last one.
 func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
-	info, err := Inspect(ctx, s.SlotConn, s.Config)
+	info, err := s.Source.Inspect(ctx, s.SlotConn)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -43,6 +44,7 @@ type Spec struct {
 type Session struct {
 	*App
 	Config *config.Config // of the share, if there are several
+	Source source.Source  // the slot or the cursor
 
 	Conn     *pgx.Conn // to the server with walpost's tables
 	SlotConn *pgx.Conn // to the server with the slot; the same as Conn unless the slot is on a standby
@@ -59,7 +61,7 @@ type Session struct {
 // Run connects, calls do, and closes the connections. The error has an exit code: do needs to set one only where
 // WithExitCode cannot derive it from the cause.
 func (a *App) Run(ctx context.Context, cfg *config.Config, spec Spec, do func(*Session) error) error {
-	s := &Session{App: a, Config: cfg, Application: cmp.Or(spec.Application, "walpost/"+cfg.Postgres.Slot+"/"+spec.Purpose)}
+	s := &Session{App: a, Config: cfg, Source: source.Of(cfg), Application: cmp.Or(spec.Application, "walpost/"+cfg.Postgres.Slot+"/"+spec.Purpose)}
 	defer s.close(ctx)
 	err := s.open(ctx, spec)
 	if err == nil {
@@ -82,7 +84,7 @@ func (s *Session) open(ctx context.Context, spec Spec) (err error) {
 	if spec.Server != SlotAndPrimary {
 		return nil
 	}
-	if s.SlotInfo, err = Inspect(ctx, s.SlotConn, s.Config); err != nil || !s.SlotInfo.InRecovery {
+	if s.SlotInfo, err = s.Source.Inspect(ctx, s.SlotConn); err != nil || !s.SlotInfo.InRecovery {
 		return err
 	}
 	primary, err := s.locate(ctx, Primary, spec.Direct)

@@ -7,18 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
-
-// Inspect reads the slot's state. A polling relay has no slot, and its server may refuse the query.
-func Inspect(ctx context.Context, conn *pgx.Conn, cfg *config.Config) (*slot.Info, error) {
-	if cfg.Source == config.SourcePoll {
-		return &slot.Info{Name: cfg.Postgres.Slot}, nil
-	}
-	return slot.Inspect(ctx, conn, cfg.Postgres.Slot)
-}
 
 // SentBefore returns the position at which a relay of the slot would resume. end is the end of the WAL.
 func SentBefore(info *slot.Info, left *checkpoint.Checkpoint, end pglogrepl.LSN) (from pglogrepl.LSN) {

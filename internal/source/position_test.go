@@ -3,6 +3,8 @@ package source
 import (
 	"testing"
 
+	"github.com/walpost/walpost/internal/config"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
 )
@@ -34,5 +36,15 @@ func TestI9VerifyBesideALostSlot(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// TestInspectPolled: where a relay polls, the server is not asked for a slot. It may refuse to tell where its WAL ends.
+func TestInspectPolled(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{Source: config.SourcePoll}
+	cfg.Postgres.Slot = "orders.poll"
+	if info, err := Of(cfg).Inspect(t.Context(), nil); err != nil || info.Name != "orders.poll" || info.Exists {
+		t.Errorf("got %+v, %v", info, err)
 	}
 }

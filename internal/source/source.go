@@ -8,6 +8,7 @@ import (
 type Source interface {
 	Position
 	Commands
+	Hints
 	Status
 	Preflight
 	Failover

@@ -51,10 +51,12 @@ func Cleanup(ctx context.Context, a *command.App, f CleanupOptions, show func(st
 }
 
 func deleteRows(ctx context.Context, s *command.Session, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
-	if s.Config.Source != config.SourcePoll { // a cursor names its table
-		if err := s.RefuseForeignSlot(ctx); err != nil {
-			return err
-		}
+	outbox, err := s.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.Source.CheckBeforeCleanup(ctx, s.Conn, outbox); err != nil {
+		return err
 	}
 	translation, err := s.Translation(ctx)
 	if err != nil {

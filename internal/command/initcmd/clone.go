@@ -37,7 +37,7 @@ func leaveToOriginal(ctx context.Context, a *command.App, cfg *config.Config, re
 // refuseOriginal is an error if the slot belongs to another database, or if a relay is connected.
 func refuseOriginal(ctx context.Context, s *command.Session) error {
 	name := s.Config.Postgres.Slot
-	info, err := command.Inspect(ctx, s.Conn, s.Config)
+	info, err := s.Source.Inspect(ctx, s.Conn)
 	if err != nil {
 		return err
 	}

@@ -69,11 +69,8 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			ends = append(ends, end)
 		}
 	}
-	run := setup.Run
-	if opt.Polls {
-		run = setup.Poll
-	}
-	result, err := run(ctx, conn, opt)
+	src := source.Of(cfg)
+	result, err := src.Init(ctx, conn, opt)
 	ended(err)
 	if err != nil {
 		return nil, nil, proposeMapping(ctx, a, cfg, err)
@@ -82,7 +79,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	if err != nil {
 		return nil, nil, err
 	}
-	source.Of(cfg).DescribeGaps(result.Gaps)
+	src.DescribeGaps(result.Gaps)
 	if opt.Copy {
 		a.Warn("this database counts as a copy now, and nothing keeps its relay from writing to the topics of the original",
 			"give it topics of its own with --topic, or another Kafka with --brokers, before you start it")
@@ -97,9 +94,6 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	})
 	if a.Connector != nil {
 		result.Older = 0 // Debezium has published them, or run takes its snapshot
-	}
-	if cfg.Source == config.SourcePoll && len(result.Gaps) > 0 {
-		result.Older = 0 // the gap's hint is about them: a snapshot would repeat what is published, and close no gap
 	}
 	return result, granted, nil
 }
@@ -131,21 +125,11 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Options, 
 	if err != nil {
 		s.Warn("could not "+err.Error(), "run init again")
 	}
-	if s.Config.Source == config.SourcePoll {
-		warnOfCursors(ctx, s)
+	for _, w := range s.Source.WarningsAfterInit(ctx, s.Conn) {
+		s.Warn(w.Text, w.HintText)
 	}
 	if s.Config.Messages() && result.StartLSN == "" && slices.ContainsFunc(result.Steps, func(s setup.Step) bool { return s.Name == "publication" && s.State == setup.Created }) {
 		tellPublicationIsBack(ctx, s)
-	}
-}
-
-// warnOfCursors says that a relay will refuse a cursor of another database. init leaves such a cursor as it is.
-func warnOfCursors(ctx context.Context, s *command.Session) {
-	for _, share := range command.SharesOf(s.Config) {
-		err := source.CheckCursor(ctx, s.Conn, s.Config.ForShare(share))
-		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
-			s.Warn("a relay will not start: "+refused.Error(), refused.Hint())
-		}
 	}
 }
 
@@ -185,7 +169,7 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table)
 		return
 	}
 	warnOfMapping(ctx, s)
-	if info, err := slot.Inspect(ctx, s.Conn, s.Config.Postgres.Slot); err == nil && s.Config.Source != config.SourcePoll {
+	if info, err := s.Source.Inspect(ctx, s.Conn); err == nil {
 		s.WarnOfServer(s.Config, info)
 	}
 	if reused, ok := errors.AsType[*slot.Error](rows.Reused(ctx, s.Conn, s.Config.Postgres.Slot, tables, idColumn)); ok {

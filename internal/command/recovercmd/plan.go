@@ -184,7 +184,7 @@ func (r *recovering) print(ctx context.Context) error {
 func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	gaps := slices.DeleteFunc(slices.Clone(r.gaps), checkpoint.Gap.OutOfReach)
 	switch {
-	case r.Config.Messages() || r.Config.Source == config.SourcePoll || len(gaps) == 0 && !r.lacksSlot():
+	case r.Config.Messages() || len(gaps) == 0 && !r.lacksSlot():
 		return &Cost{}, "" // no backfill
 	case len(r.Config.Kafka.Brokers) == 0:
 		return nil, "kafka.brokers is not set"
@@ -229,7 +229,7 @@ func (r *recovering) estimate(ctx context.Context, reader *command.Session, gaps
 
 // warnOfCapacity says beforehand that the relay will not get the temporary slot with which it reads the table.
 func (r *recovering) warnOfCapacity(ctx context.Context) {
-	if r.Config.Source != config.SourceSlot {
+	if r.Config.Messages() {
 		return
 	}
 	needed := 1

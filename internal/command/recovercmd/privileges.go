@@ -12,22 +12,19 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/health"
 	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
 // noGap is the answer where no gap is known, and the slot is there or the relay polls.
 func (r *recovering) noGap(ctx context.Context) error {
-	if r.Config.Source == config.SourcePoll {
-		if err := source.CheckCursor(ctx, r.Conn, r.Config); relay.NeedsDecision(err) {
-			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("no gap is open, and --give-up does not mend this: %w", err), HintText: problem.Hint(err)}
-		}
-		return r.Say(`no gap is open, so nothing is given up; "walpost status" tells whether events wait`)
+	if answer, err := r.Source.NoGapAnswer(ctx, r.Conn); err != nil {
+		return err
+	} else if answer != "" {
+		return r.Say(answer)
 	}
 	tables, err := r.Tables(ctx)
 	if err == nil {

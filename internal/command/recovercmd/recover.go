@@ -27,7 +27,6 @@ import (
 	"github.com/walpost/walpost/internal/pg/setup"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -94,7 +93,7 @@ func (r *recovering) run(ctx context.Context) (err error) {
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
-	if r.lacksSlot() && errors.Is(r.slotErr, slot.ErrNotFound) {
+	if errors.Is(r.slotErr, slot.ErrNotFound) {
 		if err := r.refuseNewSlot(ctx); err != nil {
 			return err
 		}
@@ -201,9 +200,6 @@ func (r *recovering) look(ctx context.Context) (err error) {
 	if err != nil && !errors.Is(err, slot.ErrNotFound) && !errors.Is(err, slot.ErrLost) {
 		return err
 	}
-	if r.slotErr = err; r.Config.Messages() {
-		r.slotErr = slot.WithoutTable(err)
-	}
 	r.gaps, err = checkpoint.OpenGaps(ctx, r.Conn, r.Config.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
@@ -211,18 +207,13 @@ func (r *recovering) look(ctx context.Context) (err error) {
 		}
 		return problem.WithHint(err, `"walpost init" makes the tables in which gaps are kept`)
 	}
-	source.Of(r.Config).DescribeGaps(r.gaps)
+	r.Source.DescribeGaps(r.gaps)
+	r.slotErr = r.Source.Lost(r.info, r.ConnConfig.Database, r.gaps)
 	if err == nil {
 		err = r.findTables(ctx)
 	}
 	if err == nil {
 		r.unread, err = r.findUnreadable(ctx)
-	}
-	for _, g := range r.gaps {
-		if r.slotErr == nil && !r.info.Active && g.Reason == checkpoint.SlotLost && g.To == 0 {
-			// Only the relay has seen it: to the catalog the slot looks right.
-			r.slotErr = &slot.Error{Kind: slot.ErrLost, Text: g.Detail}
-		}
 	}
 	return err
 }
@@ -285,10 +276,7 @@ func (r *recovering) givingUp() (plan []string) {
 	return plan
 }
 
-// lacksSlot is false where the relay polls.
-func (r *recovering) lacksSlot() bool {
-	return r.slotErr != nil && r.Config.Source != config.SourcePoll
-}
+func (r *recovering) lacksSlot() bool { return r.slotErr != nil }
 
 // needsSlot says that what is given up has no end, because there is no slot: "walpost init" would note the same
 // events once more.
@@ -469,7 +457,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 // awaitStream waits until the relay that has filled the gaps streams again. It gave the slot back while it read the
 // table, and "walpost status" would say in that moment that no relay runs.
 func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
-	if r.Running != nil || r.Config.Source == config.SourcePoll { // the command's own relay ends now; polling has no slot
+	if r.Running != nil { // the command's own relay ends now
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, betweenSessions)

@@ -324,8 +324,8 @@ func (r *replaying) steps() []string {
 		if unseen := p.gaps[i].Unseen(); unseen != "" {
 			steps = append(steps, fmt.Sprintf("gap %d may have events that this does not publish: %s", p.gaps[i].ID, unseen))
 		}
-		if p.gaps[i].Polled || p.gaps[i].NeedsReplay() {
-			continue // "walpost recover" publishes nothing there
+		if !r.Source.RecoverPublishes(p.gaps[i]) {
+			continue
 		}
 		steps = append(steps, fmt.Sprintf("gap %d is open, and \"walpost recover\" has yet to publish what is missing: run that first, for it does not count what is published here, and would send it again", p.gaps[i].ID))
 	}

@@ -7,14 +7,17 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
 
 // TestReplayBesideAGap: the plan does not name "walpost recover" where that publishes nothing.
 func TestReplayBesideAGap(t *testing.T) {
 	t.Parallel()
-	for _, polled := range []bool{false, true} {
-		r := &replaying{flags: &ReplayOptions{}}
+	for name, polled := range map[string]bool{config.SourceSlot: false, config.SourcePoll: true} {
+		r := &replaying{Session: &command.Session{Source: source.Of(&config.Config{Source: name})}, flags: &ReplayOptions{}}
 		r.plan.gaps = []checkpoint.Gap{{ID: 1, Polled: polled}}
 		if plan := strings.Join(r.steps(), "\n"); strings.Contains(plan, "walpost recover") == polled {
 			t.Errorf("polled %t: %s", polled, plan)

@@ -252,16 +252,20 @@ func (r *replaying) findPublishedPoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	point, behind, err := r.PublishedBefore(ctx, r.flags.Wait)
-	if err == nil && point == "" {
-		err = &problem.Error{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
+	published, err := r.Source.Published(ctx, r.Conn, r.flags.Wait)
+	if err != nil {
+		return r.RequireReadableStore(err)
+	}
+	point := published.Before
+	if point == "" {
+		return &problem.Error{Code: cli.Decision, Err: errors.New("nothing tells which events are published"),
 			HintText: `run this beside the relay ("walpost run"), which confirms them`}
 	}
-	r.sel.WrittenBefore, r.plan.Behind = point, behind
+	r.sel.WrittenBefore, r.plan.Behind = point, published.Behind
 	if oldest, failed := strconv.ParseUint(point, 10, 64); failed == nil && oldest < next { // a cursor gives a snapshot, which is exact
 		r.sel.AskedBefore = strconv.FormatUint(next, 10)
 	}
-	return err
+	return nil
 }
 
 // unnoted refuses a replay into a partition that has lost records while no relay runs. Only its end tells the next relay of

@@ -38,7 +38,7 @@ type dayLine struct {
 
 // VerifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
 // --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
-func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(r *verify.Report, gaps []checkpoint.Gap, pending string) (string, error)) error {
+func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(*Result) (string, error)) error {
 	const hint = "name a file that this user may write, and that only --daily has written"
 	ours, err := whoseDays(ctx, a, cfg)
 	if err != nil {
@@ -84,17 +84,17 @@ func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *Veri
 			continue
 		}
 		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
-		report, gaps, failed := VerifyWindow(ctx, a, cfg, f, opt)
+		report, failed := VerifyWindow(ctx, a, cfg, f, opt)
 		line := ours
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {
-			line.Proven = IsProven(report, gaps)
+			line.Proven = report.Proven()
 			// A proven day is not compared again, so the file would never tell what has become of these events.
 			if slices.ContainsFunc(report.Settled, func(s verify.Settled) bool { return s.What == "quarantined" }) {
 				line.Proven, mend = false, `publish or discard the events in quarantine ("walpost quarantine list" shows them), mend the findings if there are any`
 			}
-			line.Events, line.Fingerprint = report.Events, Fingerprint(report)
-			line.Text, failed = show(report, gaps, MendPending(ctx, a, cfg, report))
+			line.Events, line.Fingerprint = report.Events, Fingerprint(report.Report)
+			line.Text, failed = show(report)
 		}
 		// A deleted row counts by the time in its id, which may be of the day before or after. A finding goes there with it.
 		for _, beside := range []time.Time{day.Add(-oneDay), day.Add(oneDay)} {
@@ -115,7 +115,7 @@ func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *Veri
 		if failed != nil {
 			return failed
 		}
-		if IsUncomparable(report, gaps) {
+		if report.Uncomparable() {
 			uncomparable++
 		} else if !line.Proven {
 			open++

@@ -1,12 +1,10 @@
 package verifycmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,45 +16,9 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/slot"
 )
-
-// WithLostSlot adds the gap of an invalidated or missing slot, unless a relay has recorded it.
-func WithLostSlot(ctx context.Context, conn *pgx.Conn, name string, gaps []checkpoint.Gap) ([]checkpoint.Gap, error) {
-	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool {
-		return g.To == 0 && (g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing)
-	}) {
-		return gaps, nil
-	}
-	info, err := slot.Inspect(ctx, conn, name)
-	if err != nil {
-		return nil, err
-	}
-	left, err := checkpoint.Read(ctx, conn, name)
-	if err != nil {
-		return nil, err
-	}
-	if gap := gapOfSlot(info, left, conn.Config().Database); gap != nil {
-		gaps = append(gaps, *gap)
-	}
-	return gaps, nil
-}
-
-// gapOfSlot returns nil if the slot is sound or not expected to exist: another tool may have written the topics, a
-// standby has its own slots, and "walpost slot drop" leaves a checkpoint without a publication.
-func gapOfSlot(info *slot.Info, left *checkpoint.Checkpoint, database string) *checkpoint.Gap {
-	broken := slot.CheckSlot(info, database)
-	reason := continuity.SlotGoneReason(broken)
-	expected := !info.InRecovery && left.Known() && left.Publication != ""
-	if reason == "" || reason == checkpoint.SlotMissing && !expected {
-		return nil
-	}
-	gap := continuity.SlotGone(cmp.Or(left, &checkpoint.Checkpoint{}), reason, broken.Error())
-	gap.NotedAt = time.Now()
-	return &gap
-}
 
 // olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
 // only when its own have begun.
@@ -124,54 +86,78 @@ func (f *VerifyOptions) windowOn(ctx context.Context, conn *pgx.Conn) (from, to 
 	return f.Window(now)
 }
 
-// IsProven reports whether the comparison proves that every event is in Kafka.
-func IsProven(r *verify.Report, gaps []checkpoint.Gap) bool {
-	return len(gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0
+// Result is the comparison of one window.
+type Result struct {
+	*verify.Report
+	Gaps   []checkpoint.Gap // the open ones
+	Source source.Source
+	// PendingHint names the command that publishes the pending events, if there are any.
+	PendingHint string
+}
+
+// Proven reports whether every event is known to be in Kafka.
+func (r *Result) Proven() bool { return len(r.Gaps) == 0 && !r.Wrong() && len(r.Deleting) == 0 }
+
+// Uncomparable reports whether the comparison found nothing wrong and proved nothing either, because the application
+// deletes its rows.
+func (r *Result) Uncomparable() bool { return len(r.Deleting) > 0 && len(r.Gaps) == 0 && !r.Wrong() }
+
+// RecoverFirst reports whether "walpost recover" publishes what is missing, so that no replay should.
+func (r *Result) RecoverFirst() bool {
+	return slices.ContainsFunc(r.Gaps, func(g checkpoint.Gap) bool { return g.Reason != checkpoint.OldPrimary && r.Source.RecoverPublishes(g) })
+}
+
+// GapRemedy says what to do about one of the gaps.
+func (r *Result) GapRemedy(g checkpoint.Gap) string {
+	if g.Reason == checkpoint.OldPrimary || g.Unseen() != "" || g.NeedsReplay() {
+		return g.Hint()
+	}
+	return r.Source.GapRemedy(g)
 }
 
 var verifySpec = command.Spec{Purpose: "verify", Server: command.Newest, Direct: true}
 
-// VerifyWindow compares one window, and gives the open gaps, too.
-func VerifyWindow(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options) (report *verify.Report, gaps []checkpoint.Gap, err error) {
+// VerifyWindow compares one window.
+func VerifyWindow(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options) (result *Result, err error) {
 	err = a.Run(ctx, cfg, verifySpec, func(s *command.Session) (err error) {
-		report, gaps, err = compareWindow(ctx, s, f, opt)
+		result, err = compareWindow(ctx, s, f, opt)
 		return err
 	})
-	return report, gaps, err
+	return result, err
 }
 
-func compareWindow(ctx context.Context, s *command.Session, f *VerifyOptions, opt verify.Options) (_ *verify.Report, _ []checkpoint.Gap, err error) {
-	conn, cfg := s.Conn, s.Config
+func compareWindow(ctx context.Context, s *command.Session, f *VerifyOptions, opt verify.Options) (_ *Result, err error) {
 	if f.Daily != "" {
-		if err := DayEnded(ctx, conn, opt.To); err != nil {
-			return nil, nil, err
-		}
-	} else if opt.From, opt.To, err = f.windowOn(ctx, conn); err != nil {
-		return nil, nil, err
+		err = DayEnded(ctx, s.Conn, opt.To)
+	} else {
+		opt.From, opt.To, err = f.windowOn(ctx, s.Conn)
 	}
-	if opt.PublishedBefore, opt.Behind, err = s.PublishedBefore(ctx, f.Wait); err != nil {
-		return nil, nil, err
-	}
-	if xid := opt.PublishedBefore; !opt.Behind && xid != "" && !strings.Contains(xid, ":") { // a cursor gives a snapshot, which is exact
-		opt.Confirmed = func(ctx context.Context) (string, error) {
-			return command.WhileActive(ctx, conn, cfg.Postgres.Slot, f.Wait, slot.ConfirmedSeen)
-		}
-	}
-	report, err := Compare(ctx, s, opt)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	gaps, err := checkpoint.OpenGaps(ctx, conn, cfg.Postgres.Slot)
-	if err == nil && cfg.Source != config.SourcePoll {
-		gaps, err = WithLostSlot(ctx, conn, cfg.Postgres.Slot, gaps)
+	published, err := s.Source.Published(ctx, s.Conn, f.Wait)
+	if err != nil {
+		return nil, s.RequireReadableStore(err)
+	}
+	opt.PublishedBefore, opt.Behind, opt.Confirmed = published.Before, published.Behind, published.Recheck
+	r := &Result{Source: s.Source}
+	if r.Report, err = Compare(ctx, s, opt); err != nil {
+		return nil, err
+	}
+	r.Gaps, err = checkpoint.OpenGaps(ctx, s.Conn, s.Config.Postgres.Slot)
+	if err == nil {
+		r.Gaps, err = s.Source.WithUnrecordedGap(ctx, s.Conn, r.Gaps)
 	}
 	if err == nil {
-		report.GivenUp, err = checkpoint.GivenUpSince(ctx, conn, cfg.Postgres.Slot, report.From)
+		r.GivenUp, err = checkpoint.GivenUpSince(ctx, s.Conn, s.Config.Postgres.Slot, r.From)
 	}
 	if err != nil {
-		return nil, nil, s.RequireReadableStore(err)
+		return nil, s.RequireReadableStore(err)
 	}
-	return report, gaps, nil
+	if r.Counts[verify.Pending] > 0 {
+		r.PendingHint = s.Source.PendingHint(ctx, func() (*pgx.Conn, error) { return s.ConnectAgain(ctx) })
+	}
+	return r, nil
 }
 
 // Compare reads the tables and the topics. It needs the session's connection for itself.
@@ -196,35 +182,6 @@ func Compare(ctx context.Context, s *command.Session, opt verify.Options) (*veri
 	return report, nil
 }
 
-// MendPending says what publishes the events that wait. That is "walpost drain" only as long as they can come from the slot.
-func MendPending(ctx context.Context, a *command.App, cfg *config.Config, r *verify.Report) string {
-	if polls := cfg.Source == config.SourcePoll; polls || r.Counts[verify.Pending] == 0 {
-		return PendingMend(polls, nil)
-	}
-	var broken error
-	_ = a.Run(ctx, cfg, verifySpec, func(s *command.Session) error { // after a failure the advice is drain, which checks the slot itself
-		info, err := slot.Inspect(ctx, s.Conn, cfg.Postgres.Slot)
-		if err == nil {
-			broken = slot.CheckSlot(info, s.Conn.Config().Database)
-		}
-		return err
-	})
-	return PendingMend(false, broken)
-}
-
-// PendingMend is that for a relay that polls, or for a slot of which broken says why no relay can stream from it.
-func PendingMend(polls bool, broken error) string {
-	switch {
-	case polls:
-		return "walpost run, if no relay runs: it publishes what waits"
-	case errors.Is(broken, slot.ErrLost), errors.Is(broken, slot.ErrNotFound):
-		return "walpost recover"
-	case broken != nil:
-		return "walpost status, which says why no relay can use the slot"
-	}
-	return "walpost drain"
-}
-
 // CompareConsumer looks the events of the topics up in a consumer's tables.
 func CompareConsumer(ctx context.Context, a *command.App, cfg *config.Config, opt verify.ConsumerOptions, limit int) (report *verify.Report, err error) {
 	err = a.Run(ctx, cfg, verifySpec, func(s *command.Session) error {
@@ -241,9 +198,4 @@ func CompareConsumer(ctx context.Context, a *command.App, cfg *config.Config, op
 		return err
 	})
 	return report, err
-}
-
-// IsUncomparable says that verify has found nothing wrong, and has proven nothing either.
-func IsUncomparable(r *verify.Report, gaps []checkpoint.Gap) bool {
-	return len(r.Deleting) > 0 && len(gaps) == 0 && !r.Wrong()
 }

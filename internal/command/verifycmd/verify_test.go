@@ -4,35 +4,25 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/internal/observe/verify"
 )
 
-// TestI9VerifyBesideALostSlot: that is a gap, also before a relay has noted it.
-func TestI9VerifyBesideALostSlot(t *testing.T) {
+func TestVerdict(t *testing.T) {
 	t.Parallel()
-	ours := &checkpoint.Checkpoint{SystemID: "7", LSN: 0x100, Publication: "p"}
-	with := func(status string) slot.Info {
-		return slot.Info{Exists: true, SlotType: "logical", Plugin: "pgoutput", Database: "d", WALStatus: status}
-	}
+	deleting, doubled, gaps := []string{"public.box"}, map[verify.Kind]int64{verify.Doubled: 1}, []checkpoint.Gap{{}}
 	for name, c := range map[string]struct {
-		info slot.Info
-		left *checkpoint.Checkpoint
-		want string
+		result               Result
+		proven, uncomparable bool
 	}{
-		"sound":                      {with("reserved"), ours, ""},
-		"lost":                       {with("lost"), ours, checkpoint.SlotLost},
-		"lost, without a checkpoint": {with("lost"), nil, checkpoint.SlotLost},
-		"gone":                       {slot.Info{}, ours, checkpoint.SlotMissing},
-		"never there":                {slot.Info{}, nil, ""},
-		"on a standby":               {slot.Info{InRecovery: true}, ours, ""},
-		"dropped by an operator":     {slot.Info{}, &checkpoint.Checkpoint{SystemID: "7", LSN: 0x100}, ""},
+		"all is well":                {Result{Report: &verify.Report{}}, true, false},
+		"a finding":                  {Result{Report: &verify.Report{Counts: doubled}}, false, false},
+		"an open gap":                {Result{Report: &verify.Report{}, Gaps: gaps}, false, false},
+		"deleted rows":               {Result{Report: &verify.Report{Deleting: deleting}}, false, true},
+		"deleted rows and a gap":     {Result{Report: &verify.Report{Deleting: deleting}, Gaps: gaps}, false, false},
+		"deleted rows and a finding": {Result{Report: &verify.Report{Deleting: deleting, Counts: doubled}}, false, false},
 	} {
-		got := ""
-		if gap := gapOfSlot(&c.info, c.left, "d"); gap != nil {
-			got = gap.Reason
-		}
-		if got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+		if proven, uncomparable := c.result.Proven(), c.result.Uncomparable(); proven != c.proven || uncomparable != c.uncomparable {
+			t.Errorf("%s: proven %t, uncomparable %t", name, proven, uncomparable)
 		}
 	}
 }
