@@ -13,7 +13,7 @@ import (
 )
 
 func newCleanupCommand(a *app) *cobra.Command {
-	f := cleanupcmd.CleanupOptions{}
+	f := cleanupcmd.Options{}
 	cmd := &cobra.Command{
 		Use:   "cleanup [flags]",
 		Short: "Delete published rows from the outbox tables",
@@ -31,7 +31,7 @@ at once unless you pass --plan.`,
   walpost cleanup --forget-topic outbox.event.cart --reason "service retired"`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cleanupcmd.Cleanup(cmd.Context(), &a.App, f, a.printCleanup)
+			return cleanupcmd.Run(cmd.Context(), &a.App, f, a.printCleanup)
 		},
 	}
 	flags := cmd.Flags()

@@ -135,7 +135,7 @@ func (a *app) init(cmd *cobra.Command, f initFlags) error {
 	if f.print {
 		return a.printSQL(opt, src.InitSQL)
 	}
-	result, granted, err := initcmd.Init(cmd.Context(), &a.App, cfg, opt, f.reason)
+	result, granted, err := initcmd.Run(cmd.Context(), &a.App, cfg, opt, f.reason)
 	if err != nil {
 		return err
 	}

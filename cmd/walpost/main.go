@@ -1,7 +1,7 @@
 // Command walpost posts a PostgreSQL outbox to Kafka, straight from the WAL.
 //
 // A command has a file of its name, such as replay.go. A large one has more files that begin with its name, such as
-// status_text.go. These files hold flags, help and printing; package ops does the work. root.go lists the commands, and app.go
+// status_text.go. These files hold flags, help and printing; the packages in internal/command do the work. root.go lists the commands, and app.go
 // loads their configuration. Package wire makes a relay from the options.
 package main
 

@@ -28,7 +28,7 @@ events are still reported.`,
 		Example: `  walpost maintenance start --for 30m --reason "broker upgrade"`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return maintenancecmd.StartMaintenance(cmd.Context(), &a.App, last, reason, plan)
+			return maintenancecmd.Start(cmd.Context(), &a.App, last, reason, plan)
 		},
 	}
 	start.Flags().DurationVar(&last, "for", time.Hour, "length of the window, at most 4h")
@@ -41,7 +41,7 @@ events are still reported.`,
 		Example: `  walpost maintenance stop`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return maintenancecmd.StopMaintenance(cmd.Context(), &a.App)
+			return maintenancecmd.Stop(cmd.Context(), &a.App)
 		},
 	}
 	config.AddFlags(stop.Flags(), func(o *config.Option) bool { return o.Name == "admin.listen" })

@@ -14,7 +14,7 @@ import (
 )
 
 func newPeekCommand(a *app) *cobra.Command {
-	f := peekcmd.PeekOptions{}
+	f := peekcmd.Options{}
 	cmd := &cobra.Command{
 		Use:   "peek [flags]",
 		Short: "Show the next events and what each is waiting for",
@@ -25,7 +25,7 @@ REPLICATION and one free replication slot.`,
   walpost peek --limit 100 -o json | jq '.events[].event_id'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return peekcmd.Peek(cmd.Context(), &a.App, f, func(out *peekcmd.Peeked) error { return a.printPeeked(out, f) })
+			return peekcmd.Run(cmd.Context(), &a.App, f, func(out *peekcmd.Result) error { return a.printPeeked(out, f) })
 		},
 	}
 	cmd.Flags().IntVar(&f.Limit, "limit", 10, "maximum number of events to show from the quarantine and from the slot")
@@ -34,7 +34,7 @@ REPLICATION and one free replication slot.`,
 	return cmd
 }
 
-func (a *app) printPeeked(out *peekcmd.Peeked, f peekcmd.PeekOptions) error {
+func (a *app) printPeeked(out *peekcmd.Result, f peekcmd.Options) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, out)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func newQuarantineCommand(a *app) *cobra.Command {
-	f, onlyPayload := &quarantinecmd.QuarantineOptions{}, false
+	f, onlyPayload := &quarantinecmd.Options{}, false
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Inspect and resolve events that cannot be published",
@@ -37,9 +37,9 @@ the command itself with --offline.`,
 		cmd.AddCommand(c)
 		return c
 	}
-	inShares := func(do func(*quarantinecmd.QuarantineRun, context.Context) error) func(context.Context, []string) error {
+	inShares := func(do func(*quarantinecmd.Selected, context.Context) error) func(context.Context, []string) error {
 		return func(ctx context.Context, args []string) error {
-			return quarantinecmd.OnQuarantine(ctx, &a.App, f, args, do)
+			return quarantinecmd.InShares(ctx, &a.App, f, args, do)
 		}
 	}
 	some := func(c *cobra.Command) {
@@ -56,12 +56,12 @@ the command itself with --offline.`,
 		func(ctx context.Context, _ []string) error { return a.listQuarantine(ctx, f) })
 	some(list)
 	list.Flags().IntVar(&f.Limit, "limit", 50, "maximum number of events to show")
-	show := func(r *quarantinecmd.QuarantineRun, ctx context.Context) error {
+	show := func(r *quarantinecmd.Selected, ctx context.Context) error {
 		return a.showQuarantined(ctx, r, onlyPayload)
 	}
 	sub("show ID", "Show one event as it would have been sent", "  walpost quarantine show 17 --payload > event.json", cobra.ExactArgs(1), inShares(show)).
 		Flags().BoolVar(&onlyPayload, "payload", false, "print only the payload")
-	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, inShares((*quarantinecmd.QuarantineRun).Retry))
+	retry := sub("retry [ID...]", "Retry events, then publish the events that they block", "  walpost quarantine retry --all\n  walpost quarantine retry 17", cobra.ArbitraryArgs, inShares((*quarantinecmd.Selected).Retry))
 	retry.Long = `Publish refused events after you have fixed the cause, followed in order by the events
 that they block. Given its ID, retry also publishes a discarded event, after any newer
 events of its aggregate.`
@@ -69,7 +69,7 @@ events of its aggregate.`
 	acts(retry)
 	retry.Flags().BoolVar(&f.All, "all", false, "select all events")
 	retry.Flags().BoolVar(&f.Overwrite, "overwrite", false, "allow a discarded event into a compacted topic, where it becomes the latest value of its key")
-	discard := sub("discard ID...", "Give up events and unblock their aggregates", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, inShares((*quarantinecmd.QuarantineRun).Discard))
+	discard := sub("discard ID...", "Give up events and unblock their aggregates", `  walpost quarantine discard 17 --reason "test data"`, cobra.ArbitraryArgs, inShares((*quarantinecmd.Selected).Discard))
 	some(discard)
 	acts(discard)
 	discard.Long = `Give up an event so that later events of its aggregate are published. The event stays in
@@ -78,7 +78,7 @@ it, unless its row was too large.`
 	discard.Flags().StringVar(&f.Reason, "reason", "", "reason, stored with the event")
 	replace := sub("replace [ID...]", "Publish events with a different topic, key or payload",
 		"  walpost quarantine replace 17 --payload event.json --reason \"too large\"\n  walpost quarantine replace --without-topic --to-topic orders --reason \"bad type\"",
-		cobra.ArbitraryArgs, inShares((*quarantinecmd.QuarantineRun).Replace))
+		cobra.ArbitraryArgs, inShares((*quarantinecmd.Selected).Replace))
 	some(replace)
 	acts(replace)
 	replace.Flags().StringVar(&f.ToTopic, "to-topic", "", "new `topic`, which must exist")
@@ -90,20 +90,20 @@ it, unless its row was too large.`
 	replace.Long = `Publish refused events with a different topic, key or payload. Everything else,
 including the headers, stays the same.`
 	some(sub("export", "Print refused and blocked events as JSON lines", "  walpost quarantine export > events.jsonl", noArgs,
-		func(ctx context.Context, _ []string) error { return quarantinecmd.ExportQuarantine(ctx, &a.App, f) }))
+		func(ctx context.Context, _ []string) error { return quarantinecmd.Export(ctx, &a.App, f) }))
 	return cmd
 }
 
-func (a *app) listQuarantine(ctx context.Context, f *quarantinecmd.QuarantineOptions) error {
-	l, err := quarantinecmd.ListQuarantine(ctx, &a.App, f)
+func (a *app) listQuarantine(ctx context.Context, f *quarantinecmd.Options) error {
+	l, err := quarantinecmd.List(ctx, &a.App, f)
 	if err != nil {
 		return err
 	}
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {
-			Events int64                            `json:"events"`
-			Behind int64                            `json:"held_behind"`
-			List   []quarantinecmd.QuarantinedEvent `json:"list"`
+			Events int64                 `json:"events"`
+			Behind int64                 `json:"held_behind"`
+			List   []quarantinecmd.Event `json:"list"`
 		}{l.Summary.Events, l.Summary.Behind, l.Events})
 	}
 	if l.Summary.Events == 0 && len(l.Elsewhere) > 0 {
@@ -128,7 +128,7 @@ func (a *app) listQuarantine(ctx context.Context, f *quarantinecmd.QuarantineOpt
 	return err
 }
 
-func (a *app) showQuarantined(ctx context.Context, r *quarantinecmd.QuarantineRun, onlyPayload bool) error {
+func (a *app) showQuarantined(ctx context.Context, r *quarantinecmd.Selected, onlyPayload bool) error {
 	if onlyPayload {
 		value, err := r.Payload(ctx)
 		if err == nil {

@@ -54,7 +54,7 @@ func TestQuarantineExport(t *testing.T) {
 		t.Fatalf("%d lines, want 150", len(lines))
 	}
 	for i, line := range lines {
-		var e quarantinecmd.QuarantinedEvent
+		var e quarantinecmd.Event
 		must.OK(t, json.Unmarshal([]byte(line), &e))
 		if want := 2 * (i + 1); e.Bytes != want || len(e.Payload) != want {
 			t.Fatalf("event %d: %d bytes, and %d of payload; want %d", e.ID, e.Bytes, len(e.Payload), want)
@@ -75,7 +75,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 		got := execute(t, env, strings.Fields("quarantine export "+flags)...)
 		ids := ""
 		for line := range strings.Lines(got.stdout) {
-			var e quarantinecmd.QuarantinedEvent
+			var e quarantinecmd.Event
 			must.OK(t, json.Unmarshal([]byte(line), &e))
 			if ids += e.EventID; len(e.Payload) != e.Bytes {
 				t.Errorf("%q: event %s has %d of %d bytes", flags, e.EventID, len(e.Payload), e.Bytes)

@@ -16,7 +16,7 @@ import (
 )
 
 type recoverFlags struct {
-	recovercmd.RecoverOptions
+	recovercmd.Options
 	from string
 }
 
@@ -62,10 +62,10 @@ func (a *app) recover(cmd *cobra.Command, f recoverFlags) error {
 		}
 	}
 	f.Wanted = wanted
-	return recovercmd.Recover(cmd.Context(), &a.App, f.RecoverOptions, a.printRecoveryPlan)
+	return recovercmd.Run(cmd.Context(), &a.App, f.Options, a.printRecoveryPlan)
 }
 
-func (a *app) printRecoveryPlan(p recovercmd.RecoveryPlan) error {
+func (a *app) printRecoveryPlan(p recovercmd.Plan) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, struct {
 			Gaps        []admin.Gap      `json:"gaps"`

@@ -10,7 +10,7 @@ import (
 )
 
 func newReplayCommand(a *app) *cobra.Command {
-	f := &replaycmd.ReplayOptions{}
+	f := &replaycmd.Options{}
 	cmd := &cobra.Command{
 		Use:   "replay [flags]",
 		Short: "Republish events from the outbox table",

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/command"
+
 	"github.com/spf13/cobra"
 
 	"github.com/walpost/walpost/internal/command/slotcmd"
@@ -17,10 +19,10 @@ func newSlotCommand(a *app) *cobra.Command {
 		Args:  noCommand,
 		RunE:  showHelp,
 	}
-	sub := func(c *cobra.Command, do func(*slotcmd.SlotRun, context.Context) error) {
-		f := &slotcmd.SlotOptions{}
+	sub := func(c *cobra.Command, run func(context.Context, *command.App, *slotcmd.Options) error) {
+		f := &slotcmd.Options{}
 		c.Args = noArgs
-		c.RunE = func(cmd *cobra.Command, _ []string) error { return slotcmd.OnSlot(cmd.Context(), &a.App, f, do) }
+		c.RunE = func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), &a.App, f) }
 		flags := c.Flags()
 		if strings.HasPrefix(c.Use, "advance") {
 			flags.StringVar(&f.To, "to", "", "new position, as an `LSN`; the end of the WAL by default")
@@ -41,7 +43,7 @@ drain", or choose --leave-gap or --skip-undelivered.`,
 		Example: `  walpost slot advance --plan
   walpost slot advance --skip-undelivered --reason "load test"
   walpost slot advance --to 0/5A3F2B8`,
-	}, (*slotcmd.SlotRun).Advance)
+	}, slotcmd.Advance)
 	sub(&cobra.Command{
 		Use:   "drop [flags]",
 		Short: "Drop the slot permanently",
@@ -50,6 +52,6 @@ relay uses the slot, or while events are unpublished or quarantined: publish the
 choose --leave-gap, which leaves them to the next slot, or --skip-undelivered.`,
 		Example: `  walpost slot drop --plan
   walpost slot drop --reason "the service is retired"`,
-	}, (*slotcmd.SlotRun).Drop)
+	}, slotcmd.Drop)
 	return cmd
 }

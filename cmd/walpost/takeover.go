@@ -92,13 +92,13 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 		return a.printPlan(cmd, cfg, conn, f)
 	}
 	release := &takeover.Release{
-		Config: conn, Application: takeovercmd.TakeoverName, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
+		Config: conn, Application: takeovercmd.Application, Slot: cfg.Postgres.Slot, Terminate: f.terminate, Wait: f.wait, Settle: f.settle,
 	}
 	if release.Log, err = a.logger(cfg); err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
 	defer logging.Flush(release.Log)
-	plan, err := takeovercmd.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := takeovercmd.Plan(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (a *app) takeover(cmd *cobra.Command, file string, f takeoverFlags) error {
 
 func (a *app) lookOptions(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) takeover.Options {
 	opt := takeover.Options{
-		Config: conn, Application: takeovercmd.TakeoverName, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
+		Config: conn, Application: takeovercmd.Application, Spec: a.Connector, Slot: cfg.Postgres.Slot, Publication: cfg.Postgres.Publication,
 		ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg), Terminate: f.terminate, Settle: f.settle,
 		Snapshot: f.snapshot,
 	}
@@ -152,7 +152,7 @@ func planExit(p *takeover.Plan) error {
 
 // printPlan is takeover --plan.
 func (a *app) printPlan(cmd *cobra.Command, cfg *config.Config, conn *pgx.ConnConfig, f takeoverFlags) error {
-	plan, err := takeovercmd.LookAtTakeover(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
+	plan, err := takeovercmd.Plan(cmd.Context(), &a.App, cfg, a.lookOptions(cmd, cfg, conn, f))
 	if err != nil {
 		return err
 	}

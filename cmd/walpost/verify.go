@@ -24,7 +24,7 @@ import (
 )
 
 func newVerifyCommand(a *app) *cobra.Command {
-	f := &verifycmd.VerifyOptions{}
+	f := &verifycmd.Options{}
 	cmd := &cobra.Command{
 		Use:   "verify [flags]",
 		Short: "Check that every event is in Kafka, once and in order",
@@ -58,7 +58,7 @@ A time is a date (2026-12-02), a timestamp (2026-12-02T14:00, UTC by default) or
 }
 
 // addWindow adds the flags that both forms of verify have.
-func addWindow(flags *pflag.FlagSet, f *verifycmd.VerifyOptions) {
+func addWindow(flags *pflag.FlagSet, f *verifycmd.Options) {
 	flags.StringVar(&f.From, "from", "", "check events from this `time` on")
 	flags.StringVar(&f.To, "to", "", "check events before this `time`; by default, up to --settle ago")
 	flags.DurationVar(&f.Settle, "settle", time.Minute, "skip events younger than this")
@@ -66,14 +66,14 @@ func addWindow(flags *pflag.FlagSet, f *verifycmd.VerifyOptions) {
 }
 
 // noteSettle tells an operator who has named no end that the newest events were not compared.
-func (a *app) noteSettle(cmd *cobra.Command, f *verifycmd.VerifyOptions) {
+func (a *app) noteSettle(cmd *cobra.Command, f *verifycmd.Options) {
 	now := time.Now()
 	if _, to, _ := f.Window(now); to.Equal(now.Add(-f.Settle)) && !cmd.Flags().Changed("settle") && !a.JSON() {
 		a.Note("the events of the last minute are left out; --settle 0s compares them, too")
 	}
 }
 
-func (a *app) verify(cmd *cobra.Command, f *verifycmd.VerifyOptions) error {
+func (a *app) verify(cmd *cobra.Command, f *verifycmd.Options) error {
 	cfg, err := a.loadResolved(cmd, config.NeedPostgres|config.NeedSink)
 	if err != nil {
 		return err
@@ -92,11 +92,11 @@ func (a *app) verify(cmd *cobra.Command, f *verifycmd.VerifyOptions) error {
 		return err
 	}
 	if f.Daily != "" {
-		return verifycmd.VerifyDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verifycmd.Result) (string, error) {
+		return verifycmd.CompareDays(cmd.Context(), &a.App, cfg, f, opt, func(r *verifycmd.Result) (string, error) {
 			return verified(r.Report, len(r.Gaps) > 0), a.printVerified(r)
 		})
 	}
-	result, err := verifycmd.VerifyWindow(cmd.Context(), &a.App, cfg, f, opt)
+	result, err := verifycmd.CompareWindow(cmd.Context(), &a.App, cfg, f, opt)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func newVerifyConsumerCommand(a *app) *cobra.Command {
-	f, opt := &verifycmd.VerifyOptions{}, verify.ConsumerOptions{}
+	f, opt := &verifycmd.Options{}, verify.ConsumerOptions{}
 	cmd := &cobra.Command{
 		Use:   "consumer --name NAME --in-topic TOPIC [flags]",
 		Short: "Check that a consumer has processed every event",
@@ -47,7 +47,7 @@ var consumerFindings = []struct {
 	{verify.Unproven, "are older than the ids that it keeps", "compare a later time with --from"},
 }
 
-func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.VerifyOptions, opt verify.ConsumerOptions) error {
+func (a *app) verifyConsumer(cmd *cobra.Command, f *verifycmd.Options, opt verify.ConsumerOptions) error {
 	if opt.Name == "" || len(opt.Topics) == 0 {
 		return cli.UsageError("--name and --in-topic are needed", "this gives the names: select distinct consumer from processed_events")
 	}

@@ -1,3 +1,13 @@
-// Package command holds what the commands do in PostgreSQL and Kafka. Flags, help and reports stay in cmd/walpost.
-// A command is a method of App. It connects with Connect, and its errors get their exit codes from Exit.
+// Package command has what the operator commands share. Flags, help and reports are in cmd/walpost, and the work of each
+// family of commands is in a package below this one, such as recovercmd.
+//
+// A command takes the App, loads its configuration, and calls App.Run, or App.RunShares if it works on each share of
+// a cursor. Run hands it a Session with open connections and the source, and afterwards closes the connections and
+// sets the exit code. A command that changes something goes through Session.Operate, which writes the operator log.
+//
+//	session.go    connections        store.go     missing tables of walpost
+//	exit.go       exit codes         shares.go    shares of a cursor
+//	operation.go  the operator log   checks.go    a configuration that does not fit the database
+//	kafka.go      Kafka clients      relay.go     the running relay, or one in this process
+//	tables.go     the outbox tables  connector.go a Debezium connector's configuration
 package command

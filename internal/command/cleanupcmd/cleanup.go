@@ -19,8 +19,8 @@ import (
 
 // "walpost cleanup" deletes published rows, or forgets a topic that was deleted on purpose.
 
-// CleanupOptions are the options of cleanup.
-type CleanupOptions struct {
+// Options are the options of cleanup.
+type Options struct {
 	Plan, Yes bool
 	Wait      time.Duration
 	Forget    string // a topic
@@ -29,8 +29,8 @@ type CleanupOptions struct {
 
 var cleanupSpec = command.Spec{Purpose: "cleanup", Direct: true}
 
-// Cleanup deletes the rows that are old enough, or shows the plan.
-func Cleanup(ctx context.Context, a *command.App, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+// Run deletes the rows that are old enough, or shows the plan.
+func Run(ctx context.Context, a *command.App, f Options, show func(steps []string, planned []*retention.Result) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func Cleanup(ctx context.Context, a *command.App, f CleanupOptions, show func(st
 	return a.Run(ctx, cfg, cleanupSpec, func(s *command.Session) error { return deleteRows(ctx, s, f, show) })
 }
 
-func deleteRows(ctx context.Context, s *command.Session, f CleanupOptions, show func(steps []string, planned []*retention.Result) error) error {
+func deleteRows(ctx context.Context, s *command.Session, f Options, show func(steps []string, planned []*retention.Result) error) error {
 	outbox, err := s.Tables(ctx)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func deleteRows(ctx context.Context, s *command.Session, f CleanupOptions, show 
 }
 
 // forgetTopic lets cleanup go on after an operator has deleted a topic on purpose.
-func forgetTopic(ctx context.Context, s *command.Session, f CleanupOptions) error {
+func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 	slot := s.Config.Postgres.Slot
 	had, err := retention.HadRecords(ctx, s.Conn, slot, f.Forget, askingRelayOrKafka(ctx, s)())
 	if err != nil {

@@ -23,8 +23,8 @@ import (
 
 // "walpost init" sets the database up, and warns of what will trouble a relay.
 
-// Init creates what opt names, and grants the privileges. reason is that of --copy.
-func Init(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
+// Run creates what opt names, and grants the privileges. reason is that of --copy.
+func Run(ctx context.Context, a *command.App, cfg *config.Config, opt setup.Options, reason string) (*setup.Result, []setup.Step, error) {
 	result, granted, err := initialize(ctx, a, cfg, opt, reason)
 	return result, granted, command.WithExitCode(err)
 }

@@ -17,13 +17,11 @@ import (
 	"github.com/walpost/walpost/internal/observe/status"
 )
 
-// Maintenance windows, in which delays raise no alerts.
-
 // longestMaintenance keeps alarms from being forgotten.
 const longestMaintenance = 4 * time.Hour
 
-// StartMaintenance opens a maintenance window, or changes its end.
-func StartMaintenance(ctx context.Context, a *command.App, last time.Duration, reason string, plan bool) error {
+// Start opens a maintenance window, or changes its end.
+func Start(ctx context.Context, a *command.App, last time.Duration, reason string, plan bool) error {
 	if last <= 0 || last > longestMaintenance {
 		return cli.UsageError(fmt.Sprintf("--for %s: an alarm that is silent for long is forgotten", last), "give it up to 4h, and start it again when the work takes longer")
 	}
@@ -47,8 +45,8 @@ func StartMaintenance(ctx context.Context, a *command.App, last time.Duration, r
 	})
 }
 
-// StopMaintenance closes the maintenance window, and waits until the relay has noticed.
-func StopMaintenance(ctx context.Context, a *command.App) error {
+// Stop closes the maintenance window, and waits until the relay has noticed.
+func Stop(ctx context.Context, a *command.App) error {
 	op := command.Operation{Plan: []string{"end the maintenance"}}
 	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, s.Conn, s.Config.Postgres.Slot)

@@ -19,16 +19,14 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// "walpost peek" reads the next events without consuming them.
-
-// PeekOptions are the options of peek.
-type PeekOptions struct {
+// Options are the options of peek.
+type Options struct {
 	Limit int
 	Wait  time.Duration
 }
 
-// Peeked is what peek prints.
-type Peeked struct {
+// Result is what peek prints.
+type Result struct {
 	Events []peekedEvent `json:"events"`
 	// Slot says how far the slot was read, or why it was not.
 	Slot peekedSlot `json:"slot"`
@@ -57,25 +55,25 @@ type peekedEvent struct {
 // peeking is one run of peek.
 type peeking struct {
 	*command.Session
-	flags PeekOptions
+	flags Options
 	info  *slot.Info
 	live  *admin.Status // nil: no instance answered
-	out   Peeked
+	out   Result
 }
 
-// Peek shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
-func Peek(ctx context.Context, a *command.App, f PeekOptions, show func(*Peeked) error) error {
+// Run shows the events in quarantine and in the slot. It shows the former also where the slot cannot be read.
+func Run(ctx context.Context, a *command.App, f Options, show func(*Result) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
 	return a.Run(ctx, cfg, command.Spec{Purpose: "peek", Server: command.Newest}, func(s *command.Session) error {
-		p := &peeking{Session: s, flags: f, out: Peeked{Events: []peekedEvent{}}}
+		p := &peeking{Session: s, flags: f, out: Result{Events: []peekedEvent{}}}
 		return p.run(ctx, show)
 	})
 }
 
-func (p *peeking) run(ctx context.Context, show func(*Peeked) error) (err error) {
+func (p *peeking) run(ctx context.Context, show func(*Result) error) (err error) {
 	cfg := p.Config
 	if p.info, err = slot.Inspect(ctx, p.Conn, cfg.Postgres.Slot); err != nil {
 		return err

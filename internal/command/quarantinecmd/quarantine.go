@@ -24,8 +24,8 @@ import (
 
 // The selection of quarantined events, and the commands that read them.
 
-// QuarantineOptions select events, and say what becomes of them.
-type QuarantineOptions struct {
+// Options select events, and say what becomes of them.
+type Options struct {
 	Topic, Code string
 	NoTopic     bool
 	All         bool
@@ -44,11 +44,11 @@ type QuarantineOptions struct {
 	OffersAll                      bool // the command has --all
 }
 
-// QuarantineRun is one command on the quarantine.
-type QuarantineRun struct {
+// Selected is the events that a command selects in a session. Its methods are the commands on them.
+type Selected struct {
 	*command.Session
 	slot  string // the share that is being read
-	flags *QuarantineOptions
+	flags *Options
 	sel   checkpoint.Selection
 
 	values checkpoint.Values // nil: no event that is kept by reference has come yet
@@ -56,30 +56,30 @@ type QuarantineRun struct {
 
 var quarantineSpec = command.Spec{Purpose: "quarantine", NeedsStore: true}
 
-// ListQuarantine reads the selected events of all shares, up to the limit.
-func ListQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions) (list *Listing, err error) {
+// List reads the selected events of all shares, up to the limit.
+func List(ctx context.Context, a *command.App, f *Options) (list *Listing, err error) {
 	cfg, sel, err := loadSelection(a, f, nil)
 	if err != nil {
 		return nil, err
 	}
 	err = a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) (err error) {
-		list, err = newQuarantineRun(ctx, s, f, sel).list(ctx)
+		list, err = newSelected(ctx, s, f, sel).list(ctx)
 		return err
 	})
 	return list, err
 }
 
-// ExportQuarantine prints the selected events of all shares as JSON lines.
-func ExportQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions) error {
+// Export prints the selected events of all shares as JSON lines.
+func Export(ctx context.Context, a *command.App, f *Options) error {
 	cfg, sel, err := loadSelection(a, f, nil)
 	if err != nil {
 		return err
 	}
-	return a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) error { return newQuarantineRun(ctx, s, f, sel).export(ctx) })
+	return a.Run(ctx, cfg, quarantineSpec, func(s *command.Session) error { return newSelected(ctx, s, f, sel).export(ctx) })
 }
 
-// OnQuarantine calls do in each share that has events which the options and the numbers in args select.
-func OnQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions, args []string, do func(*QuarantineRun, context.Context) error) error {
+// InShares calls do in each share that has events which the options and the numbers in args select.
+func InShares(ctx context.Context, a *command.App, f *Options, args []string, do func(*Selected, context.Context) error) error {
 	cfg, sel, err := loadSelection(a, f, args)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func OnQuarantine(ctx context.Context, a *command.App, f *QuarantineOptions, arg
 		return cli.UsageError("--key and --payload are for one event", "name its number alone")
 	}
 	return a.RunShares(ctx, cfg, shares, quarantineSpec, inAnyOf(len(shares), func(s *command.Session) error {
-		return do(newQuarantineRun(ctx, s, f, sel), ctx)
+		return do(newSelected(ctx, s, f, sel), ctx)
 	}))
 }
 
@@ -119,7 +119,7 @@ func inAnyOf(shares int, do func(*command.Session) error) func(*command.Session)
 }
 
 // loadSelection loads the configuration, and parses the options and the event numbers in args.
-func loadSelection(a *command.App, f *QuarantineOptions, args []string) (cfg *config.Config, sel checkpoint.Selection, err error) {
+func loadSelection(a *command.App, f *Options, args []string) (cfg *config.Config, sel checkpoint.Selection, err error) {
 	if cfg, err = a.Load(config.NeedPostgres); err != nil {
 		return nil, sel, err
 	}
@@ -140,14 +140,14 @@ func loadSelection(a *command.App, f *QuarantineOptions, args []string) (cfg *co
 	return cfg, sel, nil
 }
 
-// newQuarantineRun also warns if the database does not know the slot, whose quarantine would look empty.
-func newQuarantineRun(ctx context.Context, s *command.Session, f *QuarantineOptions, sel checkpoint.Selection) *QuarantineRun {
+// newSelected also warns if the database does not know the slot, whose quarantine would look empty.
+func newSelected(ctx context.Context, s *command.Session, f *Options, sel checkpoint.Selection) *Selected {
 	s.WarnOfUnknownSlot(ctx)
-	return &QuarantineRun{Session: s, slot: s.Config.Postgres.Slot, flags: f, sel: sel}
+	return &Selected{Session: s, slot: s.Config.Postgres.Slot, flags: f, sel: sel}
 }
 
-// QuarantinedEvent is an event for people and scripts.
-type QuarantinedEvent struct {
+// Event is an event for people and scripts.
+type Event struct {
 	ID       int64      `json:"id"`
 	State    string     `json:"state"`
 	EventID  string     `json:"event_id"`
@@ -170,7 +170,7 @@ type QuarantinedEvent struct {
 }
 
 // event describes an event, and counts those behind it.
-func (r *QuarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (QuarantinedEvent, error) {
+func (r *Selected) event(ctx context.Context, q *checkpoint.Quarantined) (Event, error) {
 	e, err := r.uncounted(ctx, q)
 	if err == nil {
 		e.Behind, err = checkpoint.CountBehind(ctx, r.Conn, r.slot, q)
@@ -178,8 +178,8 @@ func (r *QuarantineRun) event(ctx context.Context, q *checkpoint.Quarantined) (Q
 	return e, err
 }
 
-func (r *QuarantineRun) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e QuarantinedEvent, err error) {
-	e = QuarantinedEvent{
+func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e Event, err error) {
+	e = Event{
 		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: q.Detail,
 		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts,
 	}
@@ -212,7 +212,7 @@ func headerLines(q *checkpoint.Quarantined) (lines []string) {
 }
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
-func (r *QuarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error) {
+func (r *Selected) warnOfStranded(ctx context.Context) (list []*slot.Error) {
 	tables, err := r.Tables(ctx)
 	if err == nil {
 		list, err = setup.Stranded(ctx, r.Conn, r.slot, tables)
@@ -230,13 +230,13 @@ func (r *QuarantineRun) warnOfStranded(ctx context.Context) (list []*slot.Error)
 type Listing struct {
 	Slot      string
 	Summary   checkpoint.QuarantineSummary
-	Events    []QuarantinedEvent
+	Events    []Event
 	Elsewhere []*slot.Error // quarantines of other slots that no relay empties
 }
 
-func (r *QuarantineRun) list(ctx context.Context) (*Listing, error) {
+func (r *Selected) list(ctx context.Context) (*Listing, error) {
 	var summary checkpoint.QuarantineSummary
-	events := []QuarantinedEvent{}
+	events := []Event{}
 	for _, r.slot = range command.SharesOf(r.Config) {
 		own, err := checkpoint.ReadQuarantine(ctx, r.Conn, r.slot)
 		if err != nil {
@@ -258,7 +258,7 @@ func (r *QuarantineRun) list(ctx context.Context) (*Listing, error) {
 	return &Listing{r.Config.Postgres.Slot, summary, events, r.warnOfStranded(ctx)}, nil
 }
 
-func (r *QuarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error) {
+func (r *Selected) one(ctx context.Context) (*checkpoint.Quarantined, error) {
 	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, r.sel.Numbers[0])
 	if err == nil && q == nil {
 		return nil, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("there is no event %d in quarantine", r.sel.Numbers[0]), HintText: `"walpost quarantine list" shows them`}
@@ -267,7 +267,7 @@ func (r *QuarantineRun) one(ctx context.Context) (*checkpoint.Quarantined, error
 }
 
 // valueOf reads the value of an event in the outbox, where it is kept by reference.
-func (r *QuarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]byte, error) {
+func (r *Selected) valueOf(ctx context.Context, q *checkpoint.Quarantined) ([]byte, error) {
 	if !q.LacksValue() {
 		return q.Value, nil
 	}
@@ -288,7 +288,7 @@ func (r *QuarantineRun) valueOf(ctx context.Context, q *checkpoint.Quarantined) 
 }
 
 // Payload reads the payload of the event that is named.
-func (r *QuarantineRun) Payload(ctx context.Context) ([]byte, error) {
+func (r *Selected) Payload(ctx context.Context) ([]byte, error) {
 	q, err := r.one(ctx)
 	if err != nil {
 		return nil, err
@@ -297,7 +297,7 @@ func (r *QuarantineRun) Payload(ctx context.Context) ([]byte, error) {
 }
 
 // Describe reads the event that is named, with its headers and a hint.
-func (r *QuarantineRun) Describe(ctx context.Context) (e QuarantinedEvent, q *checkpoint.Quarantined, err error) {
+func (r *Selected) Describe(ctx context.Context) (e Event, q *checkpoint.Quarantined, err error) {
 	if q, err = r.one(ctx); err != nil {
 		return e, nil, err
 	}
@@ -309,7 +309,7 @@ func (r *QuarantineRun) Describe(ctx context.Context) (e QuarantinedEvent, q *ch
 	return e, q, err
 }
 
-func (r *QuarantineRun) export(ctx context.Context) error {
+func (r *Selected) export(ctx context.Context) error {
 	for _, r.slot = range command.SharesOf(r.Config) {
 		if err := r.exportShare(ctx); err != nil {
 			return err
@@ -318,7 +318,7 @@ func (r *QuarantineRun) export(ctx context.Context) error {
 	return nil
 }
 
-func (r *QuarantineRun) exportShare(ctx context.Context) error {
+func (r *Selected) exportShare(ctx context.Context) error {
 	for r.sel.After = 0; ; {
 		found, err := checkpoint.ListWithHeld(ctx, r.Conn, r.slot, r.sel, 100)
 		if err != nil || len(found) == 0 {
@@ -334,7 +334,7 @@ func (r *QuarantineRun) exportShare(ctx context.Context) error {
 }
 
 // exportEvent warns of what the line lacks: an operator may keep the export as the only copy.
-func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
+func (r *Selected) exportEvent(ctx context.Context, number int64) error {
 	q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
 	if err != nil || q == nil { // the relay has published it meanwhile
 		return err
@@ -364,7 +364,7 @@ func (r *QuarantineRun) exportEvent(ctx context.Context, number int64) error {
 }
 
 // hintFor says what to do about one event, in the words of status; empty: nothing.
-func (r *QuarantineRun) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
+func (r *Selected) hintFor(ctx context.Context, q *checkpoint.Quarantined) (string, error) {
 	switch q.State {
 	case checkpoint.StateBehind:
 		first, err := checkpoint.HeldBy(ctx, r.Conn, r.slot, q)

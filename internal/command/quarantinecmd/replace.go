@@ -29,7 +29,7 @@ import (
 
 // replacing makes the new forms of events. What is nil stays.
 type replacing struct {
-	run        *QuarantineRun
+	run        *Selected
 	topic, key *string
 	payload    []byte
 	remaking   *rows.Remaking // for rows that have made no event; nil: none has come yet
@@ -40,7 +40,7 @@ type replacing struct {
 	rekeyed string // the topic in which an event comes to another key, or behind newer ones of its own
 }
 
-func (r *QuarantineRun) Replace(ctx context.Context) error {
+func (r *Selected) Replace(ctx context.Context) error {
 	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (f *replacing) refuseTopic(ctx context.Context) error {
 }
 
 // describeTopics is nil where Kafka does not answer, or is not configured.
-func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (topics map[string]dedup.TopicInfo) {
+func (r *Selected) describeTopics(ctx context.Context, names ...string) (topics map[string]dedup.TopicInfo) {
 	if len(names) == 0 || len(r.Config.Kafka.Brokers) == 0 {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (r *QuarantineRun) describeTopics(ctx context.Context, names ...string) (to
 }
 
 // refuseOverwrite refuses to publish an old event to a topic that is compacted, or may be. instead is the other way.
-func (r *QuarantineRun) refuseOverwrite(name string, t dedup.TopicInfo, instead string) error {
+func (r *Selected) refuseOverwrite(name string, t dedup.TopicInfo, instead string) error {
 	switch {
 	case r.flags.Overwrite || t.Empty:
 	case t.Compacted:

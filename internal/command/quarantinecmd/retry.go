@@ -21,7 +21,7 @@ import (
 
 // chosen plans what becomes of the selected events, and refuses to act on everything by
 // mistake. events is how many of them are refused now.
-func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op command.Operation, events int64, err error) {
+func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operation, events int64, err error) {
 	if len(r.sel.Numbers) == 0 && r.sel.Topic == nil && r.sel.Reason == "" && !r.flags.All {
 		hint := "name their numbers, --in-topic, --without-topic or --code"
 		if r.flags.OffersAll {
@@ -47,7 +47,7 @@ func (r *QuarantineRun) chosen(ctx context.Context, doing string) (op command.Op
 }
 
 // act prints the plan for so many events if that is all that is wanted, and else does it. A plan for none ends as the act would.
-func (r *QuarantineRun) act(ctx context.Context, op command.Operation, events int64, do func(ctx context.Context) (string, error)) error {
+func (r *Selected) act(ctx context.Context, op command.Operation, events int64, do func(ctx context.Context) (string, error)) error {
 	if r.flags.Plan {
 		if events == 0 {
 			return r.nothingSelected(ctx)
@@ -63,7 +63,7 @@ func (r *QuarantineRun) act(ctx context.Context, op command.Operation, events in
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) { return do(ctx) })
 }
 
-func (r *QuarantineRun) Retry(ctx context.Context) error {
+func (r *Selected) Retry(ctx context.Context) error {
 	op, refused, err := r.chosen(ctx, "try again")
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (r *QuarantineRun) Retry(ctx context.Context) error {
 }
 
 // countWith counts the selected events that have a reason.
-func (r *QuarantineRun) countWith(ctx context.Context, reason string) (events int64, err error) {
+func (r *Selected) countWith(ctx context.Context, reason string) (events int64, err error) {
 	if sel := r.sel; sel.Reason == "" || sel.Reason == reason {
 		sel.Reason = reason
 		events, _, err = checkpoint.CountQuarantined(ctx, r.Conn, r.slot, sel)
@@ -135,7 +135,7 @@ func (r *QuarantineRun) countWith(ctx context.Context, reason string) (events in
 }
 
 // finishTry waits until a relay has ended the try of the selected events, which are so many. With --offline it runs one.
-func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, error) {
+func (r *Selected) finishTry(ctx context.Context, events int64) (string, error) {
 	list, err := checkpoint.ListQuarantined(ctx, r.Conn, r.slot, r.sel, int(events))
 	if err != nil {
 		return "", err
@@ -157,7 +157,7 @@ func (r *QuarantineRun) finishTry(ctx context.Context, events int64) (string, er
 }
 
 // withoutPayload plans what becomes of discarded events that were kept by reference, and whose rows are gone since.
-func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err error) {
+func (r *Selected) withoutPayload(ctx context.Context) (plan []string, err error) {
 	for _, number := range r.sel.Numbers {
 		q, err := checkpoint.ReadQuarantined(ctx, r.Conn, r.slot, number)
 		if err == nil && q != nil && q.State == checkpoint.StateDiscarded {
@@ -172,7 +172,7 @@ func (r *QuarantineRun) withoutPayload(ctx context.Context) (plan []string, err 
 	return plan, nil
 }
 
-func (r *QuarantineRun) Discard(ctx context.Context) error {
+func (r *Selected) Discard(ctx context.Context) error {
 	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (r *QuarantineRun) Discard(ctx context.Context) error {
 }
 
 // betweenTries changes the selected events. Where the relay is trying some, it waits for the end of that try first.
-func (r *QuarantineRun) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
+func (r *Selected) betweenTries(ctx context.Context, done string, change func(checkpoint.Beginner) ([]int64, error)) (numbers []int64, err error) {
 	tried, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel)
 	if err != nil {
 		return nil, err
@@ -242,7 +242,7 @@ func beingTried(before string, n int64) error {
 
 var ErrNothingSelected = errors.New("no such event is refused")
 
-func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
+func (r *Selected) nothingSelected(ctx context.Context) error {
 	switch n, err := checkpoint.CountBeingTried(ctx, r.Conn, r.slot, r.sel); {
 	case err != nil:
 		return err
@@ -261,7 +261,7 @@ func (r *QuarantineRun) nothingSelected(ctx context.Context) error {
 
 // await waits until the relay has tried events again. With --offline it is one in this
 // process, which also publishes what is held behind them.
-func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, error) {
+func (r *Selected) await(ctx context.Context, numbers []int64) (string, error) {
 	if len(numbers) == 0 {
 		return "", r.nothingSelected(ctx)
 	}
@@ -278,7 +278,7 @@ func (r *QuarantineRun) await(ctx context.Context, numbers []int64) (string, err
 	return outcome, err
 }
 
-func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, error) {
+func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	var outcome string
@@ -320,7 +320,7 @@ func (r *QuarantineRun) tried(ctx context.Context, numbers []int64) (string, err
 }
 
 // released waits until the relay has published everything that can be.
-func (r *QuarantineRun) released(ctx context.Context) error {
+func (r *Selected) released(ctx context.Context) error {
 	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	most := int64(0)
@@ -333,7 +333,7 @@ func (r *QuarantineRun) released(ctx context.Context) error {
 }
 
 // waitUntilNone calls look until nothing is left, or for --wait nothing has moved.
-func (r *QuarantineRun) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
+func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
 	least, moved := int64(-1), time.Now()
 	for {
 		left, err := look()

@@ -28,7 +28,7 @@ import (
 
 // The limits of an estimate. An event takes about 100 bytes of memory.
 const (
-	CostTime   = 30 * time.Second
+	costTime   = 30 * time.Second
 	costEvents = 1_000_000
 )
 
@@ -197,13 +197,13 @@ func (e *Estimate) eachRecord(ctx context.Context, tables backfill.Rows, selecte
 	return nil
 }
 
-// WhyNoCost words an error of an estimate that ran under ctx.
-func WhyNoCost(ctx context.Context, err error) string {
+// whyNoCost words an error of an estimate that ran under ctx.
+func whyNoCost(ctx context.Context, err error) string {
 	if undecided, ok := errors.AsType[*backfill.UndecidedError](err); ok {
 		return "nothing is sent until --from says which rows: " + undecided.Doubt.Text
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Sprintf("the outbox and Kafka could not be compared within %s", CostTime)
+		return fmt.Sprintf("the outbox and Kafka could not be compared within %s", costTime)
 	}
 	return err.Error()
 }

@@ -177,7 +177,7 @@ func (r *recovering) print(ctx context.Context) error {
 	}
 	lacking := r.lacking(ctx)
 	cost, unknown := r.cost(ctx)
-	return r.show(RecoveryPlan{r.gaps, lacking, steps, cost, unknown})
+	return r.show(Plan{r.gaps, lacking, steps, cost, unknown})
 }
 
 // cost estimates what recover would send, or says why that is not known.
@@ -189,7 +189,7 @@ func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 	case len(r.Config.Kafka.Brokers) == 0:
 		return nil, "kafka.brokers is not set"
 	}
-	ctx, cancel := context.WithTimeout(ctx, CostTime)
+	ctx, cancel := context.WithTimeout(ctx, costTime)
 	defer cancel()
 	var estimated Cost
 	err := r.Run(ctx, r.Config, readerSpec, func(s *command.Session) (err error) {
@@ -197,7 +197,7 @@ func (r *recovering) cost(ctx context.Context) (cost *Cost, unknown string) {
 		return err
 	})
 	if err != nil {
-		return nil, WhyNoCost(ctx, err)
+		return nil, whyNoCost(ctx, err)
 	}
 	return &estimated, ""
 }

@@ -30,8 +30,8 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// RecoverOptions are the operator's choices.
-type RecoverOptions struct {
+// Options are the operator's choices.
+type Options struct {
 	Plan    bool
 	Wanted  checkpoint.Wanted
 	GiveUp  string  // the reason; empty: the gaps are filled
@@ -40,8 +40,8 @@ type RecoverOptions struct {
 	Offline bool
 }
 
-// RecoveryPlan is the result of "recover --plan".
-type RecoveryPlan struct {
+// Plan is the result of "recover --plan".
+type Plan struct {
 	Gaps        []checkpoint.Gap
 	Lacking     string
 	Steps       []string
@@ -49,8 +49,8 @@ type RecoveryPlan struct {
 	CostUnknown string
 }
 
-// Recover fills or gives up gaps, or shows the plan.
-func Recover(ctx context.Context, a *command.App, f RecoverOptions, show func(RecoveryPlan) error) error {
+// Run fills or gives up gaps, or shows the plan.
+func Run(ctx context.Context, a *command.App, f Options, show func(Plan) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
@@ -176,9 +176,9 @@ func (r *recovering) warnOfDeleting(ctx context.Context) {
 // recovering is one run of recover.
 type recovering struct {
 	*command.Session
-	show    func(RecoveryPlan) error
+	show    func(Plan) error
 	given   *pgx.ConnConfig // all hosts of the DSN
-	flags   RecoverOptions
+	flags   Options
 	wanted  checkpoint.Wanted
 	info    *slot.Info
 	slotErr error          // the slot is missing or lost

@@ -1,4 +1,4 @@
-// Package replaycmd publishes events again from the outbox tables.
+// Package replaycmd implements "walpost replay", which publishes events again from the outbox tables.
 //
 // A Source reads the rows that a Selection names, in their order, and makes of each the
 // record that the relay has made: by the same Translator, so that id, key, payload and

@@ -16,9 +16,9 @@ import (
 // briefly is how long replay waits for open transactions. Most end soon, and then nothing is left out because of them.
 const briefly = time.Second
 
-// AwaitOpenTransactions waits briefly for the transactions that are open at the call. It returns the first
+// awaitOpenTransactions waits briefly for the transactions that are open at the call. It returns the first
 // transaction id that was unused then.
-func AwaitOpenTransactions(ctx context.Context, conn *pgx.Conn) (next uint64, err error) {
+func awaitOpenTransactions(ctx context.Context, conn *pgx.Conn) (next uint64, err error) {
 	for deadline := time.Now().Add(briefly); ; {
 		var oldest, newest uint64
 		err := conn.QueryRow(ctx, "select pg_snapshot_xmin(s)::text::bigint, pg_snapshot_xmax(s)::text::bigint from pg_current_snapshot() s").Scan(&oldest, &newest)
@@ -38,8 +38,8 @@ func AwaitOpenTransactions(ctx context.Context, conn *pgx.Conn) (next uint64, er
 	return next, nil
 }
 
-// LockRun locks a replay run for the life of the connection, so that only one process resumes it.
-func LockRun(ctx context.Context, conn *pgx.Conn, name string) error {
+// lockRun locks a replay run for the life of the connection, so that only one process resumes it.
+func lockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 	var ours bool
 	lock := "walpost replay " + name
 	if err := conn.QueryRow(ctx, "select pg_try_advisory_lock(hashtextextended($1, 0))", lock).Scan(&ours); err != nil {

@@ -17,7 +17,7 @@ import (
 func TestReplayBesideAGap(t *testing.T) {
 	t.Parallel()
 	for name, polled := range map[string]bool{config.SourceSlot: false, config.SourcePoll: true} {
-		r := &replaying{Session: &command.Session{Source: source.Of(&config.Config{Source: name})}, flags: &ReplayOptions{}}
+		r := &replaying{Session: &command.Session{Source: source.Of(&config.Config{Source: name})}, flags: &Options{}}
 		r.plan.gaps = []checkpoint.Gap{{ID: 1, Polled: polled}}
 		if plan := strings.Join(r.steps(), "\n"); strings.Contains(plan, "walpost recover") == polled {
 			t.Errorf("polled %t: %s", polled, plan)
@@ -29,7 +29,7 @@ func TestReplayBesideAGap(t *testing.T) {
 func TestReplayIsNotComplete(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	r := &replaying{flags: &ReplayOptions{}}
+	r := &replaying{flags: &Options{}}
 	r.plan.add(slot.Span{Rows: 2, First: at, Last: at.Add(time.Minute)})
 	r.plan.add(slot.Span{Rows: 1, First: at.Add(-time.Minute), Last: at})
 	r.plan.add(slot.Span{})

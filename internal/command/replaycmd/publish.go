@@ -26,7 +26,7 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	if r.before != nil {
 		state = *r.before
 	}
-	if err := LockRun(ctx, r.source.Conn, name); err != nil {
+	if err := lockRun(ctx, r.source.Conn, name); err != nil {
 		return "", err
 	}
 	resumable := true

@@ -23,8 +23,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/topology"
 )
 
-// ReplayOptions are the options of replay.
-type ReplayOptions struct {
+// Options are the options of replay.
+type Options struct {
 	From, To           string
 	Topics             []string
 	Aggregates, Events []string
@@ -42,7 +42,7 @@ type ReplayOptions struct {
 }
 
 // selection is what the flags ask for.
-func (f *ReplayOptions) selection(now time.Time) (*Selection, error) {
+func (f *Options) selection(now time.Time) (*Selection, error) {
 	s := &Selection{TimeColumn: f.TimeColumn, Topics: f.Topics, Events: f.Events, ToTopic: f.ToTopic, WithoutQuarantined: f.WithoutQuarantined, Rate: &f.Rate}
 	for _, t := range []struct {
 		name, text string
@@ -82,7 +82,7 @@ func (f *ReplayOptions) selection(now time.Time) (*Selection, error) {
 // replaying is one run of replay.
 type replaying struct {
 	*command.Session
-	flags  *ReplayOptions
+	flags  *Options
 	source Source
 	before *checkpoint.Replay // the run that goes on, or nil
 	sel    *Selection
@@ -93,7 +93,7 @@ type replaying struct {
 var replaySpec = command.Spec{Purpose: "replay", Direct: true}
 
 // Replay publishes the selected events again, or prints the plan.
-func Replay(ctx context.Context, a *command.App, f *ReplayOptions) error {
+func Replay(ctx context.Context, a *command.App, f *Options) error {
 	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 
 // findPublishedPoint finds the point before which everything is published, or was set aside.
 func (r *replaying) findPublishedPoint(ctx context.Context) error {
-	next, err := AwaitOpenTransactions(ctx, r.Conn)
+	next, err := awaitOpenTransactions(ctx, r.Conn)
 	if err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 // ReplayTopic publishes all events of the configured topic again, for a drill.
 func ReplayTopic(ctx context.Context, a *command.App, cfg *config.Config) error {
 	return a.Run(ctx, cfg, replaySpec, func(s *command.Session) error {
-		r := &replaying{Session: s, flags: &ReplayOptions{Wait: 10 * time.Second}, sel: &Selection{Topics: []string{cfg.Topic}}}
+		r := &replaying{Session: s, flags: &Options{Wait: 10 * time.Second}, sel: &Selection{Topics: []string{cfg.Topic}}}
 		if err := r.connect(ctx); err != nil {
 			return err
 		}

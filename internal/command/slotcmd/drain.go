@@ -20,10 +20,10 @@ import (
 
 // Drain waits until every committed event is in Kafka or quarantined. It runs a relay if none is running.
 func Drain(ctx context.Context, a *command.App, wait time.Duration, plan bool) error {
-	return OnSlot(ctx, a, &SlotOptions{Wait: 30 * time.Second}, func(r *SlotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
+	return onSlot(ctx, a, &Options{Wait: 30 * time.Second}, func(r *slotRun, ctx context.Context) error { return r.drain(ctx, wait, plan) })
 }
 
-func (r *SlotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
+func (r *slotRun) drain(ctx context.Context, wait time.Duration, plan bool) error {
 	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (r *SlotRun) drain(ctx context.Context, wait time.Duration, plan bool) erro
 }
 
 // drained waits until the slot has confirmed everything up to now.
-func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, error) {
+func (r *slotRun) drained(ctx context.Context, wait time.Duration) (string, error) {
 	began := time.Now()
 	end, _, err := slot.EndedWithin(ctx, r.Conn, min(max(wait, time.Second), slot.FlushWait)) // a standby may lack the newest events
 	if err != nil {
@@ -115,7 +115,7 @@ func (r *SlotRun) drained(ctx context.Context, wait time.Duration) (string, erro
 const comparesWithin = 2 * time.Minute
 
 // awaitCompared waits until the relay knows whether the slot was advanced before its start. It notes the gap first, if there is one.
-func (r *SlotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
+func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.Duration) error {
 	for began := time.Now(); ; {
 		live := r.QueryRelay(ctx, r.info) // first: the checkpoint tells of the comparison only when the relay has recovered
 		recovers := live != nil && command.OrEmpty(live.Reason) == "recovering"
@@ -144,7 +144,7 @@ func (r *SlotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 const notCompared = "no relay has found out yet whether the slot was advanced past events"
 
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
-func (r *SlotRun) holding(ctx context.Context) command.Problems {
+func (r *slotRun) holding(ctx context.Context) command.Problems {
 	if live := r.QueryRelay(ctx, r.info); live != nil {
 		return command.ProblemsOf(live.Findings())
 	}
@@ -152,7 +152,7 @@ func (r *SlotRun) holding(ctx context.Context) command.Problems {
 }
 
 // published says so, if it is true of all events.
-func (r *SlotRun) published(ctx context.Context, end string) (string, error) {
+func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	gaps, denied, err := status.OpenGaps(ctx, r.Conn, r.info.Name)
 	if err != nil {
 		return "", err
@@ -182,7 +182,7 @@ const ownWAL = 64 << 10
 // moveToEnd moves a slot that is not in use past the last transaction of the relay, and then
 // past the one that notes this. pg_upgrade refuses a slot after which a transaction was
 // committed. moveToEnd does nothing if the application goes on writing.
-func (r *SlotRun) moveToEnd(ctx context.Context) (err error) {
+func (r *slotRun) moveToEnd(ctx context.Context) (err error) {
 	if err = r.awaitIdle(ctx); err != nil {
 		return nil // the next relay has the slot already
 	}
@@ -208,7 +208,7 @@ func (r *SlotRun) moveToEnd(ctx context.Context) (err error) {
 }
 
 // awaitIdle waits for the server, which notices after a moment that the relay has gone.
-func (r *SlotRun) awaitIdle(ctx context.Context) (err error) {
+func (r *slotRun) awaitIdle(ctx context.Context) (err error) {
 	for range 50 {
 		if err = r.idle(ctx); err == nil {
 			break

@@ -24,10 +24,10 @@ import (
 
 // Guard looks again and again, and shows what has changed.
 func Guard(ctx context.Context, a *command.App, once bool, show func(*guard.Verdict, *slot.Info) error) error {
-	return OnSlot(ctx, a, &SlotOptions{}, func(r *SlotRun, ctx context.Context) error { return r.watch(ctx, once, show) })
+	return onSlot(ctx, a, &Options{}, func(r *slotRun, ctx context.Context) error { return r.watch(ctx, once, show) })
 }
 
-func (r *SlotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
+func (r *slotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict, *slot.Info) error) error {
 	tick := time.NewTicker(r.Config.Postgres.PollInterval)
 	defer tick.Stop()
 	if risk := r.info.IdleRisk(); risk != nil {
@@ -68,7 +68,7 @@ func (r *SlotRun) watch(ctx context.Context, once bool, show func(*guard.Verdict
 
 // release lets the server forget the WAL. What it had is noted as a gap first, which the next
 // relay fills from the table.
-func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
+func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (r *SlotRun) release(ctx context.Context, v *guard.Verdict) error {
 
 // stillHeld is an error where a release has made no room. The server keeps the WAL from the last moment on of which it has
 // noted which transactions ran.
-func (r *SlotRun) stillHeld(ctx context.Context) error {
+func (r *slotRun) stillHeld(ctx context.Context) error {
 	now, err := slot.Inspect(ctx, r.SlotConn, r.info.Name)
 	if err != nil {
 		return err
@@ -119,10 +119,10 @@ func (r *SlotRun) stillHeld(ctx context.Context) error {
 // ReleaseForRelay releases the slot, unless another instance has just done that.
 func ReleaseForRelay(ctx context.Context, a *command.App, log *zap.Logger) error {
 	// The session opens even if the relay is stopping.
-	return OnSlot(context.WithoutCancel(ctx), a, &SlotOptions{}, func(r *SlotRun, _ context.Context) error { return r.releaseOnce(ctx, log) })
+	return onSlot(context.WithoutCancel(ctx), a, &Options{}, func(r *slotRun, _ context.Context) error { return r.releaseOnce(ctx, log) })
 }
 
-func (r *SlotRun) releaseOnce(ctx context.Context, log *zap.Logger) error {
+func (r *slotRun) releaseOnce(ctx context.Context, log *zap.Logger) error {
 	// A second instance ends at its next look, too. The lock lets one of the two go first.
 	for deadline := time.Now().Add(r.Config.Postgres.PollInterval*3/2 + 5*time.Second); ; {
 		first, err := guard.GoesFirst(ctx, r.Conn, r.info.Name)

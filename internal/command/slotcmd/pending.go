@@ -23,8 +23,8 @@ import (
 
 // What the commands on a slot share: the connections, and a count of the events that the slot has not sent.
 
-// SlotOptions are the options of advance and drop.
-type SlotOptions struct {
+// Options are the options of advance and drop.
+type Options struct {
 	To     string
 	Skip   bool
 	Gap    bool
@@ -33,10 +33,10 @@ type SlotOptions struct {
 	Wait   time.Duration
 }
 
-// SlotRun is one command on the slot.
-type SlotRun struct {
+// slotRun is one command on the slot.
+type slotRun struct {
 	*command.Session
-	flags *SlotOptions
+	flags *Options
 
 	info    *slot.Info
 	from    pglogrepl.LSN // everything before it is published
@@ -58,21 +58,21 @@ type SlotRun struct {
 	successor   string // name of the other slot that has sent those
 }
 
-// OnSlot calls do in a session on the slot.
-func OnSlot(ctx context.Context, a *command.App, f *SlotOptions, do func(*SlotRun, context.Context) error) error {
+// onSlot calls do in a session on the slot.
+func onSlot(ctx context.Context, a *command.App, f *Options, do func(*slotRun, context.Context) error) error {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return err
 	}
 	return a.Run(ctx, cfg, command.Spec{Purpose: "slot", Server: command.SlotAndPrimary}, func(s *command.Session) error {
-		return do(&SlotRun{Session: s, flags: f, info: s.SlotInfo}, ctx)
+		return do(&slotRun{Session: s, flags: f, info: s.SlotInfo}, ctx)
 	})
 }
 
 // Unpublished describes the events that the slot has not sent, or returns "" if there are none. It waits briefly
 // for a relay that has just stopped to leave the slot.
 func Unpublished(ctx context.Context, s *command.Session) (_ string, err error) {
-	r := &SlotRun{Session: s, flags: &SlotOptions{Wait: 10 * time.Second}}
+	r := &slotRun{Session: s, flags: &Options{Wait: 10 * time.Second}}
 	if r.info, err = slot.Inspect(ctx, s.SlotConn, s.Config.Postgres.Slot); err != nil || !r.info.Exists {
 		return "", err
 	}
@@ -86,7 +86,7 @@ func Unpublished(ctx context.Context, s *command.Session) (_ string, err error) 
 }
 
 // idle refuses while a relay is there.
-func (r *SlotRun) idle(ctx context.Context) (err error) {
+func (r *slotRun) idle(ctx context.Context) (err error) {
 	if r.info, err = slot.Inspect(ctx, r.SlotConn, r.info.Name); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (r *SlotRun) idle(ctx context.Context) (err error) {
 }
 
 // look finds out what would be skipped.
-func (r *SlotRun) look(ctx context.Context) (err error) {
+func (r *slotRun) look(ctx context.Context) (err error) {
 	if err := r.idle(ctx); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (r *SlotRun) look(ctx context.Context) (err error) {
 
 // lookBehind finds out whether the slot was advanced or made anew since the last relay. Where only a comparison with Kafka can
 // tell, as after a kill, --leave-gap leaves that to the refill.
-func (r *SlotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) error {
+func (r *slotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) error {
 	if r.passed = nil; left == nil || left.SystemID != r.info.SystemID { // the next relay notes another cluster in any case
 		return nil
 	}
@@ -171,7 +171,7 @@ func (r *SlotRun) lookBehind(ctx context.Context, left *checkpoint.Checkpoint) e
 const muchWAL = 64 << 20
 
 // count finds out how many events would be given up.
-func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error {
+func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error {
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (r *SlotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 }
 
 // publicationSince says how the publication differs from the one that the last relay has left.
-func (r *SlotRun) publicationSince(ctx context.Context, publication *slot.Publication, mark string) (altered, err error) {
+func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Publication, mark string) (altered, err error) {
 	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
 		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
 	}
@@ -262,7 +262,7 @@ func (r *SlotRun) publicationSince(ctx context.Context, publication *slot.Public
 }
 
 // peek counts what the slot would send of the commits from a position on.
-func (r *SlotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
+func (r *slotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
 	list, counted, err = slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
 		Slot: r.info.Name, Publication: r.Config.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
 		Updates: r.Connector != nil, Messages: r.Config.Messages() || r.Connector != nil && r.Connector.Router.MessageTopics,

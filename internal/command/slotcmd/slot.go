@@ -24,7 +24,7 @@ import (
 // "walpost slot advance" and "walpost slot drop".
 
 // outbox says whether the rows of a relation are events, and names its table.
-func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
+func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
 	if oid == 0 {
 		return "logical messages", true, nil
 	}
@@ -44,7 +44,7 @@ func (r *SlotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 }
 
 // givenUp says what is given up; empty: nothing.
-func (r *SlotRun) givenUp(ctx context.Context) string {
+func (r *slotRun) givenUp(ctx context.Context) string {
 	waiting := r.waiting(ctx)
 	if r.passed == nil {
 		return waiting
@@ -57,7 +57,7 @@ func (r *SlotRun) givenUp(ctx context.Context) string {
 }
 
 // waiting says which events the slot would still send; empty: none.
-func (r *SlotRun) waiting(ctx context.Context) string {
+func (r *slotRun) waiting(ctx context.Context) string {
 	switch {
 	case r.events > 0:
 		return fmt.Sprintf("%s committed between %s and %s (%s)", health.Plural(r.events, "event"), r.from, r.to, strings.Join(r.tables, ", "))
@@ -87,7 +87,7 @@ func (r *SlotRun) waiting(ctx context.Context) string {
 }
 
 // refuse keeps events from being given up by mistake.
-func (r *SlotRun) refuse(given string) error {
+func (r *slotRun) refuse(given string) error {
 	if given == "" || r.flags.Skip || r.flags.Gap || r.flags.Plan {
 		return nil
 	}
@@ -105,7 +105,12 @@ func (r *SlotRun) refuse(given string) error {
 	return &problem.Error{Code: cli.Decision, Err: errors.New("this would give up " + given), HintText: hint}
 }
 
-func (r *SlotRun) Advance(ctx context.Context) error {
+// Advance moves the slot forward. It refuses to pass unpublished events unless the options say what becomes of them.
+func Advance(ctx context.Context, a *command.App, f *Options) error {
+	return onSlot(ctx, a, f, (*slotRun).advance)
+}
+
+func (r *slotRun) advance(ctx context.Context) error {
 	if err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); err != nil {
 		return err
 	}
@@ -127,7 +132,7 @@ func (r *SlotRun) Advance(ctx context.Context) error {
 }
 
 // quarantined counts what a slot that is dropped leaves in quarantine. Only a relay of this slot publishes it; publish says how.
-func (r *SlotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
+func (r *slotRun) quarantined(ctx context.Context, publish string) (events int, err error) {
 	q, err := r.Quarantine(ctx)
 	if err != nil {
 		return 0, err
@@ -149,7 +154,12 @@ func leaving(events int) []string {
 	return []string{fmt.Sprintf(`leave %s in quarantine, until "walpost init" makes a slot for these tables again`, health.Plural(int64(events), "event"))}
 }
 
-func (r *SlotRun) Drop(ctx context.Context) error {
+// Drop drops the slot. It refuses while events are unpublished or quarantined, unless the options say what becomes of them.
+func Drop(ctx context.Context, a *command.App, f *Options) error {
+	return onSlot(ctx, a, f, (*slotRun).drop)
+}
+
+func (r *slotRun) drop(ctx context.Context) error {
 	switch err := slot.CheckSlot(r.info, r.SlotConn.Config().Database); {
 	case errors.Is(err, slot.ErrLost):
 		return r.dropLost(ctx)
@@ -190,20 +200,20 @@ func (r *SlotRun) Drop(ctx context.Context) error {
 }
 
 // warnOfPatroni says that Patroni makes the slots of its configuration again.
-func (r *SlotRun) warnOfPatroni(ctx context.Context) {
-	if PatroniRuns(ctx, r.SlotConn) {
+func (r *slotRun) warnOfPatroni(ctx context.Context) {
+	if patroniRuns(ctx, r.SlotConn) {
 		r.Warn(fmt.Sprintf("Patroni runs on this server: if its configuration has %q under \"slots\", it makes the slot again, and that holds WAL which nobody reads", r.info.Name),
 			"take it out there (patronictl edit-config), before or after this: Patroni then drops what it has made")
 	}
 }
 
-func (r *SlotRun) dropping() string {
+func (r *slotRun) dropping() string {
 	return fmt.Sprintf("drop slot %q, which holds back %s of WAL", r.info.Name, health.Size(r.info.RetainedBytes))
 }
 
 // dropLost drops a slot from which nothing comes any more. What it has not sent is missing,
 // whether it is dropped or not.
-func (r *SlotRun) dropLost(ctx context.Context) error {
+func (r *slotRun) dropLost(ctx context.Context) error {
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
@@ -221,7 +231,7 @@ func (r *SlotRun) dropLost(ctx context.Context) error {
 
 // dropped notes of a slot that is gone that this is for good: an operator has dropped it in SQL. Then "walpost init" takes over what it
 // has in quarantine.
-func (r *SlotRun) dropped(ctx context.Context, missing error) error {
+func (r *slotRun) dropped(ctx context.Context, missing error) error {
 	left, err := r.Checkpoint(ctx)
 	if err != nil {
 		return err
@@ -244,7 +254,7 @@ func (r *SlotRun) dropped(ctx context.Context, missing error) error {
 }
 
 // end drops a slot that sends nothing more, and notes that an operator has dropped it. Its gap stays.
-func (r *SlotRun) end(ctx context.Context, op command.Operation, outcome string, drop func(context.Context) error) error {
+func (r *slotRun) end(ctx context.Context, op command.Operation, outcome string, drop func(context.Context) error) error {
 	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
@@ -273,7 +283,7 @@ func (r *SlotRun) end(ctx context.Context, op command.Operation, outcome string,
 
 // lost says which events of a gap "walpost recover" cannot publish, because the tables do not have their rows. Empty: none
 // is known of.
-func (r *SlotRun) lost(ctx context.Context) (string, error) {
+func (r *slotRun) lost(ctx context.Context) (string, error) {
 	if r.Config.Messages() && !r.counted && r.flags.To == "" {
 		return "these events are lost for good: logical messages are in no table", nil
 	}
@@ -306,7 +316,7 @@ func (r *SlotRun) lost(ctx context.Context) (string, error) {
 }
 
 // acceptLoss adds to the plan what a gap loses for good, and refuses that without a reason.
-func (r *SlotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
+func (r *slotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
 	lost, err := r.lost(ctx)
 	if err := command.OptionalStore(err); err != nil { // without walpost's tables no gap can be left
 		return err
@@ -326,7 +336,7 @@ func (r *SlotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
 }
 
 // skip calls act, which advances or drops the slot, and notes what part of the WAL that skips.
-func (r *SlotRun) skip(ctx context.Context, op command.Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
+func (r *slotRun) skip(ctx context.Context, op command.Operation, given, reason, detail string, act func(context.Context) (string, error)) error {
 	if r.sentByOther > 0 {
 		op.Plan = append(op.Plan, fmt.Sprintf("leave out %s that slot %q has published", health.Plural(r.sentByOther, "event"), r.successor))
 	}
@@ -371,8 +381,8 @@ func (r *SlotRun) skip(ctx context.Context, op command.Operation, given, reason,
 	})
 }
 
-// PatroniRuns reports whether Patroni is connected to the server. It is false if the server does not tell.
-func PatroniRuns(ctx context.Context, conn *pgx.Conn) (there bool) {
+// patroniRuns reports whether Patroni is connected to the server. It is false if the server does not tell.
+func patroniRuns(ctx context.Context, conn *pgx.Conn) (there bool) {
 	const sql = `select exists (select from pg_stat_activity where application_name like 'Patroni%')`
 	return conn.QueryRow(ctx, sql).Scan(&there) == nil && there
 }

@@ -23,10 +23,10 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// TakeoverName is the application name of a takeover's connections.
-const TakeoverName = "walpost-takeover"
+// Application is the application name of a takeover's connections.
+const Application = "walpost-takeover"
 
-var takeoverSpec = command.Spec{Application: TakeoverName, Server: command.AnyHost}
+var takeoverSpec = command.Spec{Application: Application, Server: command.AnyHost}
 
 // noteTakeover moves an older checkpoint of ours to where Debezium has come since:
 // otherwise the slot would look like one that was created again. Where nothing tells that Debezium
@@ -91,9 +91,9 @@ func await(ctx context.Context, release *takeover.Release) error {
 	return err
 }
 
-// LookAtTakeover finds out what a takeover means. Tables with which the relay would not start are
+// Plan finds out what a takeover means. Tables with which the relay would not start are
 // found here too, by its own code, before Debezium is stopped for it.
-func LookAtTakeover(ctx context.Context, a *command.App, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
+func Plan(ctx context.Context, a *command.App, cfg *config.Config, asked takeover.Options) (*takeover.Plan, error) {
 	plan, err := takeover.Look(ctx, asked)
 	if err != nil || plan.Worst() == takeover.LevelDecision {
 		return plan, command.WithExitCode(err)

@@ -36,9 +36,9 @@ type dayLine struct {
 	Text        string    `json:"text"`
 }
 
-// VerifyDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
+// CompareDays compares each whole day of the window that the file does not have as proven, and adds a line for it. Without
 // --from, the first day is the oldest one of the file, or else the last whole day. show prints a day's report and returns its sentence.
-func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options, show func(*Result) (string, error)) error {
+func CompareDays(ctx context.Context, a *command.App, cfg *config.Config, f *Options, opt verify.Options, show func(*Result) (string, error)) error {
 	const hint = "name a file that this user may write, and that only --daily has written"
 	ours, err := whoseDays(ctx, a, cfg)
 	if err != nil {
@@ -84,7 +84,7 @@ func VerifyDays(ctx context.Context, a *command.App, cfg *config.Config, f *Veri
 			continue
 		}
 		opt.From, opt.To, opt.Whole = day, day.Add(oneDay), false
-		report, failed := VerifyWindow(ctx, a, cfg, f, opt)
+		report, failed := CompareWindow(ctx, a, cfg, f, opt)
 		line := ours
 		line.Day, line.ComparedAt, line.Text = day.Format(time.DateOnly), time.Now().UTC(), "The comparison did not come to its end."
 		if failed == nil {

@@ -2,7 +2,6 @@ package verifycmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,9 +25,9 @@ const olderSQL = `
 select exists (select from pg_stat_activity where datname = current_database() and backend_type = 'client backend' and backend_xid is not null and xact_start < $1)
     or exists (select from pg_prepared_xacts where database = current_database() and prepared < $1)`
 
-// DayEnded returns an error while the day before end can still get events, because a proven day is never compared
+// dayEnded returns an error while the day before end can still get events, because a proven day is never compared
 // again.
-func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
+func dayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	var older bool
 	if err := conn.QueryRow(ctx, olderSQL, end).Scan(&older); err != nil {
 		return pg.Describe(err)
@@ -42,8 +41,8 @@ func DayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	}
 }
 
-// VerifyOptions are the options of verify.
-type VerifyOptions struct {
+// Options are the options of verify.
+type Options struct {
 	From, To       string
 	TimeColumn     string
 	Settle, Margin time.Duration
@@ -56,7 +55,7 @@ type VerifyOptions struct {
 }
 
 // Window gives the times between which events are compared; from may be zero.
-func (f *VerifyOptions) Window(now time.Time) (from, to time.Time, err error) {
+func (f *Options) Window(now time.Time) (from, to time.Time, err error) {
 	for _, t := range []struct {
 		name, text string
 		into       *time.Time
@@ -78,7 +77,7 @@ func (f *VerifyOptions) Window(now time.Time) (from, to time.Time, err error) {
 }
 
 // windowOn is window by the server's clock, which has given the rows their times. This machine's may be hours behind.
-func (f *VerifyOptions) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
+func (f *Options) windowOn(ctx context.Context, conn *pgx.Conn) (from, to time.Time, err error) {
 	now, err := verify.ServerTime(ctx, conn)
 	if err != nil {
 		return from, to, err
@@ -117,18 +116,18 @@ func (r *Result) GapRemedy(g checkpoint.Gap) string {
 
 var verifySpec = command.Spec{Purpose: "verify", Server: command.Newest, Direct: true}
 
-// VerifyWindow compares one window.
-func VerifyWindow(ctx context.Context, a *command.App, cfg *config.Config, f *VerifyOptions, opt verify.Options) (result *Result, err error) {
+// CompareWindow compares one window.
+func CompareWindow(ctx context.Context, a *command.App, cfg *config.Config, f *Options, opt verify.Options) (result *Result, err error) {
 	err = a.Run(ctx, cfg, verifySpec, func(s *command.Session) (err error) {
-		result, err = compareWindow(ctx, s, f, opt)
+		result, err = compareInSession(ctx, s, f, opt)
 		return err
 	})
 	return result, err
 }
 
-func compareWindow(ctx context.Context, s *command.Session, f *VerifyOptions, opt verify.Options) (_ *Result, err error) {
+func compareInSession(ctx context.Context, s *command.Session, f *Options, opt verify.Options) (_ *Result, err error) {
 	if f.Daily != "" {
-		err = DayEnded(ctx, s.Conn, opt.To)
+		err = dayEnded(ctx, s.Conn, opt.To)
 	} else {
 		opt.From, opt.To, err = f.windowOn(ctx, s.Conn)
 	}
