@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
 
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -27,6 +31,9 @@ var recordedCommands = []string{
 // the database in which the commands differ. "-update" rewrites the files.
 func TestCommandResults(t *testing.T) {
 	t.Parallel()
+	if slices.Max(testkit.Majors(t)) != pgserver.Default {
+		t.Skip("the golden files are those of the default PostgreSQL version")
+	}
 	const event = `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		values ('0190a000-0000-7000-8000-000000000001', 'order', '1', 1, 'Placed', '{}', now())`
 	// gap and entry go to the last share, if there are several.
@@ -51,11 +58,6 @@ func TestCommandResults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newPlanRig(t)
-			var major int
-			must.OK(t, r.conn.QueryRow(t.Context(), "select current_setting('server_version_num')::int / 10000").Scan(&major))
-			if major != 18 {
-				t.Skip("the golden files are those of PostgreSQL 18")
-			}
 			env := func(dsn string) []string {
 				return append([]string{"WALPOST_DSN=" + dsn, "WALPOST_ADMIN_LISTEN=off"}, state.env...)
 			}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,14 +12,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/slot"
 )
 
 func TestInitPrint(t *testing.T) {
@@ -305,15 +301,6 @@ func same(s string) string {
 // TestRunWithoutPublication: a service manager starts a relay again that misses something in the database, and only then.
 // When it is back, the relay goes on.
 func TestRunWithoutPublication(t *testing.T) {
-	for want, err := range map[int]error{
-		1: &slot.Error{Kind: slot.ErrTable, Text: "table public.outbox does not exist"},
-		2: errors.New("a converter has a wrong setting"),
-		4: &slot.Error{Kind: slot.ErrPublication, Text: "the publication does not publish all tables"},
-	} {
-		if got := cli.ExitCode(command.StartExit(err)); got != want {
-			t.Errorf("exit code %d, want %d, for a connector's start: %v", got, want, err)
-		}
-	}
 	t.Parallel()
 	srv := testkit.PrivatePostgres(t, pgserver.Options{FsyncOff: true})
 	env := []string{"WALPOST_DSN=" + srv.DSN("postgres"), "WALPOST_BROKERS=127.0.0.1:1", "WALPOST_ADMIN_LISTEN=off"}

@@ -11,7 +11,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
 	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -90,28 +89,6 @@ func TestQuarantineHeldEvents(t *testing.T) {
 	}
 }
 
-// TestQuarantinePlanOfNothing: where a command finds no event, its plan ends as the command does.
-func TestQuarantinePlanOfNothing(t *testing.T) {
-	t.Parallel()
-	r, env := afterInit(t)
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
-		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE'), (2, 'behind', ''), (3, 'published', 'MESSAGE_TOO_LARGE')) v (n, state, reason) order by v.n`)
-	for _, command := range []string{"quarantine retry", "quarantine discard --reason test"} {
-		for _, events := range []string{"2", "3", "4", "--in-topic user", "--code INVALID_RECORD"} {
-			for _, plan := range []string{"", "--plan"} {
-				args := strings.Fields(command + " " + events + " " + plan)
-				if got := execute(t, env, args...); got.code != 3 || !strings.Contains(got.stderr, quarantinecmd.ErrNothingSelected.Error()) {
-					t.Errorf("%s: exit %d, want 3\n%s%s", args, got.code, got.stdout, got.stderr)
-				}
-			}
-		}
-		if got := execute(t, env, strings.Fields(command+" 1 4 --plan")...); got.code != 0 || !strings.Contains(got.stdout+got.stderr, "1 events, of 2 that are named") {
-			t.Errorf("%s with one event: exit %d\n%s%s", command, got.code, got.stdout, got.stderr)
-		}
-	}
-}
-
 // TestWhyRowsMakeNoEvents: status says what is wrong with such rows. It has a way out for a wrong row, too, and not only for a wrong configuration.
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
@@ -122,52 +99,6 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
 		t.Errorf("%v\nhint: %s", list, problem.Hint(list[0]))
 	}
-}
-
-// TestQuarantineBeingTried: an event that the relay is trying is shown. It is changed when that try has ended, and not before.
-func TestQuarantineBeingTried(t *testing.T) {
-	t.Parallel()
-	r := newPlanRig(t)
-	env := []string{"WALPOST_DSN=" + r.cfg.ConnString()}
-	says := func(code int, want string, args ...string) {
-		t.Helper()
-		if got := execute(t, env, args...); got.code != code || !strings.Contains(got.stdout+got.stderr, want) {
-			t.Errorf("%s: exit %d, want %d and %q\n%s%s", args, got.code, code, want, got.stdout, got.stderr)
-		}
-	}
-	says(0, "", "init", "--create-table")
-	store := testkit.Connect(t, r.cfg.ConnString())
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), 'partition_unavailable', '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
-		  from generate_series(1, 3) n`)
-	r.exec(`insert into walpost.checkpoint values ('walpost', '7000', 1, '0/100', 'k') on conflict do nothing`)
-	r.exec(`update walpost.checkpoint set releasing = '{1,2}'`)
-	says(0, "being tried", "quarantine", "list")
-	says(0, "being tried", "quarantine", "show", "1")
-	says(1, "1 events are not tried again after 1ms", "quarantine", "retry", "1", "--wait", "1ms") // it waits for the try that is under way
-	says(3, "0 events are replaced; 1 events are being tried", "quarantine", "replace", "1", "--key", "k", "--reason", "test", "--wait", "0s")
-	says(3, "1 events are discarded; 1 events are being tried", "quarantine", "discard", "1", "3", "--reason", "test", "--wait", "0s")
-
-	// The try ends only when the command has the lock that keeps the relay from the next one.
-	after := func(releasing string, code int, want string, args ...string) {
-		t.Helper()
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			says(code, want, args...)
-		}()
-		testkit.Await(t, "a command that waits", func() bool {
-			var waits bool
-			err := store.QueryRow(t.Context(), `select exists (select from pg_stat_activity a join pg_locks l using (pid)
-				where a.datname = current_database() and locktype = 'advisory' and state = 'idle in transaction' and query like 'select count(*)%releasing%')`).Scan(&waits)
-			return err == nil && waits
-		})
-		testkit.ExecOn(t, store, `update walpost.checkpoint set releasing = '`+releasing+`'`)
-		<-done
-	}
-	after("{2}", 0, "1 events are not published", "quarantine", "discard", "1", "--reason", "test", "--wait", "5m")
-	after("{}", 1, "the request stays", "quarantine", "replace", "2", "--key", "other", "--reason", "test", "--wait", "3s")
-	says(0, "other", "quarantine", "list")
 }
 
 // TestMendLeavesTheTopic: what status says about one event does no harm to the others of its topic.

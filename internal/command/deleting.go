@@ -9,10 +9,12 @@ import (
 
 // What recover and verify report about an application that deletes its outbox rows.
 
+// DeletesRows is the clause that names the tables.
 func DeletesRows(tables []string) string {
 	return "the application deletes the rows of " + cli.SingleSpaced(strings.Join(tables, ", "))
 }
 
+// LostSlotText adds what that means for a lost slot.
 func LostSlotText(tables []string) string {
 	return DeletesRows(tables) + ", so a lost slot loses events: recover cannot publish deleted rows"
 }

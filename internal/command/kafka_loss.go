@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
 
+// NotKnownYet begins the error of a command that can neither find nor rule out a gap.
 const NotKnownYet = "it is not known yet whether events are missing in Kafka: "
 
 // LostTopic names a topic that lacks records which it had; empty: none does. Such a topic has a partition that ends too early, or
@@ -32,6 +33,7 @@ func LostTopic(ctx context.Context, kafka *client.Client, had map[client.Partiti
 	return "", err
 }
 
+// TopicsOf returns the sorted names of the partitions' topics.
 func TopicsOf(partitions map[client.Partition]int64) []string {
 	topics := make(map[string]bool)
 	for p := range partitions {

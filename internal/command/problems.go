@@ -27,6 +27,7 @@ func ProblemsOf(found []health.Finding) (list Problems) {
 // GapProblem describes an open gap.
 func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Hint()) }
 
+// OrEmpty returns "" for a JSON field that is null.
 func OrEmpty(s *string) string {
 	if s == nil {
 		return ""

@@ -126,7 +126,7 @@ func (s *Session) WithRelay(ctx context.Context, wait func(context.Context) (str
 	return outcome, true, failed
 }
 
-// NotDone ends a command whose request no relay has carried out in time. held is the answer of relayHeld, and more is a hint for where there is none.
+// NotDone ends a command whose request no relay has carried out in time. held is the answer of RelayStall, and more is a hint for where there is none.
 func NotDone(what string, held error, more string) error {
 	if held != nil {
 		return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("%s: %w", what, held), HintText: problem.Hint(held) + "; the request stays"}

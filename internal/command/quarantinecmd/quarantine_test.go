@@ -1,12 +1,22 @@
 package quarantinecmd
 
 import (
+	"context"
+	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/command/commandtest"
+	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
+
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // TestShareWithNothingSelected: that is an error only where all shares have nothing.
 func TestShareWithNothingSelected(t *testing.T) {
@@ -30,6 +40,100 @@ func TestShareWithNothingSelected(t *testing.T) {
 		}
 		if got != c.errors {
 			t.Errorf("%v: %d errors", c.results, got)
+		}
+	}
+}
+
+// run runs a command on the events with these numbers.
+func run(t *testing.T, r *commandtest.Rig, do func(*Selected, context.Context) error, f Options, numbers ...string) error {
+	return InShares(t.Context(), r.App, &f, numbers, do)
+}
+
+// TestPlanOfNothing: where a command finds no event, its plan ends as the command does.
+func TestPlanOfNothing(t *testing.T) {
+	t.Parallel()
+	r := commandtest.NewWithStore(t)
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
+		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE'), (2, 'behind', ''), (3, 'published', 'MESSAGE_TOO_LARGE')) v (n, state, reason) order by v.n`)
+	for _, do := range []func(*Selected, context.Context) error{(*Selected).Retry, (*Selected).Discard} {
+		for _, c := range []struct{ numbers, topic, code string }{{numbers: "2"}, {numbers: "3"}, {numbers: "4"}, {topic: "user"}, {code: "INVALID_RECORD"}} {
+			for _, plan := range []bool{false, true} {
+				f := Options{Topic: c.topic, Code: c.code, Plan: plan, Reason: "test"}
+				r.Expect(t, run(t, r, do, f, strings.Fields(c.numbers)...), cli.Findings, ErrNothingSelected.Error())
+			}
+		}
+		r.Expect(t, run(t, r, do, Options{Plan: true}, "1", "4"), cli.OK, "1 events, of 2 that are named")
+	}
+}
+
+// TestBeingTried: an event that the relay is trying is shown. It is changed when that try has ended, and not before.
+func TestBeingTried(t *testing.T) {
+	t.Parallel()
+	r := commandtest.NewWithStore(t)
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), 'partition_unavailable', '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
+		  from generate_series(1, 3) n`,
+		`insert into walpost.checkpoint values ('walpost', '7000', 1, '0/100', 'k')`, `update walpost.checkpoint set releasing = '{1,2}'`)
+	first := func() Event {
+		t.Helper()
+		l, err := List(t.Context(), r.App, &Options{Limit: 1})
+		must.OK(t, err)
+		return l.Events[0]
+	}
+	var shown Event
+	must.OK(t, run(t, r, func(s *Selected, ctx context.Context) (err error) {
+		shown, _, err = s.Describe(ctx)
+		return err
+	}, Options{}, "1"))
+	if listed := first(); listed.NextTry != "being tried" || shown.NextTry != "being tried" {
+		t.Errorf("next try: list has %q, show has %q", listed.NextTry, shown.NextTry)
+	}
+	// Retry waits for the try that is under way.
+	r.Expect(t, run(t, r, (*Selected).Retry, Options{Wait: time.Millisecond}, "1"), cli.Failure, "1 events are not tried again after 1ms")
+	r.Expect(t, run(t, r, (*Selected).Replace, Options{Key: "k", HasKey: true, Reason: "test"}, "1"), cli.Findings, "0 events are replaced; 1 events are being tried")
+	r.Expect(t, run(t, r, (*Selected).Discard, Options{Reason: "test"}, "1", "3"), cli.Findings, "1 events are discarded; 1 events are being tried")
+
+	// The try ends only when the command has the lock that keeps the relay from the next one.
+	after := func(releasing string, do func(*Selected, context.Context) error, f Options, number string) error {
+		t.Helper()
+		done := make(chan error, 1)
+		go func() { done <- run(t, r, do, f, number) }()
+		testkit.Await(t, "a command that waits", func() bool {
+			var waits bool
+			err := r.Conn.QueryRow(t.Context(), `select exists (select from pg_stat_activity a join pg_locks l using (pid)
+				where a.datname = current_database() and locktype = 'advisory' and state = 'idle in transaction' and query like 'select count(*)%releasing%')`).Scan(&waits)
+			return err == nil && waits
+		})
+		testkit.ExecOn(t, r.Conn, `update walpost.checkpoint set releasing = '`+releasing+`'`)
+		return <-done
+	}
+	r.Expect(t, after("{2}", (*Selected).Discard, Options{Reason: "test", Wait: 5 * time.Minute}, "1"), cli.OK, "1 events are not published")
+	r.Expect(t, after("{}", (*Selected).Replace, Options{Key: "other", HasKey: true, Reason: "test", Wait: 3 * time.Second}, "2"), cli.Failure,
+		`the request stays: a relay that runs or starts does it; without one, add --offline; "walpost status" tells. The events keep their new form`)
+	if key := first().Key; key == nil || *key != "other" {
+		t.Errorf("the key was not replaced: %v", key)
+	}
+}
+
+// An old event must not become the latest value of its key in a compacted topic.
+func TestRefusesACompactedTopic(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		topic     dedup.TopicInfo
+		overwrite bool
+		want      int
+	}{
+		"not compacted":        {dedup.TopicInfo{Exists: true}, false, cli.OK},
+		"compacted":            {dedup.TopicInfo{Compacted: true}, false, cli.Decision},
+		"compacted and empty":  {dedup.TopicInfo{Compacted: true, Empty: true}, false, cli.OK},
+		"--overwrite":          {dedup.TopicInfo{Compacted: true}, true, cli.OK},
+		"hidden by an ACL":     {dedup.TopicInfo{Hidden: true}, false, cli.Decision},
+		"settings are unknown": {dedup.TopicInfo{Unknown: errors.New("denied")}, false, cli.Decision},
+	} {
+		r := &Selected{flags: &Options{Overwrite: c.overwrite}}
+		if err := r.refuseOverwrite("orders", c.topic, ""); cli.ExitCode(err) != c.want {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

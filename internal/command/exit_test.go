@@ -1,0 +1,68 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+func TestExitCodes(t *testing.T) {
+	t.Parallel()
+	state := func(code string) error { return pg.Describe(&pgconn.PgError{Code: code}) }
+	lost := &slot.Error{Kind: slot.ErrLost}
+	for name, c := range map[string]struct {
+		err  error
+		want int
+	}{
+		"no error":               {nil, cli.OK},
+		"an unknown cause":       {errors.New("broken pipe"), cli.Failure},
+		"a wrong password":       {state(pgerrcode.InvalidPassword), cli.Usage},
+		"a missing database":     {state(pgerrcode.InvalidCatalogName), cli.Usage},
+		"a missing privilege":    {state(pgerrcode.InsufficientPrivilege), cli.Usage},
+		"a server that stops":    {state(pgerrcode.AdminShutdown), cli.Failure},
+		"a lost slot":            {fmt.Errorf("check: %w", lost), cli.Decision},
+		"a slot in use":          {&slot.Error{Kind: slot.ErrInUse}, cli.Failure},
+		"a missing table":        {&slot.Error{Kind: slot.ErrTable}, cli.Usage},
+		"a locked table":         {&slot.Error{Kind: slot.ErrTable, SQLState: pgerrcode.LockNotAvailable}, cli.Failure},
+		"a hint is no exit code": {problem.WithHint(lost, "do this"), cli.Decision},
+		"the command's own code": {&problem.Error{Code: cli.Findings, Err: lost}, cli.Findings},
+		"a code that is kept":    {KeepExitCode(lost), cli.Failure},
+	} {
+		if got := cli.ExitCode(WithExitCode(c.err)); got != c.want {
+			t.Errorf("%s: exit code %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// A service manager restarts a relay that misses something in the database, and only then.
+func TestStartExit(t *testing.T) {
+	t.Parallel()
+	for want, err := range map[int]error{
+		cli.Failure:  &slot.Error{Kind: slot.ErrTable, Text: "table public.outbox does not exist"},
+		cli.Usage:    errors.New("a converter has a wrong setting"),
+		cli.Decision: &slot.Error{Kind: slot.ErrPublication, Text: "the publication does not publish all tables"},
+	} {
+		if got := cli.ExitCode(StartExit(err)); got != want {
+			t.Errorf("%v: exit code %d, want %d", err, got, want)
+		}
+	}
+}
+
+func TestCodedSkipsErrorsThatOnlyCarryAHint(t *testing.T) {
+	t.Parallel()
+	coded := &problem.Error{Code: cli.Decision, Text: "decide"}
+	if got := Coded(problem.WithHint(fmt.Errorf("save: %w", coded), "a hint")); got != coded {
+		t.Errorf("got %v", got)
+	}
+	if got := Coded(problem.New("text", "a hint")); got != nil {
+		t.Errorf("got %v", got)
+	}
+}

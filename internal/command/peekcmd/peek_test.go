@@ -1,0 +1,26 @@
+package peekcmd
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/observe/admin"
+)
+
+func TestStalledByOneTopic(t *testing.T) {
+	t.Parallel()
+	ofTopic := admin.Hold{Topic: new("orders"), Detail: new("the topic does not exist")}
+	ofCluster := admin.Hold{Detail: new("no broker answers")}
+	for name, c := range map[string]struct {
+		relay admin.Status
+		want  bool
+	}{
+		"a topic":                       {admin.Status{Detail: ofTopic.Detail, Holds: []admin.Hold{ofCluster, ofTopic}}, true},
+		"the cluster, and also a topic": {admin.Status{Detail: ofCluster.Detail, Holds: []admin.Hold{ofCluster, ofTopic}}, false},
+		"PostgreSQL, and also a topic":  {admin.Status{Detail: new("no message from PostgreSQL"), Holds: []admin.Hold{ofTopic}}, false},
+		"no detail":                     {admin.Status{Holds: []admin.Hold{{Topic: new("orders")}}}, false},
+	} {
+		if got := stalledByOneTopic(&c.relay); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
