@@ -2,64 +2,14 @@ package recovercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/health"
-	"github.com/walpost/walpost/internal/observe/status"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/relay"
-	"github.com/walpost/walpost/slot"
 )
-
-// noGap is the answer where no gap is known, and the slot is there or the relay polls.
-func (r *recovering) noGap(ctx context.Context) error {
-	if answer, err := r.Source.NoGapAnswer(ctx, r.Conn); err != nil {
-		return err
-	} else if answer != "" {
-		return r.Say(answer)
-	}
-	tables, err := r.Tables(ctx)
-	if err == nil {
-		_, err = slot.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, tables)
-	}
-	if err != nil { // events may be missing soon
-		return err
-	}
-	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
-	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(health.OrUnknown(command.OrEmpty(live.Detail))), HintText: command.OrEmpty(live.Hint)}
-	}
-	if live != nil && live.StillLooking() {
-		return &problem.Error{
-			Code: cli.Failure, Err: errors.New("the relay is still looking whether events are missing in Kafka: " + health.OrUnknown(command.OrEmpty(live.Detail))),
-			HintText: `run this again in a moment; "walpost status" says how the relay is`,
-		}
-	}
-	if err := r.unseen(ctx); err != nil {
-		return err
-	}
-	return r.Say(noGapText(r.info, live))
-}
-
-// noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
-func noGapText(info *slot.Info, live *health.Instance) string {
-	const none, ask = "no gap is open, so recover has nothing to publish; but ", `; "walpost status" says what to do`
-	switch {
-	case live != nil && live.State == string(relay.Holding):
-		return none + "events wait, because the relay holds: " + strings.ReplaceAll(health.OrUnknown(command.OrEmpty(live.Detail)), "\n", " ") + ask
-	case !info.Active:
-		return none + "no relay reads the slot, and events may wait in it" + ask
-	}
-	return "nothing is known to be missing in Kafka"
-}
 
 // unreadable is a table that the relay's role may not read, or from which row-level security hides rows.
 type unreadable struct {
