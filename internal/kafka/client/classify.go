@@ -44,7 +44,8 @@ func (c Class) String() string {
 	}
 }
 
-// Verdict is the meaning of one failed request.
+// Verdict is the meaning of one failed request. Its methods rebuild Hint from the unexported fields, so
+// call them before you change Hint yourself.
 type Verdict struct {
 	Class  Class
 	Reason string // a short, stable name for metrics and readiness

@@ -13,7 +13,7 @@
 //   - Memory is allocated only for bytes that have arrived.
 //   - Every response of a real broker passes unchanged.
 //
-// It does not look into records: package sink reads those itself, and the library must not. So an answer to
+// It does not look into records: package codec reads those, and the library must not. So an answer to
 // Fetch of more than 2 MiB passes as it comes, and is in memory only once.
 //
 // It knows how the library decodes, version by version. TestEveryVersion compares the two.
