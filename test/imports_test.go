@@ -19,169 +19,219 @@ import (
 const modulePath = "github.com/walpost/walpost/"
 
 // mayImport says which of our packages a package may import. A package that is
-// not listed fails the test: what it may import has to be decided.
+// not listed fails the test: what it may import has to be decided. Keep the direction:
+// record does not import relay, observe does not import wire, and kafka does not import sink.
 var mayImport = map[string][]string{
-	"checkpoint": {"internal/pg", "internal/relay/gapkind"},
+	"checkpoint":         {"internal/pg", "internal/pg/stored"},
+	"decoder":            {},
+	"outbox":             {},
+	"outbox/outboxkafka": {"outbox"},
+	"outbox/outboxotel":  {"outbox"},
+	"outbox/outboxprom":  {"outbox"},
+	"outbox/outboxtest":  {"outbox"},
+	"sink": {
+		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/isolation", "internal/kafka/kafkafacts", "internal/pg/stored",
+	},
+	"sink/sinktest": {"sink"},
+	"slot":          {"internal/pg", "internal/pg/stored"},
 
-	"decoder": {},
-
-	"internal/base/cli": {"internal/base/logging", "internal/base/problem"},
-
-	"internal/base/ctxlock": {},
-
-	"internal/base/failpoint": {},
-
-	"internal/base/keystore": {},
-
-	"internal/base/lazyregexp": {},
-
-	"internal/base/logging": {},
-
-	"internal/base/overwrite": {},
-
-	"internal/base/problem": {},
-
-	"internal/base/retry": {},
-
-	"internal/base/shell": {},
-
+	"internal/base/cli":          {"internal/base/logging", "internal/base/problem"},
+	"internal/base/ctxlock":      {},
+	"internal/base/failpoint":    {},
+	"internal/base/keystore":     {},
+	"internal/base/lazyregexp":   {},
+	"internal/base/logging":      {},
+	"internal/base/overwrite":    {},
+	"internal/base/problem":      {},
+	"internal/base/retry":        {},
+	"internal/base/shell":        {},
 	"internal/base/singleflight": {},
+	"internal/base/smallfile":    {},
+	"internal/base/socket":       {},
 
-	"internal/base/smallfile": {},
-
-	"internal/base/socket": {},
-
-	"internal/command/drill": {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/pg/setup", "outbox", "outbox/outboxkafka", "slot"},
-
+	"internal/command": {
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
+		"internal/debezium/start", "internal/debezium/takeover", "internal/kafka/client", "internal/kafka/dedup", "internal/observe/admin",
+		"internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/setup", "internal/record/route", "internal/record/rows",
+		"internal/relay", "internal/relay/continuity", "internal/source", "internal/wire", "sink", "slot",
+	},
+	"internal/command/cleanupcmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg",
+		"internal/relay/cleanup", "internal/relay/retention",
+	},
+	"internal/command/drill":       {"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/pg/setup", "outbox", "outbox/outboxkafka", "slot"},
 	"internal/command/drill/judge": {},
+	"internal/command/initcmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/observe/health", "internal/pg", "internal/pg/selection",
+		"internal/pg/setup", "internal/record/event", "internal/record/rows", "internal/record/tablecheck", "internal/source", "slot",
+	},
+	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/observe/status"},
+	"internal/command/peekcmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/status",
+		"internal/record/rows", "sink", "slot",
+	},
+	"internal/command/quarantinecmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/kafka/dedup", "internal/observe/health", "internal/pg/setup", "internal/pg/stored",
+		"internal/record/route", "internal/record/rows", "sink", "slot",
+	},
+	"internal/command/recovercmd": {
+		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/kafka/client",
+		"internal/kafka/dedup", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/setup",
+		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/backfill",
+		"internal/relay/quarantine", "internal/relay/snapshot", "internal/relay/topology", "sink", "slot",
+	},
+	"internal/command/replaycmd": {
+		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
+		"internal/observe/health", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine",
+		"internal/relay/retention", "internal/relay/topology", "sink", "slot",
+	},
+	"internal/command/slotcmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/pg/stored",
+		"internal/record/rows", "internal/relay/continuity", "internal/relay/guard", "slot",
+	},
+	"internal/command/takeovercmd": {
+		"checkpoint", "internal/command", "internal/command/slotcmd", "internal/config", "internal/config/connection", "internal/debezium/takeover",
+		"internal/record/rows", "slot",
+	},
+	"internal/command/verifycmd": {
+		"checkpoint", "internal/command", "internal/config", "internal/observe/health", "internal/observe/verify", "internal/pg", "internal/source",
+		"internal/wire",
+	},
 
-	"internal/command/ops": {"checkpoint", "decoder", "internal/command/replay", "internal/config", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/start", "internal/debezium/takeover", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/observe/verify", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/backfill", "internal/relay/cleanup", "internal/relay/continuity", "internal/relay/gapkind", "internal/relay/guard", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "internal/wire", "sink", "slot"},
-
-	"internal/command/replay": {"checkpoint", "decoder", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine", "sink", "slot"},
-
-	"internal/config": {"internal/pg"},
-
+	"internal/config":            {"internal/pg"},
 	"internal/config/cloudlogin": {"internal/config"},
+	"internal/config/connection": {"internal/config", "internal/config/cloudlogin", "internal/kafka/client", "internal/pg", "sink"},
 
-	"internal/debezium": {"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg", "internal/pg/selection", "internal/record/route", "sink", "slot"},
-
+	"internal/debezium": {
+		"decoder", "internal/debezium/catalog", "internal/debezium/column", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect",
+		"internal/debezium/registry", "internal/debezium/router", "internal/debezium/start", "internal/debezium/transform", "internal/pg",
+		"internal/pg/selection", "internal/record/route", "sink", "slot",
+	},
 	"internal/debezium/catalog": {"internal/debezium/column"},
-
-	"internal/debezium/column": {"internal/debezium/kafkaconnect"},
-
-	"internal/debezium/connectorconfig": {"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform"},
-
-	"internal/debezium/expand": {"internal/debezium/kafkaconnect"},
-
-	"internal/debezium/javaregex": {},
-
+	"internal/debezium/column":  {"internal/debezium/kafkaconnect"},
+	"internal/debezium/connectorconfig": {
+		"internal/config", "internal/debezium/column", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform",
+	},
+	"internal/debezium/expand":       {"internal/debezium/kafkaconnect"},
+	"internal/debezium/javaregex":    {},
 	"internal/debezium/kafkaconnect": {},
-
-	"internal/debezium/offsets": {},
-
-	"internal/debezium/registry": {"internal/debezium/kafkaconnect"},
-
-	"internal/debezium/router": {"decoder", "internal/debezium/column", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/kafkaconnect", "internal/debezium/transform", "internal/record/event", "internal/record/route", "sink"},
-
-	"internal/debezium/start": {"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg", "internal/pg/selection", "slot"},
-
-	"internal/debezium/takeover": {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
-
+	"internal/debezium/offsets":      {},
+	"internal/debezium/registry":     {"internal/debezium/kafkaconnect"},
+	"internal/debezium/router": {
+		"decoder", "internal/debezium/column", "internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/kafkaconnect",
+		"internal/debezium/transform", "internal/record/event", "internal/record/route", "sink",
+	},
+	"internal/debezium/start": {
+		"internal/debezium/connectorconfig", "internal/debezium/javaregex", "internal/debezium/router", "internal/debezium/transform", "internal/pg",
+		"internal/pg/selection", "slot",
+	},
+	"internal/debezium/takeover":  {"checkpoint", "internal/debezium/connectorconfig", "internal/debezium/offsets", "internal/debezium/start", "internal/pg", "slot"},
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
 
-	"internal/kafka/kafkafacts": {},
-
-	"internal/kafka/kafkawire": {},
-
+	"internal/kafka/client":        {"internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/responsecheck"},
+	"internal/kafka/codec":         {},
+	"internal/kafka/dedup":         {"internal/kafka/client", "internal/kafka/codec"},
+	"internal/kafka/isolation":     {},
+	"internal/kafka/kafkafacts":    {},
 	"internal/kafka/responsecheck": {},
 
 	"internal/observe/admin": {"checkpoint", "internal/observe/health", "internal/observe/metrics", "internal/relay", "sink", "slot"},
-
-	"internal/observe/check": {"checkpoint", "decoder", "internal/config", "internal/debezium", "internal/debezium/connectorconfig", "internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/kafkafacts", "internal/observe/health", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/poll", "internal/relay/topology", "internal/wire", "sink", "slot"},
-
-	"internal/observe/health": {"checkpoint", "internal/kafka/kafkafacts", "internal/pg", "internal/relay/guard", "internal/relay/retention", "sink", "slot"},
-
+	"internal/observe/check": {
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
+		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform", "internal/kafka/client",
+		"internal/kafka/kafkafacts", "internal/observe/health", "internal/pg", "internal/pg/selection", "internal/pg/setup", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/topology", "internal/source",
+		"slot",
+	},
+	"internal/observe/health": {
+		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/pg", "internal/pg/stored", "internal/relay/guard",
+		"internal/relay/retention", "sink", "slot",
+	},
 	"internal/observe/metrics": {"sink", "slot"},
+	"internal/observe/page": {
+		"checkpoint", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/relay/guard",
+	},
+	"internal/observe/status": {
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin",
+		"internal/observe/health", "internal/pg", "internal/pg/setup", "internal/relay", "internal/relay/guard", "internal/relay/topology", "internal/source",
+		"sink", "slot",
+	},
+	"internal/observe/verify": {
+		"checkpoint", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
+		"internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot",
+	},
 
-	"internal/observe/page": {"checkpoint", "internal/observe/admin", "internal/observe/health", "internal/observe/status", "internal/pg", "internal/relay/guard", "internal/wire"},
-
-	"internal/observe/status": {"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/rows", "internal/relay", "internal/relay/guard", "internal/relay/poll", "internal/relay/topology", "internal/wire", "sink", "slot"},
-
-	"internal/observe/verify": {"checkpoint", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/quarantine", "internal/relay/retention", "outbox", "sink", "slot"},
-
-	"internal/pg": {},
-
+	"internal/pg":           {},
 	"internal/pg/selection": {"internal/pg", "slot"},
+	"internal/pg/setup":     {"checkpoint", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/relay/poll", "outbox", "slot"},
+	"internal/pg/stored":    {},
 
-	"internal/pg/setup": {"checkpoint", "internal/pg", "internal/relay/poll", "outbox", "slot"},
+	"internal/record/event":     {"decoder"},
+	"internal/record/mapping":   {"internal/config", "internal/pg", "internal/record/event", "slot"},
+	"internal/record/route":     {"decoder", "internal/record/event", "sink"},
+	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
+	"internal/record/rows": {
+		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/selection", "internal/pg/stored", "internal/record/event",
+		"internal/record/mapping", "internal/record/route", "internal/record/rowchange", "sink", "slot",
+	},
+	"internal/record/tablecheck": {
+		"internal/config", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/record/rowchange",
+		"internal/record/rows", "slot",
+	},
 
-	"internal/record/event": {"decoder"},
+	"internal/relay": {
+		"checkpoint", "decoder", "internal/kafka/client", "internal/observe/health", "internal/pg", "internal/pg/stored", "internal/record/event",
+		"internal/record/route", "internal/record/rowchange", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/quarantine", "sink",
+		"slot",
+	},
+	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "sink", "slot"},
+	"internal/relay/cleanup": {
+		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/retention", "internal/relay/topology", "sink", "slot",
+	},
+	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot"},
+	"internal/relay/guard":      {"checkpoint", "internal/pg", "slot"},
+	"internal/relay/poll":       {"checkpoint", "internal/pg", "slot"},
+	"internal/relay/quarantine": {
+		"checkpoint", "decoder", "internal/observe/health", "internal/pg/stored", "internal/record/event", "internal/record/route",
+		"internal/record/rowchange", "internal/relay/continuity", "sink", "slot",
+	},
+	"internal/relay/retention": {"checkpoint", "internal/pg", "internal/pg/stored", "slot"},
+	"internal/relay/snapshot": {
+		"checkpoint", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/backfill", "sink", "slot",
+	},
+	"internal/relay/topology": {
+		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/rows", "internal/relay", "internal/source", "sink", "slot",
+	},
 
-	"internal/record/mapping": {"internal/config", "internal/pg", "internal/record/event", "slot"},
+	"internal/source": {
+		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/health", "internal/observe/verify", "internal/pg",
+		"internal/pg/setup", "internal/record/event", "internal/record/rowchange", "internal/record/rows", "internal/relay", "internal/relay/continuity",
+		"internal/relay/guard", "internal/relay/poll", "slot",
+	},
 
-	"internal/record/route": {"decoder", "internal/record/event", "sink"},
-
-	"internal/record/rows": {"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/selection", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/relay", "internal/relay/quarantine", "sink", "slot"},
-
-	"internal/record/tablecheck": {"internal/config", "internal/pg", "internal/record/event", "internal/record/mapping", "internal/record/route", "internal/record/rows", "internal/relay", "slot"},
-
-	"internal/relay": {"checkpoint", "decoder", "internal/observe/health", "internal/pg", "internal/record/event", "internal/record/route", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/quarantine", "sink", "slot"},
-
-	"internal/relay/backfill": {"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/gapkind", "sink", "slot"},
-
-	"internal/relay/cleanup": {"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route", "internal/record/rows", "internal/relay", "internal/relay/retention", "internal/relay/topology", "sink", "slot"},
-
-	"internal/relay/continuity": {"checkpoint", "internal/relay/gapkind", "slot"},
-
-	"internal/relay/gapkind": {},
-
-	"internal/relay/guard": {"checkpoint", "internal/pg", "slot"},
-
-	"internal/relay/heartbeat": {"internal/pg"},
-
-	"internal/relay/poll": {"checkpoint", "internal/pg", "slot"},
-
-	"internal/relay/quarantine": {"checkpoint", "decoder", "internal/observe/health", "internal/record/event", "internal/record/route", "internal/relay/continuity", "sink", "slot"},
-
-	"internal/relay/retention": {"checkpoint", "internal/pg", "slot"},
-
-	"internal/relay/snapshot": {"checkpoint", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/backfill", "sink", "slot"},
-
-	"internal/relay/topology": {"checkpoint", "decoder", "internal/config", "internal/pg", "internal/record/rows", "internal/relay", "internal/relay/poll", "sink", "slot"},
-
-	"internal/wire": {"checkpoint", "internal/config", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/heartbeat", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "sink", "slot"},
-
-	"outbox": {},
-
-	"outbox/outboxkafka": {"outbox"},
-
-	"outbox/outboxotel": {"outbox"},
-
-	"outbox/outboxprom": {"outbox"},
-
-	"outbox/outboxtest": {"outbox"},
-
-	"sink": {"internal/kafka/kafkafacts", "internal/kafka/kafkawire", "internal/kafka/responsecheck"},
-
-	"sink/sinktest": {"sink"},
-
-	"slot": {"internal/pg"},
+	"internal/wire": {
+		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/kafka/dedup", "internal/observe/admin",
+		"internal/observe/metrics", "internal/observe/verify", "internal/pg", "internal/pg/setup", "internal/record/route", "internal/record/rows",
+		"internal/record/tablecheck", "internal/relay", "internal/relay/cleanup", "internal/relay/guard", "internal/relay/poll", "internal/relay/quarantine",
+		"internal/relay/retention", "internal/relay/snapshot", "internal/relay/topology", "internal/source", "sink", "slot",
+	},
 }
 
-// onlyIn says which packages may use a library (by import path prefix).
+// onlyIn says which packages may use a library (by import path prefix). "/..." includes the packages below.
 var onlyIn = []struct {
 	library string
 	why     string
 	allowed []string
 }{
-	{"github.com/segmentio/kafka-go", "the sink is the relay's only user of the Kafka client", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/kafkawire", "internal/kafka/responsecheck"}},
+	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/command/ops", "cmd/walpost"}},
+		[]string{"internal/observe/status", "slot", "decoder", "checkpoint", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/guard", "internal/observe/admin", "internal/pg/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/relay/topology", "internal/record/rowchange", "internal/source", "internal/command/...", "cmd/walpost"}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/pg/setup", "internal/wire", "internal/command/replay", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/relay/heartbeat", "internal/command/ops", "cmd/walpost",
+			"internal/observe/status", "slot", "checkpoint", "internal/pg", "internal/relay/poll", "internal/pg/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/relay/topology", "internal/relay/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...", "cmd/walpost",
 			"internal/debezium", "internal/debezium/catalog", "internal/debezium/start", "internal/debezium/takeover",
-			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/command/drill", "internal/record/mapping", "internal/observe/check", "internal/pg/selection",
+			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/observe/check", "internal/pg/selection",
 		}},
 	{"github.com/prometheus/", "metrics are named in one place", []string{"internal/observe/metrics", "internal/observe/admin", "outbox/outboxprom"}},
 	{"github.com/spf13/", "the command line", []string{"cmd/walpost", "internal/config", "internal/base/cli"}},
@@ -189,13 +239,14 @@ var onlyIn = []struct {
 	{"github.com/aws/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"github.com/Azure/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
 	{"cloud.google.com/", "one package links the cloud vendors' libraries", []string{"internal/config/cloudlogin"}},
-	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry or a token service", []string{"internal/observe/page", "internal/observe/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command/ops"}},
+	{"net/http", "the admin listener, and requests to Kafka Connect, a schema registry or a token service", []string{"internal/observe/page", "internal/observe/status", "internal/config/cloudlogin", "internal/observe/admin", "internal/observe/metrics", "internal/debezium/registry", "internal/command"}},
 }
 
 // pure packages do no I/O themselves. internal/record/route takes only the type of a record from sink.
 var pure = []string{
 	"decoder", "internal/record/event", "internal/record/route", "internal/debezium/column", "internal/debezium/kafkaconnect",
 	"internal/debezium/expand", "internal/debezium/javaregex", "internal/debezium/transform",
+	"internal/record/rowchange", "internal/kafka/codec", "internal/kafka/isolation", "internal/pg/stored",
 }
 
 // testOnly modules never reach the product's binary.
@@ -240,7 +291,7 @@ func list(t *testing.T, args ...string) []pkg {
 // free packages may import what they like: programs and test code.
 func free(name string) bool {
 	return strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "test") || name == "deploy" || strings.HasPrefix(name, "internal/testkit") || name == "outbox/internal/testkit" ||
-		strings.HasPrefix(name, "internal/command/demo") || strings.HasPrefix(name, "docs/examples")
+		name == "internal/command/commandtest" || strings.HasPrefix(name, "internal/command/demo") || strings.HasPrefix(name, "docs/examples")
 }
 
 // freeBase reports whether an import needs no entry in the table: any package may use internal/base,
@@ -248,6 +299,13 @@ func free(name string) bool {
 func freeBase(importer, imported string) bool {
 	return strings.HasPrefix(imported, "internal/base/") &&
 		!strings.HasPrefix(importer, "internal/base/") && !strings.HasPrefix(importer, "outbox") && importer != "decoder"
+}
+
+func matchesAny(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		parent, recursive := strings.CutSuffix(pattern, "/...")
+		return name == parent || recursive && strings.HasPrefix(name, parent+"/")
+	})
 }
 
 func TestImports(t *testing.T) {
@@ -270,7 +328,7 @@ func TestImports(t *testing.T) {
 				t.Errorf("%s imports %s; it may import %v", name, ours, allowed)
 			}
 			for _, rule := range onlyIn {
-				if strings.HasPrefix(imported, rule.library) && !slices.Contains(rule.allowed, name) && (!free(name) || name == "cmd/walpost") {
+				if strings.HasPrefix(imported, rule.library) && !matchesAny(rule.allowed, name) && (!free(name) || name == "cmd/walpost") {
 					t.Errorf("%s imports %s: %s", name, imported, rule.why)
 				}
 			}
@@ -356,7 +414,7 @@ func TestCommandsAndWireRunNoSQL(t *testing.T) {
 					continue
 				}
 				if f, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(sqlCalls, f.Sel.Name) {
-					t.Errorf("%s: %s runs SQL: move it to internal/command/ops, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
+					t.Errorf("%s: %s runs SQL: move it below internal/command, or to the package whose job it is", files.Position(call.Pos()), f.Sel.Name)
 				}
 			}
 		}
