@@ -20,7 +20,7 @@ var namesakesSQL = `array(
    where (` + stored.IsCursorSQL("g.slot") + ` and g.reason = 'publication_changed' or exists (select from ` + gapTables + ` t where t.replaced))
      and c.relkind in ('r', 'p') and not c.relispartition and c.relpersistence <> 't'
      and exists (select from pg_type y where y.oid = c.reltype and (g.published_before is null or ` + pg.WrittenSince("g.published_before") + `))
-     and not exists (select from ` + stored.TablesSQL("g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)") + ` t where t.oid = c.oid)
+     and c.oid not in (select t.oid from ` + stored.TablesSQL("g.tables || (select k.tables from walpost.checkpoint k where k.slot = g.slot)") + ` t where t.oid <> 0)
      and ` + columnsOf("c.oid") + ` in (select ` + columnsOf("t.oid") + ` from ` + gapTables + ` t where t.oid <> 0)
    order by c.oid)`
 

@@ -23,7 +23,7 @@ var youngerSQL = `array(
     join pg_type renamed on renamed.oid = c.reltype
     join pg_attribute created on created.attrelid = c.oid and created.attnum = -1
    where was.oid <> 0 and g.reason not in ('publication_changed', 'table_unknown')
-     and not exists (select from ` + gapTables + ` known where known.oid = c.oid)
+     and c.oid not in (select known.oid from ` + gapTables + ` known where known.oid <> 0)
      and not exists (select from ` + gapTables + ` known join pg_class older on older.oid = known.oid join pg_type gave_up on gave_up.oid = older.reltype
                       where known.name = was.name and gave_up.xmin in (renamed.xmin, created.xmin)))`
 

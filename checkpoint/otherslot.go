@@ -20,11 +20,13 @@ var checkpointTables = stored.TablesSQL("c.tables")
 // exists is preferred to one that is gone. A slot that is in use is not taken: its relay goes on. But that of another
 // database, of which this one is a copy, publishes nothing from here.
 var otherSlots = `
+with checkpoints as materialized (
+  select slot, lsn, system_identifier, array(select t.oid::bigint from ` + checkpointTables + ` t) as oids, array(select t.name from ` + checkpointTables + ` t) as names
+    from walpost.checkpoint c)
 select array_agg(slot order by lsn, slot) from (select distinct slot, lsn from (
   select distinct on (ours.name) c.slot, c.lsn, not coalesce(s.active, false) as idle
     from unnest($2::bigint[], $3::text[]) as ours (oid, name)
-    join walpost.checkpoint c on exists (
-      select from ` + checkpointTables + ` t where t.name = ours.name or t.oid::bigint = ours.oid)
+    join checkpoints c on ours.oid = any (c.oids) or ours.name = any (c.names)
     left join (select slot_name, active and database = current_database() as active from pg_replication_slots) s on s.slot_name = c.slot
    where c.slot <> $1 and c.lsn > '0/0' and $4 in ('', c.system_identifier)
    order by ours.name, case when s.active then 1 when s.active is null then 2 else 0 end, c.lsn desc) latest

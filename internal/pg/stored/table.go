@@ -60,6 +60,9 @@ func FindTable(entries []string, oid uint32) (_ Table, found bool) {
 
 // TablesSQL is a FROM item with a row for each entry of an array. The caller appends an alias. The columns are entry,
 // and oid, name, replaced and dumped as in Table. oid is null for a malformed entry.
+//
+// Each scan parses the array again. To test many tables against it, use IN, which the server evaluates once, rather
+// than a correlated EXISTS.
 func TablesSQL(array string) string {
 	return `lateral (select entry, case when entry ~ '^[0-9]+ ' then split_part(entry, ' ', 1)::oid end as oid, regexp_replace(entry, '^[0-9]+ ', '') as name,
   entry like '` + replacedOID + ` %' as replaced, entry like '` + dumpedOID + ` %' as dumped from unnest(` + array + `) entry)`
