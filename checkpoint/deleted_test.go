@@ -82,12 +82,23 @@ func TestI9ResetHidesADeletion(t *testing.T) {
 		t.Run(steps, func(t *testing.T) {
 			t.Parallel()
 			dsn := withTables(t)
+			// On PostgreSQL 14 a collector process starts and resets the statistics of a database, with a delay.
+			conn := testkit.Connect(t, dsn)
+			lastReset := func() (at string) {
+				const sql = `select coalesce(stats_reset::text, case when current_setting('server_version_num')::int >= 150000 then 'never' else '' end)
+					from pg_stat_database where datname = current_database()`
+				must.OK(t, conn.QueryRow(t.Context(), sql).Scan(&at))
+				return at
+			}
+			testkit.Await(t, "the statistics to start", func() bool { return lastReset() != "" })
 			s := newStore(t, dsn, "orders")
 			claim(t, s, "first")
 			for step := range strings.FieldsSeq(steps) {
 				switch step {
 				case "reset":
+					before := lastReset()
 					testkit.Exec(t, dsn, "select pg_stat_reset()")
+					testkit.Await(t, "the reset", func() bool { return lastReset() != before })
 				case "begin":
 					_, err := checkpoint.Begin(t.Context(), testkit.Connect(t, dsn), "orders", "7000", func() (pglogrepl.LSN, error) { return 0x100, nil })
 					must.OK(t, err)
