@@ -141,6 +141,8 @@ func (s *site) walEnd() (lsn string) {
 func (s *site) awaitCheckpoint(r *relay) {
 	s.t.Helper()
 	end := s.walEnd()
+	// Without new events, a relay saves its position only after 1 MB of WAL.
+	s.exec("create table filler as select repeat('x', 1000) from generate_series(1, 1500); drop table filler")
 	s.await(r, "the checkpoint covers all events", func() bool { return s.holds("exists (select from walpost.checkpoint where lsn >= '" + end + "')") })
 }
 
