@@ -70,7 +70,7 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 				HintText: fix + "; rows written meanwhile are shown as a gap",
 			})
 		case p.Rewritten:
-			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.Table.String()))
+			entry := string(stored.NewRewrittenPartition(p.OID, p.Toast, p.String()))
 			t.Rewritten = append(t.Rewritten, entry)
 			if !p.Column {
 				t.Suspect = append(t.Suspect, entry)

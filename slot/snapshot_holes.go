@@ -176,7 +176,7 @@ func (s *Snapshot) usualHoles(ctx context.Context, def *Definition, column strin
 // firstSQL gives the number from which on none may be lacking: that of the rows which were published
 // last, or else of the newest row from before WrittenSince.
 func (s *Snapshot) firstSQL(def *Definition, column string, recent []string) string {
-	if xid, found := stored.LastTransaction(recent, def.Table.String()); found {
+	if xid, found := stored.LastTransaction(recent, def.String()); found {
 		return "select min(" + column + ") from " + def.from() + " where " + pg.Age("xmin") + " <= (select " + pg.Age(pg.QuoteLiteral(xid)+"::xid") + ")"
 	}
 	if s.opt.WrittenSince == "" {

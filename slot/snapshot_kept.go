@@ -131,7 +131,7 @@ func (s *Snapshot) Kept(ctx context.Context, def *Definition, recent []string, s
 		copied, err = s.copied(ctx, def)
 		k.Older = !copied
 	}
-	if xid, found := stored.LastTransaction(recent, def.Table.String()); found && err == nil && (k.Older || same) {
+	if xid, found := stored.LastTransaction(recent, def.String()); found && err == nil && (k.Older || same) {
 		err = s.conn.QueryRow(ctx, "select pg_relation_filenode($2::bigint::oid) is not distinct from $2::bigint::oid, exists (select from "+def.from()+nearSQL,
 			xid, int64(def.OID)).Scan(&k.Sampled, &k.All)
 	}

@@ -115,7 +115,9 @@ func (r *planRig) confirmed(name string) pglogrepl.LSN {
 // hold streams from a slot as Debezium does, until stop has returned.
 func (r *planRig) hold(name string) (stop func()) {
 	r.t.Helper()
-	conn, err := pg.ConnectReplication(r.t.Context(), pg.ReplicationConfig(r.cfg, "Debezium Streaming"))
+	cfg := pg.ReplicationConfig(r.cfg, "Debezium Streaming")
+	cfg.RuntimeParams["wal_sender_timeout"] = "0" // this client answers no keepalives
+	conn, err := pg.ConnectReplication(r.t.Context(), cfg)
 	must.OK(r.t, err)
 	r.t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	must.OK(r.t, pglogrepl.StartReplication(r.t.Context(), conn, name, 0, pglogrepl.StartReplicationOptions{

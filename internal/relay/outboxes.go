@@ -88,7 +88,7 @@ func replaced(entries []string, now *slot.Published) bool {
 func replacement(entries []string, t slot.PublishedTable) bool {
 	return slices.ContainsFunc(entries, func(entry string) bool {
 		was, _ := stored.ParseTable(entry)
-		return was.Name == t.Table.String() && was.OID != t.OID
+		return was.Name == t.String() && was.OID != t.OID
 	})
 }
 
