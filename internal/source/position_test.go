@@ -3,9 +3,8 @@ package source
 import (
 	"testing"
 
-	"github.com/walpost/walpost/internal/config"
-
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/slot"
 )
 
