@@ -112,8 +112,7 @@ func testRecreatedTopicIsDoubtedOnce(t *testing.T) {
 	for _, l := range r.topics["t"].lanes {
 		id := []byte(strconv.Itoa(int(l.partition)))
 		record := &Record{Topic: "t", Partition: l.partition, Key: id, Headers: []Header{{Name: "id", Value: id}}}
-		r.doubted(l, record, dedup.NewHasher())
-		l.doubt.from = 100 // where the deleted topic's partition ended
+		r.quarantine.markInDoubt(l, record, dedup.NewHasher(), 100) // where the deleted topic's partition ended
 		released = append(released, record)
 	}
 	r.Kafka.mu.Unlock()

@@ -11,34 +11,33 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// doubtful are records that were set aside before their partition had answered for them:
-// it may have them.
-type doubtful struct {
-	from   int64                   // the offset after which they are
-	open   map[dedup.Digest]uint64 // records that did not come back yet, with the groups of their keys
-	early  bool                    // another partition of the topic has lost records, beyond doubt
-	read   bool
-	stored *dedup.Index // what is there
+// inDoubt tracks a partition's records that were quarantined while the outcome of their batch was unknown.
+// Kafka may have stored them, so Stored searches the partition before they are released.
+type inDoubt struct {
+	from      int64                   // they cannot be before this offset
+	open      map[dedup.Digest]uint64 // the unresolved records, each with its key's group
+	topicLost bool                    // another partition of the topic has certainly lost records
+	read      bool                    // the partition has been scanned into stored
+	stored    *dedup.Index
 }
 
-// doubted notes what is set aside of a batch that may have been stored. The mutex is held.
-func (k *Kafka) doubted(l *lane, r *Record, h *dedup.Hasher) {
+// markInDoubt records that r was in a batch that Kafka may have stored at or after the offset from.
+func (q *quarantine) markInDoubt(l *lane, r *Record, h *dedup.Hasher, from int64) {
 	if l.doubt == nil || l.doubt.read {
 		before := l.doubt
-		l.doubt = &doubtful{from: k.progress.registered[Partition{l.topic.name, l.partition}], open: make(map[dedup.Digest]uint64)}
+		l.doubt = &inDoubt{from: from, open: make(map[dedup.Digest]uint64)}
 		if before != nil {
 			l.doubt.from, l.doubt.open = before.from, before.open
 		}
 	}
 	if r.content().HasID() {
-		l.doubt.open[h.Sum(r.content())] = k.quarantine.name(r.Topic, r.Key, false)
+		l.doubt.open[h.Sum(r.content())] = q.name(r.Topic, r.Key, false)
 	}
 }
 
-// undoubted ends the doubt about records that are not in quarantine any more, as when an operator has
-// discarded them. The mutex is held.
-func (k *Kafka) undoubted(t *topic) {
-	if t == nil || k.quarantine.heldTopic(t.name) {
+// pruneInDoubt forgets the records that have left the quarantine, as when an operator has discarded them.
+func (q *quarantine) pruneInDoubt(t *topic) {
+	if t == nil || q.heldTopic(t.name) {
 		return
 	}
 	for _, l := range t.lanes {
@@ -46,7 +45,7 @@ func (k *Kafka) undoubted(t *topic) {
 			continue
 		}
 		maps.DeleteFunc(l.doubt.open, func(_ dedup.Digest, key uint64) bool {
-			_, held := k.quarantine.groups[key]
+			_, held := q.groups[key]
 			return !held
 		})
 		if len(l.doubt.open) == 0 {
@@ -54,14 +53,14 @@ func (k *Kafka) undoubted(t *topic) {
 		}
 	}
 	maps.DeleteFunc(t.overtaken, func(_ dedup.Digest, key uint64) bool {
-		_, held := k.quarantine.groups[key]
+		_, held := q.groups[key]
 		return !held
 	})
 }
 
-// doubtOf finds the partition that may have a record. It is not that of its key where partitions were
-// added since.
-func (t *topic) doubtOf(c dedup.Digest) *lane {
+// laneInDoubt returns the partition that may have a record, or nil. That is not its key's partition if
+// partitions were added since.
+func (t *topic) laneInDoubt(c dedup.Digest) *lane {
 	for _, l := range t.lanes {
 		if l.doubt != nil {
 			if _, open := l.doubt.open[c]; open {
@@ -72,9 +71,10 @@ func (t *topic) doubtOf(c dedup.Digest) *lane {
 	return nil
 }
 
-// Stored says which records that come out of quarantine are in Kafka already. It says so again until Resolved is
-// called: before it is durable, a successor has to find them there. After one of a key that is not there, the later ones
-// count as missing, too: compaction may have removed the older one alone, and the newest must come last.
+// Stored reports which records are in Kafka already, before they are released from the quarantine. It gives
+// the same answer until Resolved is called, because a successor must find them until that is durable. Once a
+// record is missing, the later ones of its key count as missing too: compaction may have removed only the older
+// one, and the newest must come last.
 func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 	there := make([]bool, len(list))
 	k.mu.Lock()
@@ -86,12 +86,12 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 	h, found, missing := dedup.NewHasher(), make(map[dedup.Digest]bool), make(map[uint64]bool)
 	for i, r := range list {
 		c, key := h.Sum(r.content()), k.quarantine.name(r.Topic, r.Key, false)
-		l := t.doubtOf(c)
+		l := t.laneInDoubt(c)
 		if l != nil && !l.doubt.read {
 			if err := cmp.Or(t.refusal(k.contact.outage, nil), l.refusal()); err != nil {
-				return nil, err // a partition that takes nothing cannot be read, either
+				return nil, err // a blocked partition cannot be read either
 			}
-			if err := k.readDoubtful(ctx, l); err != nil {
+			if err := k.scanInDoubt(ctx, l); err != nil {
 				return nil, err
 			}
 		}
@@ -106,8 +106,8 @@ func (k *Kafka) Stored(ctx context.Context, list []*Record) ([]bool, error) {
 	return there, nil
 }
 
-// overtake ends the doubt about the records of some keys, but for those that were found: the older ones are sent now.
-// What Kafka has of the others is before these, and does not count when they are in doubt once more.
+// overtake resolves the records of some keys, except those in found, because older records of these keys are
+// about to be sent. Any copies in Kafka will precede those, so they must not count if the records are in doubt again.
 func (t *topic) overtake(keys map[uint64]bool, found map[dedup.Digest]bool) {
 	for _, l := range t.lanes {
 		d := l.doubt
@@ -132,7 +132,7 @@ func (t *topic) overtake(keys map[uint64]bool, found map[dedup.Digest]bool) {
 	}
 }
 
-// Resolved ends the doubt about records that Stored has found: it is durable that they are published.
+// Resolved forgets records that Stored has found, once it is durable that they are published.
 func (k *Kafka) Resolved(list []*Record) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -140,7 +140,7 @@ func (k *Kafka) Resolved(list []*Record) {
 	for _, r := range list {
 		if t := k.topics[r.Topic]; t != nil {
 			c := h.Sum(r.content())
-			if l := t.doubtOf(c); l != nil {
+			if l := t.laneInDoubt(c); l != nil {
 				l.resolve(c)
 			}
 		}
@@ -153,11 +153,11 @@ func (l *lane) resolve(c dedup.Digest) {
 	}
 }
 
-// readDoubtful gives the mutex back while it asks. While a partition lacks replicas, Kafka does not show what it
-// has stored: then nothing is known.
-func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
+// scanInDoubt scans a partition for its records in doubt, and releases the mutex meanwhile. It fails while the
+// partition lacks replicas, because Kafka hides the newest records then.
+func (k *Kafka) scanInDoubt(ctx context.Context, l *lane) error {
 	p, d := Partition{l.topic.name, l.partition}, l.doubt
-	from, early := d.from, d.early
+	from, topicLost := d.from, d.topicLost
 	k.mu.Unlock()
 	survey := k.dedup.BackgroundSurvey(nil)
 	var all map[client.Partition]client.Offset
@@ -165,8 +165,8 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 		all, err = k.client.ListOffsets(call, []client.Partition{p}, client.LogEnd)
 		return err
 	})
-	if end := all[p]; early && end.Err == nil && end.At < from {
-		from = 0 // else each partition of a topic that was made anew is doubted for some seconds, one after the other
+	if end := all[p]; topicLost && end.Err == nil && end.At < from {
+		from = 0 // or each partition of a recreated topic would wait out its own grace period
 	}
 	var tail *dedup.Tail
 	if err == nil {
@@ -179,7 +179,7 @@ func (k *Kafka) readDoubtful(ctx context.Context, l *lane) error {
 	if _, lost := tail.Lost[p]; lost {
 		for _, other := range l.topic.lanes {
 			if other.doubt != nil {
-				other.doubt.early = true
+				other.doubt.topicLost = true
 			}
 		}
 	}

@@ -79,7 +79,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		}
 		if frozen > 0 {
 			frozen--
-			k.doubted(l, r, h)
+			k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{l.topic.name, l.partition}])
 		}
 		k.quarantine.writer.add(set)
 	})
@@ -118,7 +118,7 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.quarantine.storeQueue(&l.queue, t.name, hold, func(r *Record) {
 			if frozen > 0 { // the last answer was lost: it may be there
 				frozen--
-				k.doubted(l, r, h)
+				k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{l.topic.name, l.partition}])
 			}
 		})
 	}

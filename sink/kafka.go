@@ -186,7 +186,7 @@ func New(opt Options) (*Kafka, error) {
 	k.readACLs = readACLProbe{mu: &k.mu, client: k.client, log: k.log, topics: k.topics, unreadable: make(map[string]bool)}
 	k.registrar = registrar{
 		mu: &k.mu, client: k.client, contact: &k.contact, topics: k.topics, progress: &k.progress, readACLs: &k.readACLs,
-		onRegistered: k.noteRegistered, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
+		onRegistered: k.onRegistered, early: make(chan chan struct{}, 1), turn: make(chan struct{}, 1),
 	}
 	k.session = session{
 		mu: &k.mu, coordinator: coordinator{k.client}, contact: &k.contact, log: k.log, timing: &k.timing,
@@ -213,7 +213,7 @@ func (k *Kafka) Run(ctx context.Context) error {
 	defer stop()
 	group.Go(func() error { return k.watchMetadata(ctx) })
 	group.Go(func() error { return k.retryLoop(ctx) })
-	group.Go(func() error { return k.sessions(ctx) })
+	group.Go(func() error { return k.maintainSession(ctx) })
 	group.Go(func() error { return k.registrar.run(ctx, k.askMetadata) })
 	group.Go(func() error {
 		return k.quarantine.writer.run(ctx, retry.Backoff{Min: k.timing.RetryMin, Max: k.timing.RetryMax})

@@ -43,7 +43,7 @@ type lane struct {
 	written       written // the newest batch
 	looked        written // the newest that was there at the last look, or the first since; see expectedBatch
 	shared        bool    // others write here, too
-	doubt         *doubtful
+	doubt         *inDoubt
 	leaderChanged time.Time // when the leader changed, or there was none any more
 	toLeader      string    // what brings a leader back, while there is none
 	replicas      client.Replicas
@@ -253,7 +253,7 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 	}
 	l.maybeStored, l.limit, l.attempts = 0, 0, 0
 	l.headRefused, l.troubled = false, false
-	if l.hold != nil && topicAtFault(l.hold.Reason) {
+	if l.hold != nil && isTopicWide(l.hold.Reason) {
 		k.retries.expedite(l.topic, l.hold.Reason)
 	}
 	if l.hold != nil && l.hold.loggedReason != "" { // only an ack shows that: a hold also ends when its records are set aside

@@ -29,7 +29,7 @@ func (k *Kafka) LookAhead(topics []string) {
 	k.askMetadata()
 }
 
-// topicsToLookUp are the topics that have records, or will soon have some. The mutex is held.
+// topicsToLookUp returns the known topics and those that will soon have records.
 func (a *lookahead) topicsToLookUp(known topicMap) []string {
 	names := make([]string, 0, len(known)+len(a.topics))
 	for name := range known {

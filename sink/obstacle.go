@@ -17,7 +17,7 @@ const (
 	countUnsure // its records may belong into other partitions; ended by updateTopic
 	topicHeld   // one unknown topic would fail the whole request; ended by updateTopic
 	leaderMissing
-	unregistered  // the successor would not know that we wrote this partition; ended by noteRegistered
+	unregistered  // the successor would not know that we wrote this partition; ended by onRegistered
 	endsUnchecked // the topic may have lost records; ended by prechecker.finish
 
 	// Of the broker. The lane stays in its list. What ends the obstacle wakes the senders.

@@ -154,20 +154,19 @@ func (s *session) registerProducers(ctx context.Context) error {
 	}
 }
 
-// sessions gets the producer id under which all batches are written, unless
-// Recover does, and a higher epoch when a lane needs one. It keeps the transactional
-// id alive.
-func (k *Kafka) sessions(ctx context.Context) error {
+// maintainSession gets the first producer id unless Recover does, serves requestUpdate, keeps the transactional
+// id alive, and retries a missing fence.
+func (k *Kafka) maintainSession(ctx context.Context) error {
 	if !k.opt.AwaitRecovery {
-		session, err := (&fence{session: &k.session}).plain(ctx)
+		first, err := (&fence{session: &k.session}).plain(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		k.session.use(session)
-		k.log.Info("producer ready", zap.Int64("producer_id", session.id))
+		k.session.use(first)
+		k.log.Info("producer ready", zap.Int64("producer_id", first.id))
 	}
 	every, most := k.timing.renewFirst, k.timing.renewMost
 	renew := time.NewTimer(retry.Jittered(every))
@@ -208,7 +207,7 @@ func (k *Kafka) sessions(ctx context.Context) error {
 	}
 }
 
-// requestUpdate makes the session loop call update.
+// requestUpdate makes maintainSession call update.
 func (s *session) requestUpdate() {
 	signal(s.wanted)
 }

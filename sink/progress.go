@@ -221,9 +221,8 @@ func (r *registrar) registerChunk(ctx context.Context, register func(context.Con
 	return len(offsets), true
 }
 
-// noteRegistered lets the lanes go whose partitions are durable, and holds those whose end is
-// not known.
-func (k *Kafka) noteRegistered(offsets map[Partition]int64, unknown map[Partition]error) {
+// onRegistered lets the lanes of registered partitions send, and blocks those whose end is unknown.
+func (k *Kafka) onRegistered(offsets map[Partition]int64, unknown map[Partition]error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.contact.registerHold = nil

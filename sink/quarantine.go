@@ -294,7 +294,7 @@ func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) er
 		}
 	}
 	k.buffer.roomNeeded = 0
-	if err := k.flush(ctx, r); err != nil {
+	if err := k.placeOlderRecords(ctx, r); err != nil {
 		return err
 	}
 	k.quarantine.storeWaiting(r.Topic, r.Key, Topic)

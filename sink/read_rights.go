@@ -72,6 +72,7 @@ func (p *readACLProbe) probe(ctx context.Context, ends map[Partition]int64) {
 	}
 }
 
+// probeBroker sends one request and records its result.
 func (p *readACLProbe) probeBroker(ctx context.Context, broker int32, ends map[client.Partition]int64, topics []*topic) {
 	readable, err := p.client.ProbeReadACL(ctx, broker, ends)
 	if err != nil {

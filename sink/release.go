@@ -100,7 +100,7 @@ func (k *Kafka) Free(g Group, held ...Group) bool {
 		}
 	}
 	t := k.topics[g.Topic]
-	k.undoubted(t)
+	k.quarantine.pruneInDoubt(t)
 	var newer queue // what has waited for a place since then
 	if t != nil && len(rel.waiting) > 0 && t.waiting.count > 0 {
 		newer, t.waiting = t.waiting, queue{}
@@ -161,8 +161,8 @@ func (k *Kafka) TopicUsable(name string) bool {
 	return t.hold == nil && slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.leader >= 0 })
 }
 
-// PartitionsBack says, once each time, that partitions of a topic have come back since they took
-// nothing; or that they are there, for one that is new here.
+// PartitionsBack reports, once each time, that blocked partitions of a topic have recovered, or that the
+// partitions of a new topic are known.
 func (k *Kafka) PartitionsBack(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -177,7 +177,7 @@ func (k *Kafka) PartitionsBack(name string) bool {
 	return back
 }
 
-// refusal says why records for a topic cannot be sent now. The mutex is held.
+// refusal returns why these records cannot be sent to the topic now, or nil. The mutex is held.
 func (t *topic) refusal(outage *Hold, list []*Record) error {
 	switch {
 	case outage != nil:

@@ -62,7 +62,7 @@ func (s *session) checkFenceACL(ctx context.Context) {
 	}
 }
 
-// sample returns a random request's worth of the topics in use. Unless all is set, only unprobed ones count.
+// sample returns random topics in use, as many as fit one request. Unless all is set, it picks only unprobed ones.
 func (p *readACLProbe) sample(all bool) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,10 +15,10 @@ type callerWait struct {
 	topic    string // see SettleTopic
 }
 
-// SetAside gives up at once what takes nothing. It is for a stop, which would wait for it. A partition
-// whose broker has just come back gets time for an election: all that waited would go else.
-// What predecessors have delivered does not count there: an operator who has started us with a
-// wrong template stops us soon, and our successor publishes the events where they belong.
+// SetAside quarantines blocked topics and partitions without waiting for Quarantine.TopicAfter. Call it at
+// shutdown, which would otherwise wait for them. A transient failure still gets the time of one election.
+// What predecessors have delivered no longer counts as evidence: an operator who started the relay with a wrong
+// topic template stops it soon, and the next relay should publish the events where they belong.
 func (k *Kafka) SetAside() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -27,9 +27,8 @@ func (k *Kafka) SetAside() {
 	k.quarantineBlocked()
 }
 
-// Blocking says whether everything else waits until what is in flight is settled. Then no
-// delivery can show that other topics take theirs, and one that takes nothing is set aside
-// by time alone.
+// Blocking tells the sink whether everything else waits until the records in flight are settled. No new delivery
+// can show that other topics work then, so a refused topic is quarantined by elapsed time alone.
 func (k *Kafka) Blocking(on bool) {
 	k.mu.Lock()
 	k.caller.blocking = on
@@ -37,8 +36,8 @@ func (k *Kafka) Blocking(on bool) {
 	k.askMetadata()
 }
 
-// Settling says whether the caller submits nothing else until everything in flight is settled. Then what is said at SettleTopic
-// holds for all topics.
+// Settling tells the sink whether the caller submits nothing until all records in flight are settled. The rule
+// of SettleTopic then applies to all topics.
 func (k *Kafka) Settling(on bool) {
 	k.mu.Lock()
 	k.caller.settling = on
@@ -46,9 +45,9 @@ func (k *Kafka) Settling(on bool) {
 	k.askMetadata()
 }
 
-// SettleTopic waits until nothing is on its way to a topic. The caller submits nothing else meanwhile. So no new delivery
-// can show that others take theirs. What takes nothing is set aside all the same, if another partition has taken records before.
-// Where none has, the configuration or the cluster may be wrong, and it waits.
+// SettleTopic waits until a topic has no records in flight. The caller submits nothing meanwhile, so no new
+// delivery can show that other topics work. A blocked topic or partition is still quarantined if another partition
+// has accepted records before. If none has, the configuration or the cluster may be at fault, and it keeps waiting.
 func (k *Kafka) SettleTopic(ctx context.Context, name string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -65,10 +64,11 @@ func (k *Kafka) SettleTopic(ctx context.Context, name string) error {
 	return nil
 }
 
-// flush makes sure that no older record of the same key waits for its partition to be known: it would
-// look as if it came after this one. It does not wait until partitions are added: while one of the old ones
-// takes nothing, that lasts, and nothing else would be delivered. While the topic's name may be wrong, it waits.
-func (k *Kafka) flush(ctx context.Context, r *Record) error {
+// placeOlderRecords returns once no older record with the key of r waits for its topic's metadata. Such a record
+// would otherwise end up behind r. It does not wait for a repartitioning, which a blocked partition can delay for
+// ever while nothing else is delivered. It does wait while the topic's name may be wrong. The mutex is held, and
+// released while it waits.
+func (k *Kafka) placeOlderRecords(ctx context.Context, r *Record) error {
 	defer func() { k.caller.topic = "" }()
 	for k.topics[r.Topic] != nil { // else nothing waits for it
 		switch t := k.topics[r.Topic]; {

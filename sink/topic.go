@@ -32,7 +32,7 @@ type topic struct {
 	waiting           queue           // records that have no lane yet
 	repartitioning    bool
 	countDoubted      bool      // the cluster says another number of partitions, and is not believed yet
-	looked            bool      // whether we may read it
+	looked            bool      // the READ ACL was probed
 	partCount         int       // what the cluster says now
 	fewer             time.Time // since when the cluster says a lower number of partitions than before
 	older             time.Time // since when the cluster says older leaders than before
