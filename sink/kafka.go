@@ -87,47 +87,46 @@ type Kafka struct {
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
 	// belongs to its sender, which reads its records and its sequence without the mutex.
-	mu         sync.Mutex
-	limiter    *logLimiter
-	buffer     buffer
-	holds      holdSet
+	mu      sync.Mutex
+	limiter *logLimiter
+	closed  bool
+
+	// Records and where they go.
+	buffer    buffer
+	topics    topicMap
+	lookahead lookahead
+	brokers   brokerMap
+	retries   retryQueue
+	holds     holdSet
+	created   int    // topics that the sink has created
+	acked     uint64 // records
+	lastAck   time.Time
+
+	// The cluster.
+	contact      contact
+	cluster      string    // its id; empty until it is known
+	namedCluster string    // the id of the cluster to which the configured addresses led last; empty if unknown
+	certificate  error     // see Status.Certificate
+	beat         time.Time // when the metadata loop last ran
+	askedOther   time.Time // when a hold last made the sink switch to another broker for metadata
+
+	// What this relay needs from its predecessors, and the next one from it.
+	session           session
+	progress          progress
+	registrar         registrar
+	readACLs          readACLProbe
+	replay            replay // events in Kafka that PostgreSQL sends again
+	alreadyThere      []Ack  // of waiting records that turned out to be in Kafka
+	predecessorsWrote bool   // earlier relays have written to this cluster
+	scanOff           string // see Protection.Tail
+	quotaSlowed       bool   // a quota has slowed the deduplication scan, and will at the next start
+
+	// Quarantine and lost records.
 	quarantine quarantine
 	caller     callerWait
-	retries    retryQueue
-	contact    contact
-	progress   progress
-	readACLs   readACLProbe
-	registrar  registrar
-	session    session
 	losses     lossDetector
 	lossHolds  lossHolds
 	prechecker prechecker
-	producerState
-}
-
-// producerState is what delivery needs: queues, lanes, brokers, the producer id and what
-// recovery has found. Kafka.mu guards it.
-type producerState struct {
-	topics       topicMap
-	lookahead    lookahead
-	brokers      brokerMap
-	cluster      string // the cluster's id; empty: not known yet
-	certificate  error  // see Status.Certificate
-	namedCluster string // the id of the cluster to which the configured addresses led last; empty: not known
-
-	// Since Recover:
-	predecessorsWrote bool   // earlier relays have written to this cluster
-	replay            replay // events in Kafka that PostgreSQL sends again
-	alreadyThere      []Ack  // of waiting records that turned out to be in Kafka
-	scanOff           string // see Protection.Tail
-	quotaSlowed       bool   // a quota has slowed us down, and will do so at the next start
-	closed            bool
-
-	acked      uint64
-	lastAck    time.Time
-	beat       time.Time // when the metadata loop last ran
-	askedOther time.Time // when another broker was last asked for metadata because something was held
-	created    int       // topics
 }
 
 // New checks the options and connects to nothing yet.
@@ -162,16 +161,15 @@ func New(opt Options) (*Kafka, error) {
 	k := &Kafka{
 		kafkaClient: kafkaClient{opt: opt, log: opt.Log, observer: opt.Observer, timing: usualTiming()},
 		refresh:     make(chan struct{}, 1),
-		producerState: producerState{
-			topics:    make(topicMap),
-			lookahead: lookahead{topics: make(map[string]bool)},
-			brokers:   make(brokerMap),
-		},
+		topics:      make(topicMap),
+		lookahead:   lookahead{topics: make(map[string]bool)},
+		brokers:     make(brokerMap),
+		limiter:     newLogLimiter(opt.Log),
+		buffer:      newBuffer(opt.LimitBytes),
+		holds:       holdSet{lanes: make(map[*lane]struct{})},
+		retries:     retryQueue{wake: make(chan struct{}, 1)},
+		progress:    newProgress(),
 	}
-	k.limiter = newLogLimiter(opt.Log)
-	k.buffer = newBuffer(opt.LimitBytes)
-	k.holds.lanes = make(map[*lane]struct{})
-	k.quarantine = newQuarantine(&k.buffer, k.topics, newQuarantineWriter(&k.mu, &k.buffer, &k.caller, k.limiter, opt.Acked))
 	connection := opt.forClient()
 	connection.Timing, connection.Freezes, connection.OnCluster = &k.timing.Timing, k.freezes.noteRunning, k.setCluster
 	var err error
@@ -180,9 +178,10 @@ func New(opt Options) (*Kafka, error) {
 	}
 	k.clientRef = k.client.Ref()
 	k.dedup = newDedupReader(k)
-	k.retries.wake = make(chan struct{}, 1)
+
+	// Each part refers only to the parts that it uses, and shares the mutex.
+	k.quarantine = newQuarantine(&k.buffer, k.topics, newQuarantineWriter(&k.mu, &k.buffer, &k.caller, k.limiter, opt.Acked))
 	k.contact = contact{mu: &k.mu, client: k.client, dedup: k.dedup, log: k.log, timing: &k.timing}
-	k.progress = newProgress()
 	k.readACLs = readACLProbe{mu: &k.mu, client: k.client, log: k.log, topics: k.topics, unreadable: make(map[string]bool)}
 	k.registrar = registrar{
 		mu: &k.mu, client: k.client, contact: &k.contact, topics: k.topics, progress: &k.progress, readACLs: &k.readACLs,

@@ -22,7 +22,7 @@ func TestStatusNamesTheObstacle(t *testing.T) {
 	} {
 		b, l := &broker{id: 1}, &lane{topic: &topic{name: "t"}, partition: 3, leader: 1}
 		l.topic.lanes, l.queue.count = []*lane{l}, 1
-		k := &Kafka{producerState: producerState{brokers: map[int32]*broker{1: b}, topics: map[string]*topic{"t": l.topic}}, session: session{current: producer{known: true}}}
+		k := &Kafka{brokers: brokerMap{1: b}, topics: topicMap{"t": l.topic}, session: session{current: producer{known: true}}}
 		cause(k, l, b)
 		text := ""
 		if want != noObstacle {
